@@ -117,6 +117,7 @@ let tree: [[Module]] = [
         Module("KVConfiguration", .library, ["CLibYAML", "KVBase"]),
         Module("KVDigest", .library, ["CDigest"]),
         Module("KVEnvironment", .library),
+        Module("KVJSON", .library, ["KVBase"]),
         Module("KVPosix", .library, ["CMemory", "KVBase", "KVEnvironment"]),
         Module("KVTelemetry", .library, ["KVBase", "Logging"]),
         Module("KVListening", .library, ["KVTelemetry", "Logging", "NIOCore", "NIOPosix"])
@@ -186,7 +187,7 @@ let tree: [[Module]] = [
             "KVHTTP",
             .library,
             [
-                "CConsole", "KVAccess", "KVAdminModel", "KVBase", "KVListening", "KVRequests", "KVService",
+                "CConsole", "KVAccess", "KVAdminModel", "KVBase", "KVJSON", "KVListening", "KVRequests", "KVService",
                 "KVTelemetry", "HTTPTypes", "Hummingbird", "HummingbirdCore", "Logging", "NIOCore", "NIOHTTP1",
                 "NIOHTTPTypes", "NIOHTTPTypesHTTP1", "ServiceLifecycle",
             ]
@@ -210,7 +211,7 @@ let tree: [[Module]] = [
             "KVClient",
             .library,
             [
-                "KVAdminModel", "KVBase", "KVRESPReader", "AsyncHTTPClient", "NIOCore", "NIOPosix", "NIOSSL",
+                "KVAdminModel", "KVBase", "KVJSON", "KVRESPReader", "AsyncHTTPClient", "NIOCore", "NIOPosix", "NIOSSL",
                 "SystemPackage",
             ]
         )
@@ -222,8 +223,8 @@ let tree: [[Module]] = [
             "KVInspection",
             .library,
             [
-                "KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVRequests", "KVShard",
-                "KVStandalone", "KVStorage",
+                "KVBase", "KVCollections", "KVEnvironment", "KVJSON", "KVLog", "KVRaft", "KVReplication", "KVRequests",
+                "KVShard", "KVStandalone", "KVStorage",
             ]
         ),
         Module(
@@ -256,8 +257,8 @@ let tree: [[Module]] = [
             .executable,
             [
                 "CMalloc", "KVAccess", "KVAdminModel", "KVBase", "KVConfiguration", "KVEnvironment", "KVGRPC", "KVHTTP",
-                "KVListening", "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVReplication", "KVRequests", "KVService",
-                "KVTLS", "KVTelemetry", "KVTransport", "ArgumentParser", "Logging", "NIOCore", "NIOPosix",
+                "KVJSON", "KVListening", "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVReplication", "KVRequests",
+                "KVService", "KVTLS", "KVTelemetry", "KVTransport", "ArgumentParser", "Logging", "NIOCore", "NIOPosix",
                 "ServiceLifecycle", "UnixSignals",
             ]
         ),
@@ -321,7 +322,7 @@ let tree: [[Module]] = [
             "KVHTTPTests",
             .test,
             [
-                "KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVHTTP", "KVListening", "KVRequests",
+                "KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVHTTP", "KVJSON", "KVListening", "KVRequests",
                 "KVService", "KVTelemetry", "KVTestSupport", "HTTPTypes", "Hummingbird", "HummingbirdTesting",
                 "Logging", "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix",
             ]
@@ -524,7 +525,7 @@ let small: Set<String> = ["kvctl", "KVBackup"]
 /// hidden C modules.
 let inlined: Set<String> = [
     "KVBase", "KVStorage", "KVRaft", "KVRequests", "KVService", "KVCollections", "KVShard", "KVTransport",
-    "KVTelemetry",
+    "KVTelemetry", "KVJSON",
 ]
 
 func swiftSettings(of module: Module) -> [SwiftSetting] {

@@ -1,6 +1,7 @@
 import Glibc
 import KVBase
 import KVConfiguration
+import KVJSON
 import KVTelemetry
 import Logging
 
@@ -51,12 +52,17 @@ struct StandardErrorLogHandler: LogHandler {
     }
 
     private func json(_ event: LogEvent, _ fields: [(String, String)]) -> String {
-        var line = "{\"time\":\"\(timestamp())\",\"level\":\"\(event.level.rawValue)\",\"label\":\(jsonQuoted(label))"
-        line += ",\"message\":\(jsonQuoted(event.message.description))"
-        if !fields.isEmpty {
-            line += ",\"fields\":{" + fields.map { "\(jsonQuoted($0)):\(jsonQuoted($1))" }.joined(separator: ",") + "}"
+        var json = JSONText(escapesDelete: false)
+        json.object {
+            $0.field("time", timestamp())
+            $0.field("level", event.level.rawValue)
+            $0.field("label", label)
+            $0.field("message", event.message.description)
+            guard !fields.isEmpty else { return }
+            $0.key("fields")
+            $0.object { for (name, value) in fields { $0.field(name, value) } }
         }
-        return line + "}\n"
+        return json.text + "\n"
     }
 }
 
@@ -77,19 +83,7 @@ private func padded(_ number: Int32, _ width: Int) -> String {
 }
 
 private func jsonQuoted(_ text: String) -> String {
-    var result = "\""
-    for scalar in text.unicodeScalars {
-        switch scalar {
-        case "\"": result += "\\\""
-        case "\\": result += "\\\\"
-        case "\n": result += "\\n"
-        case "\r": result += "\\r"
-        case "\t": result += "\\t"
-        case _ where scalar.value < 32:
-            let digits = String(scalar.value, radix: 16)
-            result += "\\u" + String(repeating: "0", count: 4 - digits.utf8.count) + digits
-        default: result.unicodeScalars.append(scalar)
-        }
-    }
-    return result + "\""
+    var json = JSONText(escapesDelete: false)
+    json.string(text)
+    return json.text
 }

@@ -1,6 +1,7 @@
 import HTTPTypes
 import KVBase
 import KVFakeService
+import KVJSON
 import KVRequests
 import Testing
 

@@ -1,3 +1,5 @@
+import KVJSON
+
 /// Writes the pages of one collection as JSON lines that `RecordReader` reads back.
 package struct CollectionLineWriter {
     private let key: [UInt8]
@@ -26,28 +28,28 @@ package struct CollectionLineWriter {
         to out: inout [UInt8]
     ) {
         partCount += 1
-        out += "{".utf8
-        RecordWriter.appendMember("key", key, to: &out)
-        out += #","type":"\#(type.rawValue)","part":\#(partCount),"elements":["#.utf8
-        for (index, element) in elements.enumerated() {
-            out += (index == 0 ? "{" : ",{").utf8
-            Self.append(element, of: type, to: &out)
-            out += "}".utf8
+        JSONText.append(to: &out, escapesDelete: false) { json in
+            json.object {
+                $0.field("key", textOrBase64: key)
+                $0.field("type", type.rawValue)
+                $0.field("part", partCount)
+                $0.key("elements")
+                $0.array(elements) { json, element in json.object { Self.write(element, of: type, to: &$0) } }
+                if expiresAt != 0 { $0.field("expiresAt", expiresAt) }
+            }
         }
-        out += (expiresAt == 0 ? "]}\n" : "],\"expiresAt\":\(expiresAt)}\n").utf8
+        out.append(lineFeed)
     }
 
-    private static func append(_ element: ValueElement, of type: KeyType, to out: inout [UInt8]) {
-        RecordWriter.appendMember("member", element.member, to: &out)
+    private static func write(_ element: ValueElement, of type: KeyType, to json: inout JSONText) {
+        json.field("member", textOrBase64: element.member)
         if type.hasValues {
-            out += ",".utf8
-            RecordWriter.appendMember("value", element.value, to: &out)
-            if element.expiresAt != 0 { out += ",\"expiresAt\":\(element.expiresAt)".utf8 }
+            json.field("value", textOrBase64: element.value)
+            if element.expiresAt != 0 { json.field("expiresAt", element.expiresAt) }
         }
         if type == .sortedSet {
-            // JSON has no number for infinity.
-            let quote = element.score.isFinite ? "" : "\""
-            out += ",\"score\":\(quote)\(element.scoreText)\(quote)".utf8
+            json.key("score")
+            json.score(element.score)
         }
     }
 }

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import KVJSON
 
 /// Writes records as lines that `RecordReader` reads back to the same bytes.
 public struct RecordWriter: Sendable {
@@ -29,16 +30,17 @@ public struct RecordWriter: Sendable {
             let isOpen = row.value.first == quotationMark && !row.value.dropFirst().contains(quotationMark)
             Self.appendColumn(row.value, isMark: isOpen, to: &out)
         case .jsonl:
-            out.append(UInt8(ascii: "{"))
-            Self.appendMember("key", row.key, to: &out)
-            out.append(UInt8(ascii: ","))
-            if row.type == .string {
-                Self.appendMember("value", row.value, to: &out)
-            } else {
-                Self.appendMember("type", Array(row.type.rawValue.utf8), to: &out)
+            JSONText.append(to: &out, escapesDelete: false) { json in
+                json.object {
+                    $0.field("key", textOrBase64: row.key)
+                    if row.type == .string {
+                        $0.field("value", textOrBase64: row.value)
+                    } else {
+                        $0.field("type", row.type.rawValue)
+                    }
+                    if row.expiresAt > 0 { $0.field("expiresAt", row.expiresAt) }
+                }
             }
-            if row.expiresAt > 0 { out += Array(",\"expiresAt\":\(row.expiresAt)".utf8) }
-            out.append(UInt8(ascii: "}"))
         }
         out.append(lineFeed)
     }
@@ -73,29 +75,15 @@ public struct RecordWriter: Sendable {
             out += Data(bytes).base64EncodedData()
         }
     }
+}
 
-    static func appendMember(_ name: String, _ bytes: [UInt8], to out: inout [UInt8]) {
-        if String(validating: bytes, as: UTF8.self) != nil {
-            out += Array("\"\(name)\":\"".utf8)
-            appendEscaped(bytes, to: &out)
+extension JSONText {
+    /// Writes valid UTF-8 as the field `name`, and other bytes in base64 as `name64`.
+    mutating func field(_ name: String, textOrBase64 bytes: [UInt8]) {
+        if let text = String(validating: bytes, as: UTF8.self) {
+            field(name, text)
         } else {
-            out += Array("\"\(name)64\":\"".utf8)
-            out += Data(bytes).base64EncodedData()
-        }
-        out.append(UInt8(ascii: "\""))
-    }
-
-    private static func appendEscaped(_ bytes: [UInt8], to out: inout [UInt8]) {
-        for byte in bytes {
-            switch byte {
-            case UInt8(ascii: "\""), UInt8(ascii: "\\"): out += [UInt8(ascii: "\\"), byte]
-            case lineFeed: out += Array("\\n".utf8)
-            case carriageReturn: out += Array("\\r".utf8)
-            case UInt8(ascii: "\t"): out += Array("\\t".utf8)
-            case 0..<0x10: out += Array("\\u000\(String(byte, radix: 16))".utf8)
-            case 0x10..<0x20: out += Array("\\u00\(String(byte, radix: 16))".utf8)
-            default: out.append(byte)
-            }
+            field(name + "64", Data(bytes).base64EncodedString())
         }
     }
 }

@@ -2,6 +2,7 @@ import HTTPTypes
 import Hummingbird
 import KVAdminModel
 import KVBase
+import KVJSON
 
 extension HTTPServerContext {
     /// Responds with a struct of KVAdminModel.

@@ -1,4 +1,5 @@
 import KVBase
+import KVJSON
 import KVRequests
 
 // The JSON of the change stream, the same in server-sent events and in pages.

@@ -2,6 +2,7 @@ import HTTPTypes
 import Hummingbird
 import KVAdminModel
 import KVBase
+import KVJSON
 import KVRequests
 import KVService
 import NIOCore

@@ -2,6 +2,7 @@ import HTTPTypes
 import Hummingbird
 import KVAccess
 import KVBase
+import KVJSON
 import KVService
 
 extension HTTPServerContext {

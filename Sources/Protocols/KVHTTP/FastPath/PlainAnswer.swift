@@ -1,5 +1,6 @@
 import HTTPTypes
 import KVBase
+import KVJSON
 import KVListening
 import KVRequests
 import NIOCore

@@ -1,3 +1,4 @@
+import KVJSON
 import KVRequests
 
 /// The result of a `CollectionOperation`, ready to be written as JSON.

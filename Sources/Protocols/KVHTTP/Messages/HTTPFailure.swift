@@ -1,4 +1,5 @@
 import HTTPTypes
+import KVJSON
 import KVRequests
 
 /// Why a request is answered with an error: one shape for all, `{"code":…,"message":…,"retryable":…,"leader":…,"requestId":…}`.

@@ -1,6 +1,7 @@
 import HTTPTypes
 import Hummingbird
 import KVBase
+import KVJSON
 import KVRequests
 
 // POST /v1/batch: conditions and operations on keys of one slot, all of it or nothing.

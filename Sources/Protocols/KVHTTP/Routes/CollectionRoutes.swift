@@ -1,6 +1,7 @@
 import HTTPTypes
 import Hummingbird
 import KVBase
+import KVJSON
 import KVRequests
 
 // /v1/collections/{key}: hashes, lists, sets and sorted sets as series of elements. docs/use/http.md

@@ -1,6 +1,7 @@
 import HTTPTypes
 import Hummingbird
 import KVBase
+import KVJSON
 import KVRequests
 
 // The routes beside those of single keys: batches, sessions, the query routes, the description of the interface.

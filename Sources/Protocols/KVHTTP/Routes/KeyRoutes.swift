@@ -1,5 +1,6 @@
 import HTTPTypes
 import Hummingbird
+import KVJSON
 import KVRequests
 import KVService
 import NIOCore

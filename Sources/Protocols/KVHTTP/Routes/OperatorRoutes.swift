@@ -3,6 +3,7 @@ import Hummingbird
 import KVAccess
 import KVAdminModel
 import KVBase
+import KVJSON
 import KVRequests
 import KVService
 import KVTelemetry

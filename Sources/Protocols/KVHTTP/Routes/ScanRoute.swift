@@ -1,4 +1,5 @@
 import Hummingbird
+import KVJSON
 import KVRequests
 
 extension HTTPServerContext {

@@ -1,5 +1,6 @@
 import Hummingbird
 import KVBase
+import KVJSON
 import KVRequests
 import KVService
 

@@ -1,3 +1,6 @@
+import KVBase
+import KVJSON
+
 /// A value in a line of JSON; the fields of an object keep their order.
 package enum JSONValue: Sendable {
     case null
@@ -18,53 +21,28 @@ package enum JSONValue: Sendable {
     /// A count.
     package static func count(_ number: Int) -> JSONValue { .number(UInt64(max(0, number))) }
 
-    /// Appends the value's text.
-    package func write(to text: inout [UInt8]) {
+    func write(to json: inout JSONText) {
         switch self {
-        case .null: text += Array("null".utf8)
-        case .flag(let flag): text += Array("\(flag)".utf8)
-        case .number(let number): text += Array("\(number)".utf8)
-        // JSON has no words for what is not finite.
-        case .real(let number): text += Array((number.isFinite ? "\(number)" : "null").utf8)
-        case .score(let score):
-            let digits = score.description.hasSuffix(".0") ? String(score.description.dropLast(2)) : score.description
-            if score.isFinite { text += digits.utf8 } else { Self.write(digits, to: &text) }
-        case .text(let string): Self.write(string, to: &text)
+        case .null: json.raw("null")
+        case .flag(let flag): json.raw(String(flag))
+        case .number(let number): json.raw(String(number))
+        // JSON has no infinity and no NaN.
+        case .real(let number): json.raw(number.isFinite ? String(number) : "null")
+        case .score(let score): json.score(score)
+        case .text(let string): json.string(string)
         case .bytes(let bytes):
-            var fields: [(String, JSONValue)] = [("base64", .text(ByteText.base64(bytes)))]
-            if let string = String(validating: bytes, as: UTF8.self) { fields.append(("utf8", .text(string))) }
-            JSONValue.object(fields).write(to: &text)
-        case .list(let values):
-            text.append(UInt8(ascii: "["))
-            for (index, value) in values.enumerated() {
-                if index > 0 { text.append(UInt8(ascii: ",")) }
-                value.write(to: &text)
+            json.object {
+                $0.field("base64", Base64.encode(bytes))
+                if let string = String(validating: bytes, as: UTF8.self) { $0.field("utf8", string) }
             }
-            text.append(UInt8(ascii: "]"))
+        case .list(let values): json.array(values) { $1.write(to: &$0) }
         case .object(let fields):
-            text.append(UInt8(ascii: "{"))
-            for (index, field) in fields.enumerated() {
-                if index > 0 { text.append(UInt8(ascii: ",")) }
-                Self.write(field.0, to: &text)
-                text.append(UInt8(ascii: ":"))
-                field.1.write(to: &text)
-            }
-            text.append(UInt8(ascii: "}"))
-        }
-    }
-
-    private static func write(_ string: String, to text: inout [UInt8]) {
-        text.append(UInt8(ascii: "\""))
-        for byte in string.utf8 {
-            switch byte {
-            case UInt8(ascii: "\""), UInt8(ascii: "\\"): text += [UInt8(ascii: "\\"), byte]
-            case UInt8(ascii: "\n"): text += Array("\\n".utf8)
-            case UInt8(ascii: "\r"): text += Array("\\r".utf8)
-            case UInt8(ascii: "\t"): text += Array("\\t".utf8)
-            case 0..<0x20: text += Array("\\u00".utf8) + Array(ByteText.hexadecimal([byte]).utf8)
-            default: text.append(byte)
+            json.object {
+                for (name, value) in fields {
+                    $0.key(name)
+                    value.write(to: &$0)
+                }
             }
         }
-        text.append(UInt8(ascii: "\""))
     }
 }

@@ -1,3 +1,5 @@
+import KVBase
+
 /// How keys are typed and shown.
 package enum KeyFormat: String, CaseIterable, Sendable {
     case utf8
@@ -11,7 +13,7 @@ package enum KeyFormat: String, CaseIterable, Sendable {
         switch self {
         case .utf8: bytes = ByteText.unescaped(Array(text.utf8))
         case .hex: bytes = ByteText.fromHexadecimal(Array(text.utf8))
-        case .base64: bytes = ByteText.fromBase64(Array(text.utf8))
+        case .base64: bytes = text.utf8.count.isMultiple(of: 4) ? Base64.decode(text) : nil
         }
         guard let bytes else {
             throw ToolFailure(.usage, "'\(text)' is not a valid \(rawValue) key; check --key-format")
@@ -24,7 +26,7 @@ package enum KeyFormat: String, CaseIterable, Sendable {
         switch self {
         case .utf8: ByteText.escaped(bytes)
         case .hex: ByteText.hexadecimal(bytes)
-        case .base64: ByteText.base64(bytes)
+        case .base64: Base64.encode(bytes)
         }
     }
 }
@@ -32,7 +34,6 @@ package enum KeyFormat: String, CaseIterable, Sendable {
 /// Bytes as text, and back.
 package enum ByteText {
     private static let digits = Array("0123456789abcdef".utf8)
-    private static let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
 
     /// Two digits a byte.
     package static func hexadecimal(_ bytes: [UInt8]) -> String {
@@ -102,37 +103,5 @@ package enum ByteText {
             bytes.append(high << 4 | low)
         }
         return bytes
-    }
-
-    /// RFC 4648, with padding.
-    package static func base64(_ bytes: [UInt8]) -> String {
-        var text: [UInt8] = []
-        for start in stride(from: 0, to: bytes.count, by: 3) {
-            let group = bytes[start..<min(start + 3, bytes.count)]
-            let bits = group.reduce(UInt32(0)) { $0 << 8 | UInt32($1) } << UInt32(8 * (3 - group.count))
-            for digit in 0..<4 {
-                text.append(
-                    digit > group.count ? UInt8(ascii: "=") : alphabet[Int(bits >> UInt32(18 - 6 * digit) & 63)]
-                )
-            }
-        }
-        return String(decoding: text, as: UTF8.self)
-    }
-
-    static func fromBase64(_ text: [UInt8]) -> [UInt8]? {
-        guard text.count % 4 == 0 else { return nil }
-        let padding = text.reversed().prefix { $0 == UInt8(ascii: "=") }.count
-        guard padding <= 2 else { return nil }
-        var bits: UInt32 = 0
-        var bytes: [UInt8] = []
-        for (index, digit) in text.enumerated() {
-            let value = index >= text.count - padding ? 0 : alphabet.firstIndex(of: digit)
-            guard let value else { return nil }
-            bits = bits << 6 | UInt32(value)
-            guard index % 4 == 3 else { continue }
-            bytes += [UInt8(bits >> 16 & 255), UInt8(bits >> 8 & 255), UInt8(bits & 255)]
-            bits = 0
-        }
-        return bytes.dropLast(padding)
     }
 }

@@ -1,5 +1,6 @@
 import KVBase
 package import KVCollections
+import KVJSON
 import KVRequests
 import KVShard
 import KVStorage
@@ -96,7 +97,7 @@ package final class Output {
 
     private static func exported(_ name: String, _ bytes: [UInt8]) -> (String, JSONValue) {
         String(validating: bytes, as: UTF8.self).map { (name, .text($0)) } ?? (
-            name + "64", .text(ByteText.base64(bytes))
+            name + "64", .text(Base64.encode(bytes))
         )
     }
 
@@ -144,7 +145,7 @@ package final class Output {
     }
 
     private func put(_ value: JSONValue) {
-        value.write(to: &buffer)
+        JSONText.append(to: &buffer, escapesDelete: false, value.write)
         endLine()
     }
 

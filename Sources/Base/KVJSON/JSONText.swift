@@ -1,73 +1,95 @@
 import KVBase
 
-/// Writes JSON, member by member.
-///
-/// Commas take care of themselves.
-struct JSONText {
-    private(set) var utf8: [UInt8] = []
+/// Writes compact JSON in the order of the calls, and inserts the commas.
+package struct JSONText {
+    package private(set) var utf8: [UInt8] = []
     private var needsComma = false
+    private let escapesDelete: Bool
 
-    var text: String { String(decoding: utf8, as: UTF8.self) }
+    /// JSON allows the control character DEL both as it is and as `\u007f`.
+    ///
+    /// HTTP responses escape it. Exports, logs and the offline tools do not.
+    package init(escapesDelete: Bool = true) { self.escapesDelete = escapesDelete }
+
+    package var text: String { String(decoding: utf8, as: UTF8.self) }
+
+    /// Writes a document directly to the end of `bytes`.
+    package static func append(to bytes: inout [UInt8], escapesDelete: Bool, _ write: (inout JSONText) -> Void) {
+        var json = JSONText(escapesDelete: escapesDelete)
+        swap(&json.utf8, &bytes)
+        write(&json)
+        swap(&json.utf8, &bytes)
+    }
 
     /// Starts a new document in the same memory.
-    mutating func removeAll() {
+    package mutating func removeAll() {
         utf8.removeAll(keepingCapacity: true)
         needsComma = false
     }
 
-    mutating func object(_ members: (inout JSONText) -> Void) {
+    package mutating func object(_ members: (inout JSONText) -> Void) {
         begin("{")
         members(&self)
         end("}")
     }
 
-    mutating func array<Elements: Sequence>(_ elements: Elements, _ element: (inout JSONText, Elements.Element) -> Void)
-    {
+    package mutating func array<Elements: Sequence>(
+        _ elements: Elements,
+        _ element: (inout JSONText, Elements.Element) -> Void
+    ) {
         begin("[")
         for one in elements { element(&self, one) }
         end("]")
     }
 
     /// A member's name; its value follows.
-    mutating func key(_ name: String) {
+    package mutating func key(_ name: String) {
         string(name)
         utf8.append(UInt8(ascii: ":"))
         needsComma = false
     }
 
-    mutating func field(_ name: String, _ value: String) {
+    package mutating func field(_ name: String, _ value: String) {
         key(name)
         string(value)
     }
 
-    mutating func field(_ name: String, _ value: Bool) {
+    package mutating func field(_ name: String, _ value: Bool) {
         key(name)
         raw(value ? "true" : "false")
     }
 
-    mutating func field(_ name: String, _ value: some BinaryInteger) {
+    package mutating func field(_ name: String, _ value: some BinaryInteger) {
         key(name)
         raw(String(value))
     }
 
     /// A number that is already written as JSON.
-    mutating func field(_ name: String, number: String) {
+    package mutating func field(_ name: String, number: String) {
         key(name)
         raw(number)
     }
 
-    mutating func null(_ name: String) {
+    package mutating func null(_ name: String) {
         key(name)
         raw("null")
     }
 
-    mutating func string(_ value: String) {
+    /// Writes a sorted set's score: without a fraction if it is whole, and as a string if it is infinite.
+    package mutating func score(_ score: Double) {
+        let text = score.description
+        guard score.isFinite else { return string(text) }
+        raw(text.hasSuffix(".0") ? String(text.dropLast(2)) : text)
+    }
+
+    package mutating func string(_ value: String) {
         comma()
         utf8.append(UInt8(ascii: "\""))
         var value = value
         value.withUTF8 { bytes in
             var start = 0
             for (index, byte) in bytes.enumerated() where byte < 0x20 || byte == 0x22 || byte == 0x5c || byte == 0x7f {
+                if byte == 0x7f, !escapesDelete { continue }
                 utf8 += UnsafeBufferPointer(rebasing: bytes[start..<index])
                 append(Self.escape(byte))
                 start = index + 1
@@ -95,7 +117,7 @@ struct JSONText {
     }
 
     /// A value that is already written as JSON.
-    mutating func raw(_ value: String) {
+    package mutating func raw(_ value: String) {
         comma()
         append(value)
         needsComma = true
@@ -119,18 +141,18 @@ struct JSONText {
 }
 
 extension JSONText {
-    mutating func field(_ name: String, strings values: [some CustomStringConvertible]) {
+    package mutating func field(_ name: String, strings values: [some CustomStringConvertible]) {
         key(name)
         array(values) { $0.string($1.description) }
     }
 
-    mutating func field<Value>(_ name: String, objects: [Value], _ write: (inout JSONText, Value) -> Void) {
+    package mutating func field<Value>(_ name: String, objects: [Value], _ write: (inout JSONText, Value) -> Void) {
         key(name)
         array(objects) { json, value in json.object { write(&$0, value) } }
     }
 
-    /// Bytes as `name` in base64, and as `nameUtf8` where they are valid UTF-8.
-    mutating func bytes(_ name: String, _ bytes: [UInt8]) {
+    /// Bytes as `name` in base64, and as `nameUtf8` if they are valid UTF-8.
+    package mutating func bytes(_ name: String, _ bytes: [UInt8]) {
         field(name, Base64.encode(bytes))
         if let text = String(validating: bytes, as: UTF8.self) { field(name + "Utf8", text) }
     }
