@@ -109,7 +109,8 @@ let tree: [[Module]] = [
         Module("CLibZstd", .system(pkgConfig: "libzstd", apt: "libzstd-dev")),
         Module("CLua", .c),
         Module("CMalloc", .c),
-        Module("CMemory", .c)
+        Module("CMemory", .c),
+        Module("COpenAPI", .c)
     ),
     folder(
         "Sources/Base",
@@ -187,9 +188,9 @@ let tree: [[Module]] = [
             "KVHTTP",
             .library,
             [
-                "CConsole", "KVAccess", "KVAdminModel", "KVBase", "KVJSON", "KVListening", "KVRequests", "KVService",
-                "KVTelemetry", "HTTPTypes", "Hummingbird", "HummingbirdCore", "Logging", "NIOCore", "NIOHTTP1",
-                "NIOHTTPTypes", "NIOHTTPTypesHTTP1", "ServiceLifecycle",
+                "CConsole", "COpenAPI", "KVAccess", "KVAdminModel", "KVBase", "KVJSON", "KVListening", "KVRequests",
+                "KVService", "KVTelemetry", "HTTPTypes", "Hummingbird", "HummingbirdCore", "Logging", "NIOCore",
+                "NIOHTTP1", "NIOHTTPTypes", "NIOHTTPTypesHTTP1", "ServiceLifecycle",
             ]
         ),
         Module("KVRESPReader", .library, ["NIOCore"]),
@@ -322,9 +323,10 @@ let tree: [[Module]] = [
             "KVHTTPTests",
             .test,
             [
-                "KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVHTTP", "KVJSON", "KVListening", "KVRequests",
-                "KVService", "KVTelemetry", "KVTestSupport", "HTTPTypes", "Hummingbird", "HummingbirdTesting",
-                "Logging", "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix",
+                "COpenAPI", "KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVHTTP", "KVJSON", "KVListening",
+                "KVRequests", "KVService", "KVTelemetry", "KVTestSupport", "HTTPTypes", "Hummingbird",
+                "HummingbirdTesting", "Logging", "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOHTTP1",
+                "NIOPosix",
             ]
         ),
         Module("KVLinearizabilityTests", .test, ["KVLinearizability", "KVTestSupport"]),
@@ -556,6 +558,9 @@ let linkerSettings: [LinkerSetting] = [
 
 // MARK: The package
 
+/// The files that C modules include with `#embed`, which SwiftPM must not treat as sources.
+let embedded = ["CConsole": ["Page"], "COpenAPI": ["openapi.json"]]
+
 let targets: [Target] = (modules + extras).filter { needed.contains($0.name) }.map { module in
     let (name, path, settings) = (module.name, module.folder, swiftSettings(of: module))
     let imports: [Target.Dependency] = module.imports.map { name in
@@ -570,7 +575,7 @@ let targets: [Target] = (modules + extras).filter { needed.contains($0.name) }.m
         .target(
             name: name,
             path: path,
-            exclude: name == "CConsole" ? ["Page"] : [],
+            exclude: embedded[name] ?? [],
             cSettings: fuzzes && name == "CLua" ? [.unsafeFlags(["-fsanitize=fuzzer-no-link"])] : nil
         )
     case .library: .target(name: name, dependencies: imports, path: path, swiftSettings: settings)

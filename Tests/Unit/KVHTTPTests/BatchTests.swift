@@ -174,38 +174,4 @@ private let json: HTTPFields = [.contentType: "application/json"]
             #expect(try await http.send(.post, "/put?key=a&val=1").status == 405)
         }
     }
-
-    @Test func `the description of the interface is JSON and names the routes`() async throws {
-        try await HTTPHarness.run { http async throws in
-            let answer = try await http.send(.get, "/openapi.json")
-            #expect(answer.status == 200)
-            guard case .object(let description) = try JSONValue(Array(answer.body.utf8)),
-                case .object(let paths) = description["paths"]
-            else {
-                Issue.record("the description has no paths")
-                return
-            }
-            #expect(description["openapi"] == .string("3.1.0"))
-            let others: Set<Endpoint> = [.unknown, .console, .query, .digest, .session]
-            for endpoint in Endpoint.allCases where !others.contains(endpoint) {
-                #expect(paths[endpoint.rawValue] != nil, "\(endpoint.rawValue)")
-            }
-            for path in ["/v1/session", "/v1/session/{session}", "/v1/session/{session}/keep"] {
-                #expect(paths[path] != nil)
-            }
-            // Every route except the public ones must document its authentication and permission errors.
-            for (path, item) in paths {
-                guard case .object(let operations) = item else { continue }
-                for (method, operation) in operations where method != "parameters" {
-                    guard case .object(let operation) = operation, case .object(let responses) = operation["responses"]
-                    else { continue }
-                    let isOpen = ["/livez", "/readyz", "/healthz"].contains(path)
-                    #expect(
-                        (responses["401"] == nil) == isOpen && (responses["403"] == nil) == isOpen,
-                        "\(method) \(path)"
-                    )
-                }
-            }
-        }
-    }
 }

@@ -1,3 +1,4 @@
+import COpenAPI
 import HTTPTypes
 import Hummingbird
 import KVBase
@@ -31,7 +32,7 @@ extension HTTPServerContext {
             endpoint = .openapi
             guard request.method == .get else { throw notAllowed("GET") }
             try target.check([])
-            return json(.ok, openAPIDescription)
+            return text(.ok, String(cString: kv_openapi_json()), contentType: "application/json")
         case "/put", "/get", "/delete":
             guard settings.queryRoutes else { return nil }
             endpoint = .query
