@@ -68,8 +68,6 @@ enum LogSeeds {
         }
         return bytes
     }
-
-    private typealias EntryKind = EntryKind
 }
 
 /// One input for each decoder of `RecordTargets`, the number of the decoder first.
