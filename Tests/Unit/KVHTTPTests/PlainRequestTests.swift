@@ -37,7 +37,7 @@ import Testing
         #expect(read(.DELETE, "/v1/kv/a", [("Content-Length", "0")])?.operation == .delete)
     }
 
-    @Test func `a browser's request is left to the edge, which checks its host`() {
+    @Test func `a browser's request takes the normal path, which checks its host`() {
         #expect(read(.GET, "/v1/kv/a", [("User-Agent", browserAgent)]) == nil)
     }
 

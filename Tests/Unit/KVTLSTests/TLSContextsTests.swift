@@ -118,13 +118,13 @@ struct TLSContextsTests {
             others.remove()
         }
         let one = try TLSContexts(certificates.files("n1"), logger: logger)
-        let stranger = try TLSContexts(others.files("n2"), logger: logger)
+        let unknownNode = try TLSContexts(others.files("n2"), logger: logger)
         // This peer trusts our CA, but presents a certificate from another.
         var half = others.files("n2")
         half.authority = certificates.path("ca.pem")
         let intruder = try TLSContexts(half, logger: logger)
         let server = try await listen { try one.secureAcceptedPeer($0) }
-        for contexts in [stranger, intruder] {
+        for contexts in [unknownNode, intruder] {
             await #expect(throws: (any Error).self) {
                 _ = try await call(server) { try contexts.secureDialedPeer($0, "127.0.0.1") }
             }

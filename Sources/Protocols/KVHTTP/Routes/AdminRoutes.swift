@@ -207,8 +207,8 @@ extension HTTPServerContext {
         do {
             if case .object(let object) = try JSONValue(bytes) {
                 let names = Set(members.map(\.rawValue))
-                let stranger = object.keys.ordered().first { !names.contains($0) }
-                if let stranger { throw HTTPFailure.badRequest("unknown field '\(stranger)' in the body") }
+                let unknown = object.keys.ordered().first { !names.contains($0) }
+                if let unknown { throw HTTPFailure.badRequest("unknown field '\(unknown)' in the body") }
                 let empty = object.keys.ordered().first { object[$0] == .null }
                 if let empty { throw HTTPFailure.badRequest("'\(empty)' is null: give a value or leave it out") }
             }
