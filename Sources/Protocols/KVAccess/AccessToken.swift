@@ -1,10 +1,9 @@
 import KVDigest
 
-/// A token as its owner holds it: `kv1.<id>.<secret>`, both in hexadecimal, 16 and 64 digits.
+/// A bearer token, written as `kv1.<id>.<secret>` with 16 and 64 hexadecimal digits.
 package struct AccessToken: Sendable, Equatable {
     static let beginning = Array("kv1.".utf8)
 
-    /// Which token it is.
     package let id: UInt64
     /// 32 random bytes, which nobody but the owner keeps.
     package let secret: [UInt8]
@@ -12,13 +11,12 @@ package struct AccessToken: Sendable, Equatable {
     /// The SHA-256 of the secret, which the cluster stores instead of the secret.
     package var digest: [UInt8] { Digest.sha256(secret) }
 
-    /// A token with these parts.
     package init(id: UInt64, secret: [UInt8]) {
         self.id = id
         self.secret = secret
     }
 
-    /// Reads a token; nil where the text is none.
+    /// Returns nil if the text is not a token.
     package init?(_ text: String) {
         let parts = text.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
         guard parts.count == 3, parts[0].elementsEqual("kv1".utf8), parts[1].count == 16, parts[2].count == 64,
@@ -35,7 +33,7 @@ package struct AccessToken: Sendable, Equatable {
         self.init(id: id, secret: secret)
     }
 
-    /// The token as its owner is given it.
+    /// The text form that the owner receives.
     package var text: String {
         let idDigits = String(id, radix: 16)
         let digits = secret.map { byte in (byte < 16 ? "0" : "") + String(byte, radix: 16) }.joined()

@@ -1,19 +1,19 @@
-/// How often a wrong password may be tried: some at once, then one in a while, for each address and each name.
+/// Rate-limits failed logins for each address and each user name: a burst is free, then one attempt per interval.
 ///
-/// Both are bounded in number; the oldest is forgotten first. A name that is tried by others does not lock its owner out where
-/// the owner's credentials are in the cache of proven ones, which is asked before this.
+/// The table is bounded, and evicts its oldest entries first. Cached credentials are checked before this limiter, so an
+/// attacker cannot lock out a user who has recently logged in.
 struct AttemptLimiter {
     struct Settings: Sendable {
-        /// How many failures are free.
+        /// The number of failures allowed before the rate limit applies.
         var burst = 10
-        /// After how long one more is, in nanoseconds.
+        /// The time after which one failure is forgotten, in nanoseconds.
         var interval: UInt64 = 2_000_000_000
         /// How many addresses and names are remembered.
         var entriesMax = 8_192
     }
 
     private struct Failures {
-        /// How many count, as of `since`.
+        /// The number of failures at the time `since`.
         var count: Int
         var since: UInt64
     }
@@ -23,7 +23,7 @@ struct AttemptLimiter {
 
     init(_ settings: Settings) { self.settings = settings }
 
-    /// Who an address belongs to: with IPv6 all addresses that begin with the same 64 bits, of which a host has as many as it likes.
+    /// The key under which an address is limited; IPv6 uses the /64 prefix, because one host can own all of it.
     static func origin(of address: String) -> String {
         guard address.contains(":"), !address.contains(".") else { return address }
         let before = address.split(separator: "::", maxSplits: 1, omittingEmptySubsequences: false)[0]
@@ -31,19 +31,17 @@ struct AttemptLimiter {
         return (groups + Array(repeating: "0", count: 4 - groups.count)).joined(separator: ":")
     }
 
-    /// Whether it may try now.
     func mayTry(_ key: String, now: UInt64) -> Bool { count(key, now) < settings.burst }
 
-    /// Whether nothing counts against it.
+    /// Whether the key has no recent failures.
     func isClean(_ key: String, now: UInt64) -> Bool { count(key, now) == 0 }
 
-    /// Counts a failure.
     mutating func fail(_ key: String, now: UInt64) {
         if failures[key] == nil, failures.count >= settings.entriesMax { forget(now) }
         failures[key] = Failures(count: count(key, now) + 1, since: now)
     }
 
-    /// Takes back one that was no failure.
+    /// Undoes `fail` for an attempt that turned out to succeed.
     mutating func forgive(_ key: String, now: UInt64) {
         let rest = max(0, count(key, now) - 1)
         failures[key]?.count = rest
@@ -58,7 +56,7 @@ struct AttemptLimiter {
         return max(0, known.count - Int(clamping: passed))
     }
 
-    /// Makes room: those that count no more, else the older half.
+    /// Evicts expired entries, or the older half if that is not enough.
     private mutating func forget(_ now: UInt64) {
         failures = failures.filter { count($0.key, now) > 0 }
         guard failures.count >= settings.entriesMax else { return }

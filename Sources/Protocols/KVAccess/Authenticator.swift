@@ -4,42 +4,39 @@ package import KVRequests
 package import KVService
 import Synchronization
 
-/// Hashes passwords slowly, and tells whether one is that of a hash.
+/// Hashes and verifies passwords.
 ///
-/// Any thread; takes tens of milliseconds and megabytes on purpose.
+/// Each call deliberately costs tens of milliseconds and megabytes of memory. Thread-safe.
 package protocol PasswordHashing: Sendable {
-    /// A new hash with a salt of its own, in the form of crypt(5); nil where the system cannot.
+    /// A freshly salted hash in the format of crypt(5); nil if hashing fails.
     func hash(_ password: [UInt8]) -> String?
-    /// Whether a hash was made of this password.
     func verify(_ password: [UInt8], against hash: String) -> Bool
 }
 
-/// Finds out whether clients are who they say.
+/// Verifies passwords and tokens.
 ///
-/// 1. A name and password that were proven before, and have not changed since, are in a cache: no slow hash for each HTTP request.
-///    The cache holds keyed digests, by a key that this process drew.
-/// 2. Else, where the address and the name have not failed too often, the slow hash is computed on a pool, of which a bounded
-///    number waits. A name that does not exist costs the same time. Who guesses a name does not count against addresses without a failure.
-/// 3. A token's secret is long and random: its digest is compared, in constant time.
+/// Verified passwords are cached until they change, so that HTTP requests avoid the slow hash. The cache holds only
+/// digests, keyed with a random secret of this process.
 ///
-/// Any thread.
+/// Other passwords are hashed on a pool with a bounded queue, unless the address or name has failed too often. An
+/// unknown name takes equally long. Guessing at a name does not lock out addresses that have no failures.
+///
+/// Tokens are long and random, so comparing their digests in constant time suffices. Thread-safe.
 package final class Authenticator: Sendable {
-    /// What bounds it.
     package struct Settings: Sendable {
-        /// How many slow hashes may wait or run at once.
+        /// The most slow hashes that may be queued or running.
         package var pendingMax = 64
-        /// How many proven credentials are remembered.
+        /// The capacity of the cache of verified credentials.
         package var provenMax = 4_096
-        /// How many failures of an address or a name are free.
+        /// The failures allowed for an address or a name before the rate limit applies.
         package var failuresMax = 10
-        /// After how long one more is, in nanoseconds.
+        /// The time after which one failure is forgotten, in nanoseconds.
         package var failureInterval: UInt64 = 2_000_000_000
-        /// How many times as many failures of a name are free for addresses that have none of their own.
+        /// Multiplies a name's failure limit for addresses that have no failures themselves.
         ///
-        /// Who guesses a name from one address keeps nobody else out; it takes as many addresses as this.
+        /// An attacker therefore needs at least this many addresses to lock a user out.
         package var newcomerFactor = 10
 
-        /// Settings with the defaults.
         package init() {}
     }
 
@@ -49,22 +46,21 @@ package final class Authenticator: Sendable {
         var proven: Set<[UInt8]> = []
         var order: [[UInt8]] = []
         var limiter: AttemptLimiter
-        /// The failures of a name by addresses that had none of their own.
+        /// Counts each name's failures from addresses that had not failed before.
         var newcomers: AttemptLimiter
         var pending = 0
-        /// What was wrong lately: to say it again tells a guesser nothing new, and clients do by themselves.
+        /// Digests of recently refused credentials; clients repeat them automatically, and a repeat is not a new guess.
         var refused: Set<[UInt8]> = []
-        /// What is being looked at now, and who else waits for the outcome.
+        /// The verifications in progress by digest, with the additional callers that wait for each.
         var underWay: [[UInt8]: [Completion]] = [:]
 
-        /// Whether the address may try, and to be that name.
+        /// Whether the rate limits allow this address to try this name.
         func mayTry(_ keys: AttemptKeys, now: UInt64) -> Bool {
             guard limiter.mayTry(keys.address, now: now) else { return false }
             guard let name = keys.name, !limiter.mayTry(name, now: now) else { return true }
             return limiter.isClean(keys.address, now: now) && newcomers.mayTry(name, now: now)
         }
 
-        /// Counts a failure.
         mutating func fail(_ keys: AttemptKeys, now: UInt64) {
             if let name = keys.name {
                 if limiter.isClean(keys.address, now: now) { newcomers.fail(name, now: now) }
@@ -73,7 +69,7 @@ package final class Authenticator: Sendable {
             limiter.fail(keys.address, now: now)
         }
 
-        /// Takes back one that was no failure.
+        /// Undoes `fail` for an attempt that turned out to succeed.
         mutating func forgive(_ keys: AttemptKeys, now: UInt64) {
             limiter.forgive(keys.address, now: now)
             guard let name = keys.name else { return }
@@ -82,7 +78,7 @@ package final class Authenticator: Sendable {
         }
     }
 
-    /// Who tries to be whom, as failures are counted.
+    /// The address and the name under which an attempt's failure is counted.
     private struct AttemptKeys {
         let address: String
         let name: String?
@@ -93,7 +89,6 @@ package final class Authenticator: Sendable {
         }
     }
 
-    /// The users.
     package let control: AccessControl
     private let hasher: any PasswordHashing
     private let pool: @Sendable (@escaping @Sendable () -> Void) -> Void
@@ -101,12 +96,13 @@ package final class Authenticator: Sendable {
     private let key: [UInt8]
     private let settings: Settings
     private let state: Mutex<State>
-    /// What is compared where there is nobody of that name; made when it is first needed, on the pool.
+    /// A hash to verify against for unknown names, so that they take equally long; created lazily on the pool.
     private let decoy = Mutex<String?>(nil)
 
-    /// An authenticator over these users.
+    /// Creates an authenticator for the users in `control`.
     ///
-    /// `pool` runs a job on a thread that may take its time; `now` is a monotonic clock in nanoseconds; `key` is 32 random bytes.
+    /// `pool` runs a job on a thread that may block. `now` is a monotonic clock in nanoseconds, and `key` is 32 random
+    /// bytes.
     package init(
         _ control: AccessControl,
         hasher: any PasswordHashing,
@@ -130,12 +126,12 @@ package final class Authenticator: Sendable {
         state = Mutex(State(limiter: AttemptLimiter(limits), newcomers: AttemptLimiter(newcomers)))
     }
 
-    /// What a client hears where a name or a password is wrong: never which of them.
+    /// The error does not reveal whether the name or the password was wrong.
     static let refusal = ServiceError(.unauthenticated, "the user name or the password is wrong")
 
-    /// Why nobody can be proven yet; nil where this node has heard of users.
+    /// The error for logins before this node has received the users; nil afterwards.
     ///
-    /// Called a wrong password, it would have people change a right one, and lock them out for trying.
+    /// Reporting a wrong password instead would mislead people, and their retries would lock them out.
     private var ignorance: ServiceError? {
         guard control.isRequired, !control.hasUsers else { return nil }
         return ServiceError(
@@ -145,9 +141,9 @@ package final class Authenticator: Sendable {
         )
     }
 
-    /// Proves a name by its password.
+    /// Verifies a user's password, and counts a failure against `address`.
     ///
-    /// `completion` is called once: at once on this thread, or later on the pool's. `address` is who counts the failures.
+    /// `completion` is called once, either immediately or later on the pool.
     package func prove(
         _ name: String,
         password: [UInt8],
@@ -158,7 +154,7 @@ package final class Authenticator: Sendable {
             return completion(.failure(Self.refusal))
         }
         if let ignorance { return completion(.failure(ignorance)) }
-        // Clients of protocols that know passwords alone send a token as one, under its owner's name or none.
+        // If a protocol has only passwords, clients send their token as the password.
         if password.starts(with: AccessToken.beginning) {
             let result = prove(token: String(decoding: password, as: UTF8.self), from: address)
             if case .success(let principal) = result, !principal.answers(to: name) {
@@ -193,7 +189,7 @@ package final class Authenticator: Sendable {
         }
     }
 
-    /// Who has a token; nil where it is nobody's.
+    /// The token's owner; nil if the token is invalid.
     func owner(ofToken text: String) -> Principal? {
         guard let token = AccessToken(text), let owner = control.owner(ofToken: token.id),
             isEqualInConstantTime(token.digest, owner.digest)
@@ -201,7 +197,7 @@ package final class Authenticator: Sendable {
         return Principal(owner.name, owner.user)
     }
 
-    /// Who has this name and password where both were proven before and have not changed since: no slow hash, and no attempt.
+    /// Verifies credentials from memory only, without a slow hash and without counting an attempt.
     func provenUser(_ name: String, password: [UInt8]) -> Principal? {
         if password.starts(with: AccessToken.beginning) {
             let owner = owner(ofToken: String(decoding: password, as: UTF8.self))
@@ -212,9 +208,9 @@ package final class Authenticator: Sendable {
         return state.withLock { $0.proven.contains(digest) } ? Principal(name, user) : nil
     }
 
-    /// Proves who has a token.
+    /// Verifies a token and returns its owner.
     package func prove(token text: String, from address: String) -> Result<Principal, ServiceError> {
-        // A right one is never made to wait for the failures of others behind the same address, and nobody guesses 256 bits.
+        // Valid tokens bypass the rate limit, because 256 bits cannot be guessed and clients may share an address.
         if let owner = owner(ofToken: text) { return .success(owner) }
         if let ignorance { return .failure(ignorance) }
         let keys = AttemptKeys(address: AttemptLimiter.origin(of: address), name: nil)
@@ -227,7 +223,7 @@ package final class Authenticator: Sendable {
         }
     }
 
-    /// Makes the slow hash of a new password on the pool; `completion` is called once, there or here.
+    /// Hashes a new password on the pool; `completion` is called once, on the pool or on this thread.
     package func hash(_ password: [UInt8], completion: @escaping @Sendable (Result<String, ServiceError>) -> Void) {
         if let fault = AccessLimits.fault(ofPassword: password) {
             return completion(.failure(ServiceError(.badRequest, fault)))
@@ -249,8 +245,9 @@ package final class Authenticator: Sendable {
         case refused
     }
 
-    /// Takes a place for a slow hash; or has `completion` wait for one that is under way with the same name and password: a client that comes back
-    /// with all its connections at once says the same on each, and that is one attempt.
+    /// Reserves a place in the hashing queue, or joins a running verification of the same credentials.
+    ///
+    /// A client that reopens many connections together thus makes only one attempt.
     private func reserve(_ keys: AttemptKeys?, _ digest: [UInt8]? = nil, _ completion: Completion? = nil) -> Reservation
     {
         state.withLock { state in
@@ -260,14 +257,14 @@ package final class Authenticator: Sendable {
                 return .refused
             }
             state.pending += 1
-            // Counted before it is known, or many tries at once would all pass.
+            // Counts the failure in advance, or concurrent attempts would all pass the limit.
             if let keys { state.fail(keys, now: now) }
             if let digest { state.underWay[digest] = [] }
             return .reserved
         }
     }
 
-    /// An attempt is over; returns who else waits for its outcome.
+    /// Records an attempt's outcome, and returns the other callers that wait for it.
     private func settle(_ keys: AttemptKeys, _ digest: [UInt8], isProven: Bool) -> [Completion] {
         state.withLock { state in
             state.pending -= 1
@@ -295,7 +292,7 @@ package final class Authenticator: Sendable {
         return false
     }
 
-    /// What stands for a name and a password, as long as the user's password is the one with this hash.
+    /// The cache key for credentials; it includes the stored hash, so a password change invalidates it.
     private func digest(_ name: String, _ password: [UInt8], _ hash: String) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(lengthPrefixed: Array(hash.utf8))
@@ -306,13 +303,13 @@ package final class Authenticator: Sendable {
 }
 
 extension Principal {
-    /// Whether a client with this one's token may call itself so; `default` is what those say that have no name to send.
+    /// Whether this user's token may be sent with `name`; clients without a user name send `default`.
     fileprivate func answers(to name: String) -> Bool { name == "default" || name == self.name }
 }
 
 extension Authenticator {
-    /// Proves a name by its password.
-    /// - Throws: `unauthenticated`, or `overloaded`.
+    /// Verifies a user's password.
+    /// - Throws: `unauthenticated` or `overloaded`.
     package func prove(_ name: String, password: [UInt8], from address: String) async throws(ServiceError) -> Principal
     {
         try await withCheckedContinuation { continuation in

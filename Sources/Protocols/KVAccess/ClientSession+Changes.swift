@@ -1,7 +1,7 @@
 package import KVRequests
 package import KVService
 
-// A client hears only of keys that it may read, both when it asks and when the answer is ready.
+// A client sees changes only of keys that it may read. This is checked both on the request and on the answer.
 
 extension ClientSession {
     /// Narrows the query to the client's prefixes, and fails with `permissionDenied` if nothing remains.

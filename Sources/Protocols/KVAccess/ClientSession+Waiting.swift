@@ -47,7 +47,7 @@ extension ClientSession {
 
     private func refusal(of request: BlockingRequest) -> ServiceError? {
         if case .free = standing { return nil }
-        // A probe tells no more than the command itself.
+        // A probe reveals no more than its command, so checking the command suffices.
         let isAllowed = request.sources.allSatisfy { source in
             source.take.withUnsafeBytes { (try? Request($0, from: .logged)).map(mayDo) ?? false }
         }

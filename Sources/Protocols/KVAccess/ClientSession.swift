@@ -4,14 +4,15 @@ package import KVRequests
 package import KVService
 import Synchronization
 
-/// The service as one client may use it: the one place where permissions are checked, whatever the edge and the command.
+/// Wraps the service for one client, and checks permissions for all protocols and commands.
 ///
-/// An edge makes one for each connection (or request), tells it who the client proved to be, and serves the client through it
-/// alone. Transactions, sessions and requests that take effect once are looked into; a listing shows only keys that may be read.
-/// Requests are checked where they arrive, before they are sent on to another node. Where nobody is asked who they are, or
-/// the client may do everything with every key, a batch is passed on unread.
+/// A protocol server creates a session for each connection or request, and serves the client only through it. The
+/// checks also cover the requests inside transactions and retry-safe writes. Scans return only readable keys.
 ///
-/// Any thread. A change of users is seen by the next call.
+/// The receiving node checks a request before forwarding it. If login is off or the client has all permissions, batches
+/// pass without being decoded.
+///
+/// Thread-safe. A change of users applies from the next call.
 package final class ClientSession: KeyValueService {
     private struct State {
         var principal: Principal?
@@ -24,7 +25,7 @@ package final class ClientSession: KeyValueService {
     private let isForOneRequest: Bool
     private let state = Mutex(State())
 
-    /// A session of a client who has not proved anything yet; without `control` nobody is asked.
+    /// Creates an unauthenticated session; without `control`, no login is required.
     ///
     /// A session for one request remembers its first key for the slow log.
     package init(_ service: any KeyValueService, _ control: AccessControl?, isForOneRequest: Bool = false) {
@@ -33,12 +34,12 @@ package final class ClientSession: KeyValueService {
         self.control = control
     }
 
-    /// The client has proved to be this.
+    /// Sets the user that the client has authenticated as.
     package func begin(as principal: Principal?) {
         state.withLock { $0 = State(principal: principal, generation: 0) }
     }
 
-    /// What the client is, as far as the service goes.
+    /// The client's level of access.
     enum Standing {
         case free
         case locked
@@ -62,7 +63,7 @@ package final class ClientSession: KeyValueService {
         }
     }
 
-    /// Whether the client may know how many keys there are: who may read them all.
+    /// Counting keys requires permission to read all of them.
     package var mayCount: Bool {
         switch standing {
         case .free: true
@@ -71,7 +72,7 @@ package final class ClientSession: KeyValueService {
         }
     }
 
-    /// Whether the client may hear of a key or a channel.
+    /// Whether the client may read a key or a channel.
     package func mayRead(_ key: UnsafeRawBufferPointer) -> Bool {
         switch standing {
         case .free: true
@@ -80,7 +81,7 @@ package final class ClientSession: KeyValueService {
         }
     }
 
-    /// Whether the client may change a key: for a command that is several requests, and is to be refused as one.
+    /// Checks a key in advance, so that a command made of several requests can be refused as a whole.
     package func mayWrite(_ key: UnsafeRawBufferPointer) -> Bool {
         switch standing {
         case .free: true
@@ -89,13 +90,13 @@ package final class ClientSession: KeyValueService {
         }
     }
 
-    /// Whether the client may read or write a key: a script holds up its group, so it needs a reason to run there.
+    /// Whether the client may read or write a key, which a script requires because it blocks the key's group.
     package func mayUse(_ key: UnsafeRawBufferPointer) -> Bool {
         guard case .limited(let principal) = standing, principal.mayDo(.read, with: key) else { return mayWrite(key) }
         return true
     }
 
-    /// Whether there are keys that the client may write: a session takes room on every node.
+    /// Whether the client may write any key, which opening a session requires because it uses space on every node.
     private var mayWriteSomething: Bool {
         switch standing {
         case .free: true
@@ -104,22 +105,21 @@ package final class ClientSession: KeyValueService {
         }
     }
 
-    /// Whether the client must prove who it is before it is served.
+    /// Whether the client must log in before it is served.
     package var isLocked: Bool {
         guard let control, control.isRequired else { return false }
         return currentPrincipal(control) == nil
     }
 
-    /// Whether the client may administer.
     package var isAdministrator: Bool {
         guard let control, control.isRequired else { return true }
         return currentPrincipal(control)?.isAdministrator == true
     }
 
-    /// The user that the client has proved to be; nil if nobody is asked, or the proof is no longer valid.
+    /// The authenticated user; nil if there is none or the credentials are no longer valid.
     package var principal: Principal? { control.flatMap(currentPrincipal) }
 
-    /// Who the client is, for logs; `default` where nobody asked.
+    /// The user's name for logs; `default` if login is off.
     package var name: String {
         guard let control else { return "default" }
         return currentPrincipal(control)?.name ?? "default"
@@ -146,7 +146,7 @@ package final class ClientSession: KeyValueService {
         }
     }
 
-    /// Whether the client may do all that a batch asks for.
+    /// Whether every request in the batch is permitted.
     package func mayDo(_ batch: borrowing RequestBatch) -> Bool {
         switch standing {
         case .free: true
@@ -155,7 +155,6 @@ package final class ClientSession: KeyValueService {
         }
     }
 
-    /// Whether the client may have one request done.
     package func mayDo(_ request: Request) -> Bool {
         switch standing {
         case .free: true
@@ -179,7 +178,7 @@ package final class ClientSession: KeyValueService {
         }
     }
 
-    /// Whether a batch removes all keys or may name one of the cluster's own; it decodes no request.
+    /// Checks without decoding whether a batch removes all keys or might name an internal key.
     private static func mayNeedAdministrator(_ batch: borrowing RequestBatch) -> Bool {
         if batch.items.contains(where: { $0.operation == .clear || $0.operation == .clearDatabases }) { return true }
         let prefix = Database.system.prefix
@@ -200,7 +199,7 @@ package final class ClientSession: KeyValueService {
         batch.bytes.withUnsafeBytes { bytes in
             var start = 0
             while start < items.count {
-                // What joins takes effect together or not at all.
+                // Joined requests are atomic, so they are allowed or refused together.
                 var end = start + 1
                 while end < items.count, items[end].joinsPrevious { end += 1 }
                 let isAllowed = allowed[start..<end].allSatisfy { $0 }
@@ -255,7 +254,7 @@ package final class ClientSession: KeyValueService {
         _ cursor: UInt64,
         completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void
     ) {
-        // A place, not a key: what is read from there on is narrowed as every listing is.
+        // This returns only a position. A scan from there is filtered by permissions like any other.
         if isLocked {
             completion(.failure(Self.lockedError))
         } else {
@@ -291,13 +290,13 @@ package final class ClientSession: KeyValueService {
     package func status(completion: @escaping @Sendable (NodeStatus) -> Void) { service.status(completion: completion) }
 
     package func slowRequests(completion: @escaping @Sendable ([SlowRequestRecord]) -> Void) {
-        // They name keys.
+        // Slow requests reveal keys, so only administrators see them.
         if isAdministrator { service.slowRequests(completion: completion) } else { completion([]) }
     }
 
     package func noteSlow(_ request: ServedRequest) { service.noteSlow(request) }
 
-    /// Reports a slow request of this client; a session for one request knows the key by itself.
+    /// Reports a slow request; a session for one request supplies the key that it remembered.
     package func noteSlow(
         _ transport: ServedRequest.Transport,
         _ command: String,

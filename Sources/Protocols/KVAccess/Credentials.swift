@@ -2,15 +2,14 @@ import KVBase
 package import KVRequests
 package import KVService
 
-/// What an `authorization` field of HTTP or gRPC says.
+/// The contents of an `authorization` header in HTTP or gRPC.
 package enum Credentials: Sendable, Equatable {
     /// `Bearer …`: a token.
     case token(String)
     /// `Basic …`: a name and a password.
     case password(name: String, [UInt8])
 
-    /// Reads the field.
-    /// - Throws: `unauthenticated` where it is neither.
+    /// - Throws: `unauthenticated` unless the field holds valid Basic or Bearer syntax.
     package init(authorization field: String) throws(ServiceError) {
         let parts = field.split(separator: " ", maxSplits: 1)
         switch parts.first?.lowercased() {
@@ -36,9 +35,11 @@ package enum Credentials: Sendable, Equatable {
 }
 
 extension Authenticator {
-    /// The user of an `authorization` field, for a log; `unknown` where there is none, since people type passwords where names belong.
+    /// The user name to log for an `authorization` field.
+    ///
+    /// A name that does not exist becomes `unknown`, because it may be a mistyped password.
     package func knownName(inField field: String) -> String {
-        // What cannot be read is nobody's.
+        // A malformed field names no user.
         switch try? Credentials(authorization: field) {
         case .password(let name, _): knownName(name)
         case .token(let text): AccessToken(text).flatMap { control.owner(ofToken: $0.id)?.name } ?? "unknown"
@@ -46,10 +47,10 @@ extension Authenticator {
         }
     }
 
-    /// The same of a name.
+    /// Returns `name` if that user exists, or else `unknown`.
     package func knownName(_ name: String) -> String { control.user(name) == nil ? "unknown" : name }
 
-    /// Who sent an `authorization` field, where a look into memory shows it; nil where it takes `prove`, or is wrong.
+    /// Verifies an `authorization` field from memory; nil if it is wrong or needs the slow `prove`.
     package func proven(_ field: String) -> Principal? {
         switch try? Credentials(authorization: field) {
         case .password(let name, let password): provenUser(name, password: password)
@@ -58,8 +59,8 @@ extension Authenticator {
         }
     }
 
-    /// Proves who sent these credentials.
-    /// - Throws: `unauthenticated`, or `overloaded`.
+    /// Verifies the credentials and returns their user.
+    /// - Throws: `unauthenticated` or `overloaded`.
     package func prove(_ credentials: Credentials, from address: String) async throws(ServiceError) -> Principal {
         switch credentials {
         case .token(let token): try prove(token: token, from: address).get()

@@ -1,18 +1,18 @@
 import CLibCrypt
 import KVService
 
-/// Passwords under yescrypt, by the system's crypt(3): 16 MiB and tens of milliseconds for each guess.
+/// Hashes passwords with yescrypt through crypt(3), at 16 MiB and tens of milliseconds for each guess.
 ///
-/// A hash says how it was made, so that ones of other methods and costs go on being verified.
+/// A hash records its method and cost, so hashes with other settings still verify.
 package struct CryptPasswordHasher: PasswordHashing {
     private static let method = "$y$"
     private static let saltBytes = 32
-    /// The size of `struct crypt_data`, whose arrays are too long for Swift to import: exactly this, by its header.
+    /// The size of `struct crypt_data` according to crypt.h; its arrays are too long for Swift to import.
     private static let dataBytes = 32_768
 
     private let costs: UInt
 
-    /// A hasher at the method's usual costs, or at others (tests).
+    /// A cost of 0 selects the method's default; tests pass other costs.
     package init(costs: UInt = 0) { self.costs = costs }
 
     package func hash(_ password: [UInt8]) -> String? {
@@ -31,11 +31,13 @@ package struct CryptPasswordHasher: PasswordHashing {
         return isEqualInConstantTime(Array(computed.utf8), Array(hash.utf8))
     }
 
-    /// The hash by a setting, or by an earlier hash, which starts with its setting; nil where there is no such method.
+    /// Runs crypt(3); nil if it fails.
+    ///
+    /// An existing hash also works as `setting`, because it starts with its setting.
     private func compute(_ password: [UInt8], _ setting: [CChar]) -> String? {
         guard !password.contains(0), password.count <= AccessLimits.passwordBytesMax else { return nil }
         let phrase = password.map { CChar(bitPattern: $0) } + [0]
-        // crypt(3) erases what it wrote of secrets.
+        // crypt(3) erases the secrets in this scratch space itself.
         var data = [UInt8](repeating: 0, count: Self.dataBytes)
         return data.withUnsafeMutableBytes { data in
             crypt_rn(phrase, setting, data.baseAddress, CInt(data.count)).map { String(cString: $0) }

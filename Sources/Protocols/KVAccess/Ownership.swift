@@ -4,15 +4,15 @@ import KVRequests
 
 /// Keeps each user's idempotency keys and session numbers apart from those of other users.
 ///
-/// They are hashed with the user's name (SHA-256), so nobody can construct one that collides with another user's. On a cluster
-/// without log-ins everybody is `default`, whose keys and numbers are logged unchanged.
+/// They are hashed with the user's name (SHA-256), so nobody can construct one that collides with another user's. On a
+/// cluster without log-ins everybody is `default`, whose keys and numbers are logged unchanged.
 package enum Ownership {
-    /// A user's token, as the log has it.
+    /// The form of a user's idempotency key that is stored in the log.
     package static func token(_ token: [UInt8], of user: String) -> [UInt8] {
         user == "default" ? token : digest(of: user, token)
     }
 
-    /// A user's session, as the log has it; never 0.
+    /// The form of a user's session number that is stored in the log; never 0.
     package static func session(_ number: UInt64, of user: String) -> UInt64 {
         guard user != "default" else { return number }
         var bytes: [UInt8] = []
@@ -27,7 +27,7 @@ package enum Ownership {
 }
 
 extension ShardRequest {
-    /// The same request about the user's own session.
+    /// The request with its session number mapped into the user's namespace.
     func owned(by user: String) -> ShardRequest {
         switch self {
         case .openSession(let number, let life):

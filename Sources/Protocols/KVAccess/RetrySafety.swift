@@ -1,15 +1,14 @@
 package import KVRequests
 
-/// What makes a write take effect once however often it is sent, as fields of HTTP and gRPC say it.
+/// The HTTP or gRPC headers that make a retried write take effect only once.
 package enum RetrySafety: Equatable, Sendable {
     case none
     /// `Kv-Session: 42` and `Kv-Sequence: 7`, or `7/5` where 5 is the lowest that the client still waits for.
     case session(SessionStamp)
-    /// `Idempotency-Key: …`, for a day.
+    /// `Idempotency-Key: …`, which is remembered for a day.
     case token([UInt8])
 
-    /// Reads the fields.
-    /// - Throws: `badRequest` for fields that are none, or both kinds at once.
+    /// - Throws: `badRequest` if a field is malformed, or if both a session and a token are given.
     package init(session: String?, sequence: String?, token: String?) throws(ServiceError) {
         if let token {
             guard session == nil, sequence == nil else {
@@ -35,8 +34,7 @@ package enum RetrySafety: Equatable, Sendable {
         }
     }
 
-    /// By a token.
-    /// - Throws: `badRequest` where it is empty or too long.
+    /// - Throws: `badRequest` if the token is empty or too long.
     package init(token bytes: [UInt8]) throws(ServiceError) {
         guard (1...SessionLimits.tokenBytesMax).contains(bytes.count) else {
             throw ServiceError(.badRequest, "Idempotency-Key must have 1 to \(SessionLimits.tokenBytesMax) bytes")

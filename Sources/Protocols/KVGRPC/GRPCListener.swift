@@ -13,14 +13,13 @@ import Synchronization
 
 /// Serves kv.v1.KV, the standard health service and reflection over gRPC on one address.
 ///
-/// `run` listens and returns after a graceful shutdown. It decodes, calls the service and encodes; it holds no data. Several event loops take
-/// turns in accepting connections, and each has a server of the library: all of a call, its task included, runs on the loop of its
-/// connection and costs no change of threads.
+/// Several event loops take turns accepting connections, and each loop runs its own grpc-swift server. A call and its
+/// task stay on their connection's loop, which avoids thread switches.
 package final class GRPCListener: Sendable {
     private typealias Server = GRPCServer<HTTP2ServerTransport.Custom<LoopListenerFactory>>
 
     private struct State {
-        /// Those whose channels listen: before that the library cannot stop one without an error.
+        /// The servers that are already listening; stopping one any earlier is an error in grpc-swift.
         var listening: [Server] = []
         var isStopped = false
     }
@@ -34,7 +33,7 @@ package final class GRPCListener: Sendable {
     private let state = Mutex(State())
     private let unexpectedTLS: UnexpectedTLS.Notice
 
-    /// A server that is not listening yet; `onListening` hears the address (the port is the system's choice where `port` is 0).
+    /// `onListening` receives the bound address; if `port` is 0, the system picks the port.
     package init(
         service: any KeyValueService,
         authenticator: Authenticator? = nil,
@@ -55,8 +54,8 @@ package final class GRPCListener: Sendable {
         self.onListening = onListening
     }
 
-    /// Listens and serves until `stop`, or until the task is cancelled.
-    /// - Throws: what the system says where it cannot listen.
+    /// Listens and serves until `stop` is called or the task is cancelled.
+    /// - Throws: the system's error if the address cannot be bound.
     package func run() async throws {
         let socket = try await SharedSocket(listeningOn: host, port, for: loops.count, by: loops[0])
         let services: [any RegistrableRPCService] = [server, HealthService(server), ReflectionService(server)]
@@ -84,7 +83,7 @@ package final class GRPCListener: Sendable {
         await listening
     }
 
-    /// Waits until a server's channel listens, or never will; where all were to stop meanwhile, it is its turn.
+    /// Waits until the server listens or fails, and stops it if `stop` was called in the meantime.
     private func noteListening(_ server: Server) async {
         _ = await server.transport.listeningAddress
         let isStopped = state.withLock { state in
@@ -94,10 +93,12 @@ package final class GRPCListener: Sendable {
         if isStopped { server.beginGracefulShutdown() }
     }
 
-    /// Changes how many connections may be open at once; those that are stay.
+    /// Changes the connection limit without closing open connections.
     package func limitConnections(to count: Int) { gate.limit(to: count) }
 
-    /// Takes no more calls; what is not answered after the settings' deadline is cut off by whoever cancels `run`.
+    /// Stops accepting calls.
+    ///
+    /// To end calls that outlast `stopDeadline`, the caller must cancel `run`.
     package func stop() {
         let servers = state.withLock { state in
             state.isStopped = true
@@ -147,7 +148,7 @@ package final class GRPCListener: Sendable {
         config.http2.maxConcurrentStreams = settings.streamsMax
         config.http2.targetWindowSize = settings.windowBytes
         config.connection.maxIdleTime = settings.idleTimeout
-        // A connection that is to end and does not answer ends by this.
+        // Closes connections whose clients ignore the request to shut down.
         config.connection.maxGraceTime = settings.stopDeadline
         config.connection.keepalive.time = settings.keepaliveInterval
         config.connection.keepalive.timeout = settings.keepaliveTimeout
@@ -174,12 +175,12 @@ package final class GRPCListener: Sendable {
     }
 }
 
-/// Makes the listening channel of one loop: our own limits and TLS, gRPC's protocol.
+/// Creates one event loop's listening channel, with our connection limits and TLS.
 struct LoopListenerFactory: HTTP2ServerTransport.ListenerFactory {
     let loop: any EventLoop
-    /// Which of the gate's doors it has.
+    /// This loop's index in the `ConnectionGate`.
     let number: Int
-    /// The socket that it accepts from.
+    /// The listening socket.
     let descriptor: CInt
     let settings: GRPCSettings
     let gate: ConnectionGate
@@ -194,7 +195,7 @@ struct LoopListenerFactory: HTTP2ServerTransport.ListenerFactory {
         connectionConfigurator: HTTP2ServerTransport.ConnectionConfigurator
     ) async throws -> NIOAsyncChannel<HTTP2ServerTransport.ConnectionConfigurator.ConnectionChannel, Never> {
         let channel = try await ServerBootstrap(group: loop)
-            // The next one is for another loop.
+            // Leaves the next connection to another loop.
             .serverChannelOption(.maxMessagesPerRead, value: 1)
             .serverChannelInitializer { [gate, number, logger] channel in
                 listenerConfigurator.configure(channel: channel)
@@ -207,7 +208,7 @@ struct LoopListenerFactory: HTTP2ServerTransport.ListenerFactory {
         return channel
     }
 
-    /// Puts TLS, where it is on, and gRPC on a connection.
+    /// Adds the TLS handler, if enabled, and the gRPC handlers to a new connection.
     private func adopt(
         _ channel: any Channel,
         _ configurator: HTTP2ServerTransport.ConnectionConfigurator

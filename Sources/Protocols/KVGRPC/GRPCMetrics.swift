@@ -3,9 +3,9 @@ import KVRequests
 import KVTelemetry
 import Synchronization
 
-/// The instruments of answered calls.
+/// Counters and latency histograms for finished calls.
 final class GRPCMetrics: Sendable {
-    /// What kv_operations_total counts.
+    /// The `operation` label of kv_operations_total.
     enum Operation: String, CaseIterable {
         case get
         case put
@@ -30,7 +30,7 @@ final class GRPCMetrics: Sendable {
     private let registry: MetricRegistry
     private let cache = Mutex<[Key: Instruments]>([:])
     private let operations: [Operation: OperationMetrics]
-    /// By the error's reason.
+    /// Keyed by the error's reason.
     private let rejects: [String: Counter]
 
     init(_ registry: MetricRegistry) {
@@ -47,7 +47,7 @@ final class GRPCMetrics: Sendable {
         )
     }
 
-    /// Counts a call; `failure` is nil where it went well.
+    /// Counts a call; `failure` is nil if it succeeded.
     func record(_ method: GRPCMethod, _ failure: GRPCFailure?, nanoseconds: UInt64) {
         guard registry.countsRequests else { return }
         let code = failure.map { Status.Code($0.code) } ?? .ok
@@ -75,7 +75,7 @@ final class GRPCMetrics: Sendable {
         }
     }
 
-    /// Counts an operation, of a call of its own or of a pipeline.
+    /// Counts an operation, whether it came as a call or inside a pipeline.
     func record(_ operation: Operation, _ outcome: OperationOutcome, nanoseconds: UInt64) {
         guard registry.countsRequests else { return }
         operations[operation]?.record(outcome, nanoseconds: nanoseconds)
@@ -86,7 +86,7 @@ final class GRPCMetrics: Sendable {
 }
 
 extension GRPCFailure {
-    /// How kv_operations_total calls it.
+    /// The `outcome` label of kv_operations_total.
     var outcome: OperationOutcome {
         switch reason {
         case "CONDITION_FAILED": .conditionFailed
@@ -96,7 +96,7 @@ extension GRPCFailure {
     }
 }
 
-/// The calls that are served, as metrics and logs know them.
+/// The served methods, with their names for metrics and logs.
 enum GRPCMethod: String, CaseIterable {
     case get = "Get"
     case put = "Put"
@@ -139,7 +139,7 @@ enum GRPCMethod: String, CaseIterable {
         }
     }
 
-    /// What one call of it is, where it is one operation.
+    /// The method's operation; nil unless each call is exactly one operation.
     var operation: GRPCMetrics.Operation? {
         switch self {
         case .get, .readElements: .get
@@ -152,10 +152,10 @@ enum GRPCMethod: String, CaseIterable {
         }
     }
 
-    /// Whether everybody may call it, as with `/readyz`.
+    /// Whether the method needs no login, like `/readyz`.
     var isOpen: Bool { self == .check || self == .watch }
 
-    /// Whether a call can last long without being slow.
+    /// Whether the method streams, so that a long call does not count as slow.
     var isStream: Bool {
         switch self {
         case .watch, .watchChanges, .pipeline, .scan, .reflection: true
@@ -163,7 +163,6 @@ enum GRPCMethod: String, CaseIterable {
         }
     }
 
-    /// Whether it may change something.
     var isWrite: Bool {
         switch self {
         case .put, .delete, .increment, .batch, .pipeline, .openSession, .keepSession, .endSession: true

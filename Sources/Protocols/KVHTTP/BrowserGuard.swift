@@ -3,16 +3,17 @@ import Hummingbird
 import KVRequests
 import NIOCore
 
-/// Keeps pages of other sites from using a visitor's browser to read or change anything. docs/operations/threat-model.md
+/// Keeps other sites from reading or changing data through a visitor's browser (docs/operations/threat-model.md).
 ///
-/// Requests of other programs, and of the origins in `http.cors_origins`, are not checked. A browser sends `Sec-Fetch-Site`
-/// only over HTTPS and to loopback addresses, so each rule also has a form that works without that header.
+/// Requests of other programs, and of the origins in `http.cors_origins`, are not checked. A browser sends
+/// `Sec-Fetch-Site` only over HTTPS and to loopback addresses, so each rule also has a form that works without that
+/// header.
 struct BrowserGuard {
     /// A link on another site may lead to these paths: they change nothing and reveal no key.
     private static let linkablePaths = HTTPServerContext.openPaths.union(["/", "/status", "/metrics", "/openapi.json"])
     /// These paths write although their method is GET.
     private static let writingPaths: Set<String> = ["/put", "/delete"]
-    /// If a browser shows a stored value, that value can run nothing.
+    /// Keeps a stored value from running scripts if a browser displays it.
     private static let dataPolicy = "default-src 'none'; frame-ancestors 'none'; sandbox"
 
     private let crossOrigin: CrossOrigin
@@ -33,7 +34,7 @@ struct BrowserGuard {
         case "same-origin", "none": return
         case nil:
             if isWrite { try checkWriter(request, path: path) }
-            // A rebound name gets neither a valid certificate nor the user's credentials.
+            // With TLS or login, DNS rebinding fails anyway: the attacker's name gets no certificate or credentials.
             if !isEncrypted, !isLoginRequired { try checkHost(request) }
         default:
             let isLink = request.headers[.fetchDestination] == "document" && Self.linkablePaths.contains(path)
@@ -60,7 +61,7 @@ struct BrowserGuard {
 
     private func checkWriter(_ request: Request, path: String) throws(HTTPFailure) {
         guard let origin = request.headers[.origin] else {
-            // Browsers name the origin of every other method.
+            // Browsers send `Origin` with all methods except GET and HEAD.
             guard Self.writingPaths.contains(path) else { return }
             throw Self.refusal("a browser cannot use \(path), since any page could link to it; use /v1/kv/{key}")
         }
@@ -95,7 +96,7 @@ struct BrowserGuard {
 }
 
 extension Request {
-    /// Whether the request has one of the marks of a web browser.
+    /// Whether the request has a header that identifies a web browser.
     var isFromBrowser: Bool {
         headers[.origin] != nil || headers[.fetchSite] != nil
             || headers[.userAgent].map(BrowserGuard.isBrowser) == true

@@ -1,7 +1,7 @@
 import HTTPTypes
 import Hummingbird
 
-/// Which pages of other sites may call this listener from a browser (CORS): none, unless configured.
+/// The CORS policy; by default, no other origin is allowed.
 struct CrossOrigin {
     /// The origins, such as `https://app.example.com`; `*` is any.
     private let origins: Set<String>
@@ -10,10 +10,10 @@ struct CrossOrigin {
 
     /// Whether pages of other sites may call at all.
     var isOpen: Bool { !origins.isEmpty }
-    /// What `Vary` says then: caches must not give one site's answer to another.
+    /// The `Vary` value with CORS, which keeps caches from serving one origin's response to another.
     static let varies = "Origin"
 
-    /// The answer to a browser that asks before it sends (`OPTIONS` with `Access-Control-Request-Method`); nil for anything else.
+    /// The response to an allowed CORS preflight request; nil for any other request.
     func preflight(_ request: Request) -> Response? {
         guard request.method == .options, allowed(request) != nil,
             request.headers[.accessControlRequestMethod] != nil
@@ -29,10 +29,10 @@ struct CrossOrigin {
         )
     }
 
-    /// Whether the settings let the page behind this request in.
+    /// Whether the request's origin is allowed.
     func admits(_ request: Request) -> Bool { origins.contains("*") || allowed(request) != nil }
 
-    /// Lets the browser show an answer to the page that asked.
+    /// Adds the CORS headers to a response.
     func mark(_ response: inout Response, to request: Request) {
         guard isOpen else { return }
         response.headers[.vary] = Self.varies
@@ -42,7 +42,7 @@ struct CrossOrigin {
             "etag, kv-expires-at, kv-type, location, retry-after, x-request-id"
     }
 
-    /// What `Access-Control-Allow-Origin` says to this request.
+    /// The value of `Access-Control-Allow-Origin` for this request.
     private func allowed(_ request: Request) -> String? {
         guard let origin = request.headers[.origin] else { return nil }
         if origins.contains("*") { return "*" }

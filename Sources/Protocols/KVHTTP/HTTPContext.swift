@@ -2,7 +2,7 @@ import Hummingbird
 import Logging
 import NIOCore
 
-/// What a request comes with.
+/// Hummingbird's per-request context, with the connection's channel.
 struct HTTPContext: RequestContext {
     var coreContext: CoreRequestContextStorage
     /// The connection; nil for a forwarded request.

@@ -3,7 +3,7 @@ import KVRequests
 import KVTelemetry
 import Synchronization
 
-/// The routes as metrics know them; keys are never labels.
+/// The route patterns that label metrics, so that keys never become labels.
 enum Endpoint: String, CaseIterable {
     case key = "/v1/kv/{key}"
     case increment = "/v1/kv/{key}/increment"
@@ -49,7 +49,7 @@ enum Endpoint: String, CaseIterable {
     case unknown
 }
 
-/// The instruments of answered requests, kept by route, method and status.
+/// Counters and latency histograms for answered requests, by route, method and status.
 final class HTTPMetrics: Sendable {
     private struct Key: Hashable {
         var endpoint: Endpoint
@@ -66,7 +66,7 @@ final class HTTPMetrics: Sendable {
     private let registry: MetricRegistry
     private let cache = Mutex<[Key: Instruments]>([:])
     private let operations: [String: OperationMetrics]
-    /// By the error's code.
+    /// Keyed by error code.
     private let rejects: [String: Counter]
 
     init(_ registry: MetricRegistry) {
@@ -83,12 +83,12 @@ final class HTTPMetrics: Sendable {
         )
     }
 
-    /// Counts a request that was answered with an error of the service; the edge's own (404, 405, …) are seen by their status.
+    /// Counts an error of the service; HTTP's own errors, such as 405, are counted only by status.
     func reject(_ code: String) { rejects[code]?.add() }
 
     /// Counts a request.
     ///
-    /// Methods that no route knows are one label, so that clients cannot make new ones.
+    /// Unknown methods share one label, so that clients cannot create new series.
     func record(_ endpoint: Endpoint, _ method: HTTPRequest.Method, _ status: HTTPResponse.Status, nanoseconds: UInt64)
     {
         guard registry.countsRequests else { return }

@@ -11,10 +11,9 @@ package import NIOCore
 import ServiceLifecycle
 import Synchronization
 
-/// Serves the HTTP interface on one address: keys, listings, status, health, metrics.
+/// Serves the HTTP API on one address.
 ///
-/// A `Service`: `run` listens and returns after a graceful shutdown, when open requests are answered. It decodes, calls the service
-/// and encodes; it holds no data.
+/// After a graceful shutdown, `run` returns once the open requests are answered.
 package struct HTTPServer: Service {
     /// Takes the encoded response to a forwarded request.
     package typealias RelayCompletion = @Sendable (Result<[UInt8], ServiceError>) -> Void
@@ -30,7 +29,7 @@ package struct HTTPServer: Service {
     private let onListening: @Sendable (SocketAddress) -> Void
     private let connectionsMax: ConnectionBound.Maximum
 
-    /// A server that is not listening yet; `onListening` hears the address (the port is the system's choice where `port` is 0).
+    /// `onListening` receives the bound address; if `port` is 0, the system picks the port.
     package init(
         service: any KeyValueService,
         admin: (any AdminService)? = nil,
@@ -71,7 +70,7 @@ package struct HTTPServer: Service {
         connectionsMax = ConnectionBound.Maximum(settings.connectionsMax)
     }
 
-    /// Changes how many connections may be open at once; those that are stay.
+    /// Changes the connection limit without closing open connections.
     package func limitConnections(to count: Int) { connectionsMax.count.store(count, ordering: .relaxed) }
 
     /// Answers an administrator's request that another node has forwarded.
@@ -88,12 +87,12 @@ package struct HTTPServer: Service {
     }
 
     /// Listens and serves until a graceful shutdown or cancellation.
-    /// - Throws: what the system says where it cannot listen.
+    /// - Throws: the system's error if the address cannot be bound.
     package func run() async throws {
         try await application.run()
     }
 
-    /// The server as Hummingbird's tests take it.
+    /// The Hummingbird application, which tests also use directly.
     var application: Application<HTTPServerContext> {
         Application(
             responder: server,
@@ -105,7 +104,7 @@ package struct HTTPServer: Service {
             ),
             onServerRunning: { [onListening, logger, server] channel in
                 let failures = server.registry.counter(.rejectedTotal, "http", "accept")
-                // Where this fails, the listener is closed already.
+                // This fails only if the listener has already closed.
                 try? await AcceptPause.add(to: channel, logger, failures, for: .operators).get()
                 guard let address = channel.localAddress else { return }
                 logger.info("serving HTTP", metadata: .keys([.address: "\(address)"]))

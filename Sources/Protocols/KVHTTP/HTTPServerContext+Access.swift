@@ -7,13 +7,13 @@ import KVTelemetry
 import Logging
 import NIOCore
 
-// Who asks, and whether they may: before any route runs.
+// Authentication and authorization, which precede every route.
 
 extension HTTPServerContext {
-    /// What everybody may ask: load balancers have no password.
+    /// These paths need no login, because load balancers have no credentials.
     static let openPaths: Set<String> = ["/livez", "/readyz", "/healthz"]
 
-    /// Runs the request's route as its client may use it.
+    /// Runs the request's route with its client's permissions.
     func authorized(
         _ request: Request,
         _ context: HTTPContext,
@@ -21,7 +21,7 @@ extension HTTPServerContext {
         _ endpoint: inout Endpoint
     ) async throws(HTTPFailure) -> Response {
         if let response = crossOrigin.preflight(request) { return response }
-        // The very path that is routed by, whatever form the target has: nothing may pass for another here.
+        // Checks the same parsed path that routing uses, so that no spelling of a target can bypass the check.
         let target = try Target(request.head.path ?? "/")
         let path = String(target.path)
         try browsers.check(request, path: path, isLoginRequired: authenticator?.control.isRequired == true)
@@ -58,14 +58,14 @@ extension HTTPServerContext {
             }
         }
         server.service = session
-        // Who removes itself is nobody afterwards.
+        // Saves the name now, because the request may delete its own user.
         server.user = session.name
         server.requestID = requestID
         if path.hasPrefix("/admin/") {
             let address = context.channel?.remoteAddress?.ipAddress ?? "?"
             server.adminCall = AdminCall(address: address, principal: proven)
         }
-        // HEAD of a page is GET without what it says; a key has one of its own, which reads no value.
+        // HEAD runs as GET without the body, except for keys, whose HEAD route avoids reading the value.
         let isHead = request.method == .head && !path.hasPrefix("/v1/kv/")
         let request = isHead ? request.asking(.get) : request
         let result: Result<Response, HTTPFailure>
@@ -75,7 +75,7 @@ extension HTTPServerContext {
             {
                 throw refused(ServiceError(.permissionDenied, "only administrators may use this route"), request)
             }
-            // Taken for the whole, a part would replace it (RFC 9110, 14.4).
+            // Ignoring the header would replace the whole value with a fragment (RFC 9110, 14.4).
             if request.method == .put, request.headers[.contentRange] != nil {
                 throw .badRequest("Content-Range is not supported: PUT replaces the whole value, so send all of it")
             }
@@ -92,7 +92,7 @@ extension HTTPServerContext {
         return isHead ? Response(status: response.status, headers: response.headers) : response
     }
 
-    /// Where a user changes its own password, the one thing there that is not for administrators alone.
+    /// The path for changing one's own password, which is the only `/admin` route open to ordinary users.
     static func passwordPath(_ name: String) -> String { "\(Endpoint.users.rawValue)/\(name)/password" }
 
     private func principal(
@@ -111,7 +111,7 @@ extension HTTPServerContext {
         }
     }
 
-    /// The refusal of a request whose body is not worth reading.
+    /// Refuses a request without reading its body.
     private func refused(_ error: ServiceError, _ request: Request) -> HTTPFailure {
         var failure = HTTPFailure(error)
         let length = request.headers[.contentLength].flatMap { Int($0) } ?? 0
@@ -121,7 +121,7 @@ extension HTTPServerContext {
 }
 
 extension Request {
-    /// The same request by another method.
+    /// A copy of the request with another method.
     fileprivate func asking(_ method: HTTPRequest.Method) -> Request {
         var head = head
         head.method = method

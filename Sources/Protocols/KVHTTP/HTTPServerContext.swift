@@ -9,25 +9,25 @@ import KVTelemetry
 import Logging
 import NIOCore
 
-/// Answers requests: finds the route, runs it, and gives every failure its one shape.
+/// Routes requests, and converts failures to JSON errors.
 struct HTTPServerContext: HTTPResponder {
     typealias Context = HTTPContext
 
-    /// The service; within a request, as its client may use it.
+    /// Within a request, this is the client's session, which checks permissions.
     var service: any KeyValueService
-    /// Who finds out whether clients are who they say; nil where nobody is asked.
+    /// Nil if this server never requires a login.
     let authenticator: Authenticator?
-    /// Who changes users; nil where nobody can.
+    /// Nil if this server cannot change users.
     let users: (any AccessAdministration)?
-    /// Within a request: its client's name; `default` where nobody is asked.
+    /// The current request's user; `default` if login is off.
     var user = "default"
-    /// Within a request: its id.
+    /// The current request's id.
     var requestID = ""
-    /// Within a request: whether its client may see what concerns operators.
+    /// Whether the current request's client may see operational details.
     var isKnown = true
-    /// Within a request under `/admin`: its record.
+    /// The audit record of the current request, if it is under `/admin`.
     var adminCall: AdminCall?
-    /// Reaches other nodes; nil if the server stands alone.
+    /// Forwards requests to other nodes; nil if forwarding is unavailable.
     var relay: HTTPServer.Relay?
     let admin: (any AdminService)?
     let backup: (any BackupService)?
@@ -40,11 +40,11 @@ struct HTTPServerContext: HTTPResponder {
     let scrapes: ScrapeCache
     let crossOrigin: CrossOrigin
     let browsers: BrowserGuard
-    /// The bodies that are being read.
+    /// The memory budget for request bodies that are being read.
     let bodies: ByteBudget
     let logger: Logger
 
-    /// What every answer says to caches: the next write makes a value old, and a 404 too.
+    /// No response may be cached, because any write can invalidate a value or a 404.
     static let cacheControl = "no-store"
 
     init(
@@ -168,7 +168,7 @@ struct HTTPServerContext: HTTPResponder {
         }
     }
 
-    /// A key from its place in the path, percent-decoded once.
+    /// Percent-decodes a key from the path, exactly once.
     func key(_ raw: Substring) throws(HTTPFailure) -> [UInt8] {
         guard let key = percentDecoded(raw.utf8) else {
             throw .badRequest("invalid percent escape in the key '\(raw)'")
@@ -181,7 +181,7 @@ struct HTTPServerContext: HTTPResponder {
         return key
     }
 
-    /// 405 with what a route takes; where that is GET, HEAD is too.
+    /// A 405 that lists the allowed methods; GET implies HEAD.
     func notAllowed(_ methods: String) -> HTTPFailure {
         let methods = methods.contains("HEAD") ? methods : methods.replacing("GET", with: "GET, HEAD")
         var failure = HTTPFailure(.methodNotAllowed, "method_not_allowed", "method not allowed; use \(methods)")
@@ -222,15 +222,15 @@ struct HTTPServerContext: HTTPResponder {
     func failure(_ failure: HTTPFailure, _ requestID: String) -> Response {
         var response = json(failure.status, failure.json(requestID: requestID))
         for (name, value) in failure.headers { response.headers[name] = value }
-        // `LingeringClose` ends the connection behind it.
+        // `LingeringClose` closes the connection after this response.
         if failure.closesConnection { response.headers[.connection] = "close" }
         return response
     }
 
-    /// The client's `X-Request-Id` where it is one, else one of our own.
+    /// The client's `X-Request-Id` if it is valid, or else a generated id.
     private static func requestID(_ request: Request) -> String {
         if let given = request.headers[.requestID], RequestID.isOne(given) { return given }
-        // Not the logger's: a handler that keeps no metadata has none.
+        // The logger's request id is unusable, because a log handler may discard metadata.
         return RequestID.make()
     }
 }
@@ -239,7 +239,7 @@ extension HTTPField.Name {
     /// `X-Request-Id`, which clients and proxies send to find a request in logs.
     static let requestID = field("x-request-id")
 
-    /// A field's name that is known to be one.
+    /// Creates a header name from a constant that must be valid.
     static func field(_ name: String) -> HTTPField.Name {
         guard let name = HTTPField.Name(name) else { preconditionFailure("'\(name)' is not a valid header name") }
         return name

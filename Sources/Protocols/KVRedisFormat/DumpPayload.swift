@@ -22,7 +22,7 @@ package struct DumpPayload: Equatable, Sendable {
         }
     }
 
-    /// Each element counts as this many bytes more than it has, which bounds the number of elements too.
+    /// The overhead counted for each element, so that the size limit also bounds the number of elements.
     package static let bytesPerElement = 32
     /// The largest value that is decoded by default.
     package static let bytesMax = Limits.valueBytesMax + bytesPerElement
@@ -36,7 +36,7 @@ package struct DumpPayload: Equatable, Sendable {
         self.elements = elements
     }
 
-    /// Verifies the checksum at the end of a payload, and returns what comes before it.
+    /// Verifies the checksum at the end of a payload, and returns the body and the version.
     static func verified(_ payload: [UInt8]) throws(Failure) -> (body: [UInt8], version: RDBVersion) {
         var check = PayloadCheck()
         check.add(payload[...])

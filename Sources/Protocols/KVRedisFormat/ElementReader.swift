@@ -8,7 +8,7 @@ struct ElementReader {
     private var unitsLeft: UInt64
     private var block: PackedEntries?
     private var stream: StreamReader?
-    /// The expiries of plain fields count from this moment.
+    /// The base time to which the expiries of unpacked hash fields are relative.
     private var firstExpiry: UInt64 = 0
 
     init(_ type: RedisType, stored: RDBValueType, _ input: inout RDBInput) throws(RDBError) {

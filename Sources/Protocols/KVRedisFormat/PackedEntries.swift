@@ -18,7 +18,7 @@ struct PackedEntries {
 
     private let encoding: Encoding
     private var rest: ArraySlice<UInt8>
-    /// Where the block ends in the input, for errors.
+    /// The input offset of the block's end, for error messages.
     private let offset: UInt64
     /// The number of entries that the header states; nil if there are too many for its field.
     private var statedCount: UInt64?
@@ -101,7 +101,7 @@ struct PackedEntries {
         return entry
     }
 
-    /// The size of a listpack's entry takes 7 bits a byte.
+    /// The bytes needed to store a listpack entry's size, at 7 bits per byte.
     static func widthOfSize(_ size: Int) -> Int { (Int.bitWidth - size.leadingZeroBitCount + 6) / 7 }
 
     /// Whether Redis 7 puts a zero byte before this size, while Redis 8.8 and Valkey 9.1 start it with 0x7f.

@@ -29,7 +29,7 @@ package enum RDBFormat {
     static let payloadFooterBytes = 10
     /// The latest expiry of a hash's field, in milliseconds since 1970.
     static let fieldExpiryMax: UInt64 = (1 << 48) - 1
-    /// The latest one that HPEXPIREAT takes in Redis and in this store, in the year 4199; Valkey has no such limit.
+    /// The latest expiry that HPEXPIREAT accepts in Redis and kv, in the year 4199; Valkey has no such limit.
     static let settableFieldExpiryMax: Int64 = (1 << 46) - 1
 
     /// Whether `head` is the beginning of an RDB file; nil if more bytes are needed to tell.

@@ -61,7 +61,7 @@ package enum RDBItem: Equatable, Sendable {
     case moduleValue(RedisKey, type: String)
     /// A value of Redis's array type.
     case array(RedisKey)
-    /// Something that belongs to the key before this item, but not to its value here.
+    /// Extra data of the preceding key that kv cannot store.
     case attachment(RedisKey, RDBAttachment)
     /// A key with a string over `RDBFormat.stringBytesMax`; this replaces the remaining parts of its value.
     case tooLarge(RedisKey)
@@ -77,7 +77,7 @@ package enum RDBAttachment: Sendable {
     case idempotencyIDs
 }
 
-/// The signs in a file that it holds only a part of the data.
+/// Indicates whether an RDB file holds only part of the source's data.
 package struct RDBOrigin: Equatable, Sendable {
     /// Servers before Redis 7.4 and Valkey 8 leave no sign of this.
     package var isClusterNode = false

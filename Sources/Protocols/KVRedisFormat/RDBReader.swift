@@ -130,7 +130,7 @@ package struct RDBReader {
         return type
     }
 
-    /// Opens a value, or skips it and returns the item that says so.
+    /// Starts reading a value; an unsupported value is skipped and reported as an item.
     private mutating func beginValue(of key: RedisKey, _ stored: RDBValueType) throws(RDBError) -> RDBItem? {
         if let type = stored.type {
             open = OpenValue(key: key, elements: try ElementReader(type, stored: stored, &input))
@@ -172,7 +172,7 @@ package struct RDBReader {
         return part.elements.isEmpty ? nil : .part(part)
     }
 
-    /// Times before 1970 have passed like any other, but 0 would mean "never".
+    /// Clamps an expiry to at least 1, which is in the past, because 0 would mean "never".
     private static func moment(_ milliseconds: Int64) -> UInt64 { UInt64(max(1, milliseconds)) }
 
     /// The name in a library's first line, which reads `#!lua name=…`.

@@ -9,7 +9,7 @@ struct StreamWriter {
     private var entries: [(id: StreamID, fields: [Name])] = []
     private var state = (lastID: StreamID.zero, lastDeletedID: StreamID.zero, addedCount: Int64(0))
     private var groups: [(name: Name, lastID: StreamID, readCount: Int64?)] = []
-    /// By the group's name.
+    /// Keyed by group name.
     private var consumers: [Name: [(name: Name, seenAt: Int64, activeAt: Int64)]] = [:]
     private var pending: [Name: [(id: StreamID, consumer: Name, deliveredAt: Int64, deliveries: Int64)]] = [:]
 

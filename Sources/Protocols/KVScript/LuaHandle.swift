@@ -2,12 +2,12 @@ import CLua
 
 /// One Lua state.
 ///
-/// SAFETY: the handle owns `state`. Every pointer in a job outlives `kv_lua_run`, which keeps none of them. The callback never
-/// calls Lua, so no `longjmp` crosses a Swift frame.
+/// SAFETY: the handle owns `state`. Every pointer in a job outlives `kv_lua_run`, which keeps none of them. The
+/// callback never calls Lua, so no `longjmp` crosses a Swift frame.
 /// SENDABLE: `ScriptEngine` lends it to one thread at a time.
 final class LuaHandle: @unchecked Sendable {
     private let state: OpaquePointer
-    /// The words of the running job.
+    /// The running job's arguments, concatenated.
     private var bytes: [UInt8] = []
     private var sizes: [Int] = []
 

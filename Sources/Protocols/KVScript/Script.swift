@@ -3,14 +3,14 @@ package struct Script: Sendable {
     package let source: [UInt8]
     /// Identifies the source, so that it is compiled only once for each Lua state.
     package let digest: [UInt8]
-    /// Whether it registers functions instead of returning a result.
+    /// Whether the source registers functions instead of returning a result.
     package let isLibrary: Bool
 
     package init(_ source: [UInt8], digest: String, isLibrary: Bool = false) {
         (self.source, self.digest, self.isLibrary) = (source, Array(digest.utf8), isLibrary)
     }
 
-    /// Its name in error messages.
+    /// The script's name in error messages.
     package var name: String { isLibrary ? "user_function" : "user_script" }
 }
 
@@ -32,7 +32,7 @@ package struct ScriptJob {
     package var arguments: [[UInt8]] = []
     /// The protocol of the result.
     package var isRESP3 = false
-    /// Determines the numbers of `math.random`.
+    /// The seed of `math.random`.
     package var seed: UInt64 = 0
     package var limits = ScriptLimits.brief
 
@@ -43,13 +43,13 @@ package struct ScriptJob {
 package struct ScriptLimits: Sendable {
     /// An instruction of Lua is one step, and library functions count in proportion to their work.
     package var stepsMax: Int
-    /// Processor time, for the work that Lua does within one instruction.
+    /// Limits processor time, because a single Lua instruction can take long.
     package var millisecondsMax: Int
     /// Includes garbage that is not collected yet.
     package var bytesMax = 128 << 20
     package var replyBytesMax = 16 << 20
 
-    /// For an event loop, which must get back to its heartbeats.
+    /// For a script on an event loop, which must not delay heartbeats.
     package static let brief = ScriptLimits(stepsMax: 2_000_000, millisecondsMax: 250)
     /// For a worker thread.
     package static let full = ScriptLimits(stepsMax: 50_000_000, millisecondsMax: 2_000)
@@ -57,7 +57,6 @@ package struct ScriptLimits: Sendable {
     package static let cancellable = ScriptLimits(stepsMax: .max, millisecondsMax: 30_000)
 }
 
-/// The end of a run.
 package enum ScriptResult: Equatable, Sendable {
     /// The result in RESP.
     case returned([UInt8])
@@ -70,7 +69,7 @@ package enum ScriptResult: Equatable, Sendable {
     case exceeded(ScriptResource, line: Int)
 }
 
-/// Something of which `ScriptLimits` allows only so much.
+/// A resource that `ScriptLimits` restricts.
 package enum ScriptResource: Sendable {
     case steps
     case time

@@ -18,7 +18,7 @@ extension ScriptDelegate {
 /// SAFETY: the pointers are valid only until the delegate returns.
 package struct ScriptRequest {
     package enum Kind {
-        /// Runs the command in the words.
+        /// Runs the command in `words`.
         case command
         /// Answers 1 if the user may run the command in the words, and 0 otherwise.
         case permission
@@ -30,14 +30,14 @@ package struct ScriptRequest {
     }
 
     package let kind: Kind
-    /// The words, one after the other.
+    /// The request's arguments, concatenated.
     package let bytes: UnsafeRawBufferPointer
     /// The size of each word; there is at least one.
     package let sizes: UnsafeBufferPointer<Int>
     /// Whether the script has asked for replies in RESP3.
     package let isRESP3: Bool
 
-    /// Copies of the words.
+    /// Copies of the arguments.
     package var words: [[UInt8]] {
         var end = 0
         return sizes.map { size in

@@ -4,7 +4,7 @@ import Synchronization
 ///
 /// A run leaves nothing in a state that a later script could see. See docs/design/scripts.md.
 package final class ScriptEngine: Sendable {
-    /// More threads than this may run scripts together, but their states are then closed.
+    /// The pool size; states beyond it are closed after their run.
     static let idleStatesMax = 8
     /// A state that holds more than this after a run is closed, which also bounds its compiled chunks.
     static let idleBytesMax = 8 << 20

@@ -1,21 +1,21 @@
 import KVListening
 
-/// When the first of the certificates in use ends.
+/// The validity period of the certificate that expires first.
 package struct CertificateExpiry: Sendable, Equatable {
     private static let day: Int64 = 86_400
 
-    /// The file that it is in.
+    /// The certificate's file.
     package let path: String
-    /// From when on it is valid, in seconds since 1970.
+    /// The start of the validity period, in seconds since 1970.
     let begins: Int64
-    /// Until when.
+    /// The end of the validity period, in seconds since 1970.
     package let ends: Int64
 
     func isValid(at now: Int64) -> Bool { begins <= now && now < ends }
 
-    /// What an operator should know of it now, in seconds since 1970; nil while there is time.
+    /// A warning if the certificate is invalid or expires soon; `now` is in seconds since 1970.
     ///
-    /// Fourteen days before the end, or for the last quarter of a shorter life.
+    /// Warnings start 14 days before the expiry, or in the last quarter of a short validity period.
     package func warning(at now: Int64) -> String? {
         if now < begins {
             return "the certificate in \(path) is not valid before \(httpDate(Int(begins))), so clients and nodes"

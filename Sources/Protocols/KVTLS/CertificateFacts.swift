@@ -1,9 +1,9 @@
 import KVListening
 import NIOSSL
 
-/// What of a certificate decides whether another node believes it, beside its authority and its names.
+/// A certificate's validity period and key usages, which other nodes check besides its CA and names.
 struct CertificateFacts: Equatable {
-    /// From when until when it is valid, in seconds since 1970.
+    /// The validity period, in seconds since 1970.
     var begins: Int64
     var ends: Int64
     /// The names of the purposes that nodes need and that its `extendedKeyUsage` leaves out.
@@ -15,11 +15,11 @@ struct CertificateFacts: Equatable {
 
     init(_ certificate: NIOSSLCertificate) {
         self.init(begins: Int64(certificate.notValidBefore), ends: Int64(certificate.notValidAfter))
-        // What was read can be written.
+        // A certificate that was parsed can always be serialized.
         missingUsages = (try? certificate.toDERBytes()).map(Self.missingUsages) ?? []
     }
 
-    /// Why other nodes refuse `certificate`, at a time in seconds since 1970; nil where these facts are no reason.
+    /// Why other nodes would refuse the certificate's dates or usages, or nil; `now` is in seconds since 1970.
     func fault(of certificate: String, at now: Int64) -> String? {
         if now < begins {
             return
@@ -33,7 +33,7 @@ struct CertificateFacts: Equatable {
 
     // MARK: DER
 
-    /// The object ids of `extendedKeyUsage` (2.5.29.37), of any purpose, and of the two that nodes need (RFC 5280, 4.2.1.12).
+    /// The object ids of `extendedKeyUsage` (2.5.29.37) and of its purposes (RFC 5280, 4.2.1.12).
     private static let extensionID: [UInt8] = [0x06, 0x03, 0x55, 0x1d, 0x25]
     private static let anyUsage: [UInt8] = [0x06, 0x04, 0x55, 0x1d, 0x25, 0x00]
     private static let usages: [(name: String, id: [UInt8])] = [
@@ -41,13 +41,13 @@ struct CertificateFacts: Equatable {
         ("clientAuth", [0x06, 0x08, 0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x02]),
     ]
 
-    /// Which of the two a certificate in DER leaves out; without the extension it is good for all.
+    /// The required purposes that a DER certificate lacks; without the extension, all purposes are allowed.
     static func missingUsages(_ bytes: [UInt8]) -> [String] {
         guard let offset = bytes.firstRange(of: extensionID)?.upperBound else { return [] }
         var rest = bytes[offset...]
-        // Whether it is critical.
+        // Skips the optional `critical` flag.
         if rest.starts(with: [0x01, 0x01]) { rest = rest.dropFirst(3) }
-        // An octet string with the list, of less than 128 bytes as any of a few purposes.
+        // The list is in an octet string. A few purposes need under 128 bytes, so the length takes one byte.
         guard rest.count > 2, rest.first == 0x04, let length = rest.dropFirst().first, length < 128 else { return [] }
         let list = rest.dropFirst(2).prefix(Int(length))
         if list.firstRange(of: anyUsage) != nil { return [] }
@@ -56,7 +56,7 @@ struct CertificateFacts: Equatable {
 }
 
 extension CertificateFacts {
-    /// Why a handshake between nodes failed, for an operator; `other` is what the other node showed, where it showed anything.
+    /// Explains a failed handshake between nodes; `other` describes the peer's certificate, if it sent one.
     static func explain(_ error: any Error, own: CertificateFacts, other: CertificateFacts?, at now: Int64) -> String {
         if let fault = own.fault(of: "this node's certificate", at: now) { return "TLS: \(fault)" }
         if let fault = other?.fault(of: "the other node's certificate", at: now) { return "TLS: \(fault)" }

@@ -1,17 +1,17 @@
 import KVListening
 import NIOCore
 
-/// What a client that speaks in the clear is told on a port that speaks TLS, in its own protocol; TLS's own complaint is nothing that it can read.
+/// Tells a plaintext client in its own protocol that the port needs TLS, because it could not read a TLS alert.
 enum ClearText {
     static let reason = "this port speaks TLS: connect with TLS (https://, redis-cli --tls, kvctl --ca)"
 
-    /// Whether a connection that begins so speaks TLS: its first record is a handshake.
+    /// Whether a connection's first byte starts a TLS handshake record.
     static func isTLS(_ first: UInt8) -> Bool { first == 0x16 }
 
-    /// The answer to the first bytes of a client; nil where they are of no protocol that is spoken here.
+    /// The error response for a client's first bytes; nil if their protocol is unknown.
     static func answer(to bytes: ByteBuffer) -> ByteBuffer? {
         let text = String(decoding: bytes.readableBytesView.prefix(4_096), as: UTF8.self)
-        // HTTP/2 begins with such a line, too. Answered in HTTP/2, gRPC's clients would take the connection for made, and connect again without a pause.
+        // HTTP/2's preface matches too. After an HTTP/2 response, gRPC clients would reconnect without a backoff.
         if text.prefix(while: { !$0.isNewline }).contains(" HTTP/") {
             let body = #"{"code":"bad_request","message":"\#(reason)","retryable":false}"# + "\n"
             return ByteBuffer(string: httpRefusal(body, contentType: "application/json"))
@@ -21,22 +21,22 @@ enum ClearText {
     }
 }
 
-/// Looks at the first bytes on a port that speaks TLS, and goes when they are TLS's.
+/// Detects plaintext clients on a TLS port, and removes itself if the first bytes are TLS.
 ///
-/// It stands before TLS. On its channel's event loop only.
+/// It precedes the TLS handler. Use it only on the channel's event loop.
 final class FirstBytes: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
     private let answers: Bool
-    /// Whether anything came: the checks of load balancers connect and close.
+    /// Whether any byte has arrived; health checks of load balancers connect and close without sending.
     private var hasHeard = false
     private var isRefused = false
-    /// Whether nothing is left to say where the connection ends before a handshake.
+    /// Whether a close before the handshake needs no error report.
     var isSettled: Bool { !hasHeard || isRefused }
 
-    /// A handler that answers clients in the clear; where it does not, those behind it are told.
+    /// With `answers`, plaintext clients get a response; otherwise the next handlers get an error.
     init(answers: Bool) { self.answers = answers }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -52,7 +52,7 @@ final class FirstBytes: ChannelInboundHandler, RemovableChannelHandler {
             context.fireErrorCaught(TLSError("the other side sent plaintext, but this port requires TLS"))
             return context.close(promise: nil)
         }
-        // What the client still sends is read, or the system would drop the answer; `HandshakeWatch` ends that.
+        // A full close with unread input would discard the response. `HandshakeWatch` closes the rest later.
         context.writeAndFlush(Self.wrapOutboundOut(answer)).assumeIsolated().whenComplete { _ in
             context.close(mode: .output, promise: nil)
         }

@@ -3,8 +3,8 @@ import Glibc
 /// The longest file of certificates that is read.
 private let fileBytesMax = 1 << 20
 
-/// All bytes of a file of certificates or keys.
-/// - Throws: `TLSError` where it cannot be read or is too long.
+/// Reads a file of certificates or keys.
+/// - Throws: `TLSError` if the file is unreadable or too long.
 func readFile(_ path: String) throws(TLSError) -> [UInt8] {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { throw TLSError("\(path) cannot be read: \(String(cString: strerror(errno)))") }
@@ -14,7 +14,7 @@ func readFile(_ path: String) throws(TLSError) -> [UInt8] {
     while true {
         let count = Glibc.read(descriptor, &part, part.count)
         guard count >= 0 else { throw TLSError("\(path) cannot be read: \(String(cString: strerror(errno)))") }
-        // OpenSSL's reader does not see a first line behind the byte-order mark that some editors write.
+        // Some editors write a byte-order mark, which makes OpenSSL miss the first line.
         if count == 0 { return bytes.starts(with: [0xef, 0xbb, 0xbf]) ? Array(bytes.dropFirst(3)) : bytes }
         bytes += part.prefix(count)
         guard bytes.count <= fileBytesMax else { throw TLSError("\(path) is over \(fileBytesMax) bytes") }

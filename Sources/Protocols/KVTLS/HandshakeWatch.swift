@@ -2,20 +2,20 @@ import NIOCore
 import NIOSSL
 import NIOTLS
 
-/// Closes a connection whose handshake takes too long or fails, and lets one that ends without TLS's goodbye simply end.
+/// Closes a connection whose handshake fails or times out, and tolerates a missing `close_notify`.
 ///
-/// What is carried says itself where a message ends, so a connection that was cut is not mistaken for one that was closed; and a
-/// process that is killed says no goodbye.
+/// A killed process sends no `close_notify`. Ignoring that is safe, because our protocols frame their messages and so
+/// detect truncation.
 ///
-/// SENDABLE: touched on its channel's event loop only.
+/// SENDABLE: used only on the channel's event loop.
 final class HandshakeWatch: ChannelInboundHandler, @unchecked Sendable {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
     private let timeout: TimeAmount
-    /// Those of who connects; nil where this process does.
+    /// Nil for outgoing connections.
     private let firstBytes: FirstBytes?
-    /// Says what an error means to an operator.
+    /// Rewords an error for operators.
     private let explain: ((any Error, any Channel) -> any Error)?
     private var timer: Scheduled<Void>?
     private var isDone = false
@@ -49,7 +49,7 @@ final class HandshakeWatch: ChannelInboundHandler, @unchecked Sendable {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if let error = error as? NIOSSLError, case .uncleanShutdown = error { return }
-        // A port check of a load balancer is no handshake that failed.
+        // A load balancer's port check does not count as a failed handshake.
         if firstBytes?.isSettled != true || error is TLSError {
             context.fireErrorCaught(explain?(error, context.channel) ?? error)
         }

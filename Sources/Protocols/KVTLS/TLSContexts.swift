@@ -4,26 +4,23 @@ package import NIOCore
 import NIOSSL
 import Synchronization
 
-/// The node's certificates in use: puts TLS on connections, and takes over renewed files without a restart.
+/// Adds TLS to connections, and loads renewed certificates without a restart.
 ///
-/// 1. The files are read whole when this is made, and again where `reload` finds that one of them changed. Contexts are made of
-///    what was read; one that cannot be made (a half-written file, a key of another certificate) changes nothing and is logged.
-/// 2. A connection uses the context that was newest when it began.
-/// 3. Clients are served by the certificate alone. Peers must prove themselves in both directions by certificates of the
-///    authority that the node is given for this purpose.
+/// If `reload` finds unusable files, such as a half-written one or a mismatched key, it logs that and keeps the old
+/// contexts. A connection keeps the context that it started with.
 ///
-/// TLS 1.2 and 1.3; renegotiation does not exist (BoringSSL refuses it).
+/// Clients need no certificate. Peers authenticate each other with certificates from the configured CA.
 ///
-/// Any thread.
+/// TLS 1.2 and 1.3 are supported, and BoringSSL refuses renegotiation. Thread-safe.
 package final class TLSContexts: Sendable {
     private struct Contexts {
         var clients: NIOSSLContext
-        /// For those that speak HTTP/2, which they agree on in the handshake.
+        /// For clients that negotiate HTTP/2 through ALPN.
         var http2Clients: NIOSSLContext
         var peersAccepting: NIOSSLContext?
         var peersDialing: NIOSSLContext?
         var expiry: CertificateExpiry
-        /// The certificate that this node shows.
+        /// This node's certificate.
         var own: CertificateFacts
         var certificate: NIOSSLCertificate
     }
@@ -32,7 +29,7 @@ package final class TLSContexts: Sendable {
         var contexts: Contexts
         var read: [[UInt8]]
         var defects: [CertificateDefect]
-        /// Why the files that are there now cannot be used; the contexts are of those before.
+        /// Why the last reload failed; the contexts then come from the previous files.
         var fault: String?
     }
 
@@ -41,13 +38,13 @@ package final class TLSContexts: Sendable {
     private let use: CertificateUse
     private let state: Mutex<State>
     private let logger: Logger
-    /// How long a handshake may take.
     private let handshakeTimeout: TimeAmount
 
     /// Reads the files.
     ///
-    /// `node` is this node's number. A renewed certificate is refused if it suits `node` or `use` less than the present one.
-    /// - Throws: `TLSError` where one of them cannot be used.
+    /// `node` is this node's id. A renewed certificate is refused if it fits `node` or `use` worse than the current
+    /// one.
+    /// - Throws: `TLSError` if a file is unusable.
     package init(
         _ files: TLSFiles,
         node: UInt64? = nil,
@@ -65,7 +62,7 @@ package final class TLSContexts: Sendable {
         state = Mutex(State(contexts: contexts, read: read, defects: Self.defects(of: contexts, files, node, use)))
     }
 
-    /// Takes over files that changed; whether there were any.
+    /// Loads changed files, and returns whether it loaded any.
     ///
     /// Blocks while it reads.
     @discardableResult
@@ -100,10 +97,10 @@ package final class TLSContexts: Sendable {
         }
     }
 
-    /// Why the files that are there now cannot be used, where they cannot: those that were read before serve until the node is started again.
+    /// Why the current files are unusable, or nil; the previous certificates stay in use until a restart.
     package var fault: String? { state.withLock(\.fault) }
 
-    /// One that nobody believes now is no better than one that is still good.
+    /// Refuses to replace a valid certificate with one outside its validity period.
     private func requireValid(_ new: CertificateExpiry) throws(TLSError) {
         let now = Int64(time(nil))
         guard !new.isValid(at: now), expiry.isValid(at: now) else { return }
@@ -145,28 +142,28 @@ package final class TLSContexts: Sendable {
         return found
     }
 
-    /// Which of the certificates in use ends first.
+    /// The certificate in use that expires first.
     package var expiry: CertificateExpiry { state.withLock { $0.contexts.expiry } }
 
-    /// Has clients of a listener speak TLS.
+    /// Adds TLS to a client's connection.
     ///
-    /// On the channel's event loop, before any other handler is added.
+    /// Call this on the channel's event loop, before adding other handlers.
     package func secureClients(_ channel: any Channel) throws {
         let context = state.withLock { $0.contexts.clients }
         try accept(NIOSSLServerHandler(context: context), on: channel)
     }
 
-    /// Has clients of a listener speak TLS, and HTTP/2 inside.
+    /// Adds TLS to a client's connection, and negotiates HTTP/2.
     ///
-    /// On the channel's event loop, before any other handler is added.
+    /// Call this on the channel's event loop, before adding other handlers.
     package func secureHTTP2Clients(_ channel: any Channel) throws {
         let context = state.withLock { $0.contexts.http2Clients }
         try accept(NIOSSLServerHandler(context: context), on: channel)
     }
 
-    /// Has a node that connects prove itself.
+    /// Adds mutual TLS to an incoming peer connection.
     ///
-    /// On the channel's event loop, before any other handler is added.
+    /// Call this on the channel's event loop, before adding other handlers.
     package func secureAcceptedPeer(_ channel: any Channel) throws {
         guard let context = state.withLock({ $0.contexts.peersAccepting }) else {
             throw TLSError("TLS between peers requires tls.ca")
@@ -174,27 +171,27 @@ package final class TLSContexts: Sendable {
         try accept(NIOSSLServerHandler(context: context), on: channel, isPeer: true)
     }
 
-    /// Proves this node to one that it dials, and has that one prove itself under the name or address that was dialled.
+    /// Adds mutual TLS to an outgoing peer connection; the peer's certificate must cover `host`.
     ///
-    /// On the channel's event loop, before any other handler is added.
+    /// Call this on the channel's event loop, before adding other handlers.
     package func secureDialedPeer(_ channel: any Channel, _ host: String) throws {
         guard let context = state.withLock({ $0.contexts.peersDialing }) else {
             throw TLSError("TLS between peers requires tls.ca")
         }
-        // An address has no place in the server's name; it is compared with the certificate's addresses then.
+        // SNI cannot carry an IP address. Without SNI, the address is checked against those in the certificate.
         let isAddress = (try? SocketAddress(ipAddress: host, port: 0)) != nil
-        // RFC 6066, 3: the name goes without the dot that a full host name may end with.
+        // SNI omits a host name's trailing dot (RFC 6066, 3).
         let name = host.hasSuffix(".") ? String(host.dropLast()) : host
         let operations = channel.pipeline.syncOperations
         try operations.addHandler(NIOSSLClientHandler(context: context, serverHostname: isAddress ? nil : name))
         try operations.addHandler(HandshakeWatch(handshakeTimeout, explain: { [self] in explain($0, $1) }))
     }
 
-    /// The numbers of the nodes for which the other end's certificate was issued: those of its DNS names `kv-node-NUMBER`.
+    /// The node ids in the peer certificate's DNS names `kv-node-NUMBER`; nil if the peer sent no certificate.
     ///
-    /// On the channel's event loop, after the handshake; nil where the other end has shown no certificate.
+    /// Call this on the channel's event loop, after the handshake.
     package func certifiedNodes(_ channel: any Channel) -> [UInt64]? {
-        // Without TLS on the channel there is none.
+        // The lookup fails on a channel without TLS.
         guard let certificate = try? channel.pipeline.syncOperations.nioSSL_peerCertificate() else { return nil }
         return Self.nodes(named: certificate)
     }
@@ -208,7 +205,6 @@ package final class TLSContexts: Sendable {
         }
     }
 
-    /// How a certificate's DNS name for a node begins.
     private static let nodeNamePrefix = "kv-node-"
 
     private func accept(_ handler: NIOSSLServerHandler, on channel: any Channel, isPeer: Bool = false) throws {
@@ -222,7 +218,7 @@ package final class TLSContexts: Sendable {
     /// Why a connection to or from another node failed, in words for an operator.
     private func explain(_ error: any Error, _ channel: any Channel) -> any Error {
         guard error is NIOSSLError || error is BoringSSLError else { return error }
-        // Where the handshake ended before a certificate came there is none.
+        // Nil if the handshake failed before the peer's certificate arrived.
         let other = try? channel.pipeline.syncOperations.nioSSL_peerCertificate()
         let own = state.withLock(\.contexts.own)
         return TLSError(
@@ -297,7 +293,7 @@ package final class TLSContexts: Sendable {
         return contexts
     }
 
-    /// The end of the one that ends first; nil where there is none.
+    /// The earliest expiry; nil if there are no certificates.
     private static func expiry(of certificates: [NIOSSLCertificate], _ path: String) -> CertificateExpiry? {
         certificates.min { $0.notValidAfter < $1.notValidAfter }.map {
             CertificateExpiry(path: path, begins: Int64($0.notValidBefore), ends: Int64($0.notValidAfter))

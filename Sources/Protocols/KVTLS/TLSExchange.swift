@@ -2,12 +2,12 @@ package import NIOCore
 import NIOPosix
 import NIOSSL
 
-/// One request over TLS to this machine itself, for health checks: whom it reaches is not verified, and it carries no secret.
+/// Sends one TLS request to this machine for a health check, without verifying the server's certificate.
 package enum TLSExchange {
-    /// Sends bytes and returns what comes back until the server closes, at most `bytesMax`.
+    /// Sends `request` and reads up to `bytesMax` bytes, until the server closes.
     ///
-    /// Blocks for `timeout` at most.
-    /// - Throws: what the system or TLS says.
+    /// Blocks for at most `timeout`.
+    /// - Throws: a socket or TLS error.
     package static func exchange(
         _ request: [UInt8],
         host: String,

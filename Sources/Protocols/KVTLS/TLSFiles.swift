@@ -1,13 +1,12 @@
-/// Where a node's certificates are.
+/// The paths of a node's TLS files.
 package struct TLSFiles: Sendable, Equatable {
-    /// The node's certificate and those between it and the authority's, in PEM.
+    /// The node's certificate and any intermediate certificates, in PEM.
     package var certificate: String
-    /// Its private key, in PEM.
+    /// The certificate's private key, in PEM.
     package var key: String
-    /// The certificates by which other nodes are believed, in PEM; nil where nobody is.
+    /// The CA certificates for verifying other nodes, in PEM; nil if none are configured.
     package var authority: String?
 
-    /// Files at these paths.
     package init(certificate: String, key: String, authority: String? = nil) {
         self.certificate = certificate
         self.key = key
@@ -15,9 +14,8 @@ package struct TLSFiles: Sendable, Equatable {
     }
 }
 
-/// Why TLS cannot begin: which file, and what is wrong with it.
+/// A TLS failure, such as an unusable file, with a message for operators.
 package struct TLSError: Error, Sendable, CustomStringConvertible {
-    /// A sentence for a person.
     package let description: String
 
     init(_ description: String) { self.description = description }

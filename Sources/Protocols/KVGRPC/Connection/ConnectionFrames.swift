@@ -1,11 +1,11 @@
 import NIOCore
 
-/// Cancels calls and answers pings in place of the library, which ends a connection, with all its calls, after 200 of either within half a minute.
+/// Handles stream resets and pings, because the HTTP/2 library closes a connection after 200 of either in 30 seconds.
 ///
-/// Clients do both as a matter of course: they cancel the slower of two reads, and Go's measures the way with a ping for each answer. A client that cancels
-/// more than `CancellationPace` allows waits; what it began is done all the same, so the pace bounds its work.
+/// Normal clients reach that limit: they cancel hedged reads, and Go's client pings after each response. Cancelled
+/// requests still run, so `CancellationPace` pauses a client that cancels too often.
 ///
-/// Behind `PrefaceCheck`, before HTTP/2. On its channel's event loop only.
+/// This handler sits between `PrefaceCheck` and HTTP/2. Use it only on the channel's event loop.
 final class ConnectionFrames: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
@@ -17,11 +17,10 @@ final class ConnectionFrames: ChannelDuplexHandler {
     private var lastStream = LastStreamCorrection()
     private var pace = CancellationPace()
     private var isReadHeld = false
-    /// Whether what is written now is the library's answer to a cancellation, which the client does not need: it has closed the stream.
+    /// True while the library reacts to a cancellation; the client has closed the stream and needs no response.
     private var isCancelling = false
     private var hasPonged = false
 
-    /// Cancels the calls of `connection`.
     init(_ connection: ConnectionWatch) { self.connection = connection }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -41,7 +40,7 @@ final class ConnectionFrames: ChannelDuplexHandler {
         context.fireChannelReadComplete()
     }
 
-    /// Ends a call as its client's reset would; one that is answered already needs nothing.
+    /// Ends a call as if the client had reset it, unless it is already answered.
     private func cancel(_ stream: UInt32) {
         pace.note(.now())
         isCancelling = true
@@ -52,7 +51,7 @@ final class ConnectionFrames: ChannelDuplexHandler {
     private func pong(_ data: UInt64, _ context: ChannelHandlerContext) {
         var frame = context.channel.allocator.buffer(capacity: FrameHead.bytes + 8)
         frame.writeInteger(UInt32(8) << 8 | UInt32(FrameHead.ping))
-        // From a client that does not read, the library takes only so many.
+        // If the client is not reading, the library gets the ping and applies its own limit.
         let isWritable = context.channel.isWritable
         frame.writeInteger(UInt8(isWritable ? 1 : 0))
         frame.writeInteger(UInt32(0))
@@ -83,7 +82,7 @@ final class ConnectionFrames: ChannelDuplexHandler {
     }
 }
 
-/// How many calls a client may cancel in a second; it is not heard for the rest of that second.
+/// Limits a client's cancellations per second; at the limit, reading pauses for the rest of that second.
 struct CancellationPace {
     static let countMax = 1_000
     private static let window = TimeAmount.seconds(1)
@@ -96,7 +95,7 @@ struct CancellationPace {
         count += 1
     }
 
-    /// How long to read nothing; nil where the client may go on.
+    /// How long to pause reading; nil if the client is within the limit.
     func pause(_ now: @autoclosure () -> NIODeadline) -> TimeAmount? {
         guard count >= Self.countMax else { return nil }
         let left = beginning + Self.window - now()

@@ -2,14 +2,14 @@ import KVTelemetry
 import NIOCore
 import Synchronization
 
-/// Lets no more connections in than may be open, and each through the next of its doors; those beyond wait in the listen queue.
+/// Limits the number of open connections, and spreads them evenly over the event loops.
 ///
-/// A door is where one event loop accepts. They share a socket: each takes a connection when it is its turn, so that all loops have
-/// about as many. Any thread.
+/// The loops share one socket, and take turns accepting from it. Connections over the limit wait in the listen queue.
+/// Thread-safe.
 final class ConnectionGate: Sendable {
     /// Connections that could not be accepted.
     let failures: Counter
-    /// Connections that spoke something else than HTTP/2.
+    /// Connections that did not speak HTTP/2.
     let foreign: Counter
     private let connectionsMax: Atomic<Int>
     private let open: Gauge
@@ -18,7 +18,6 @@ final class ConnectionGate: Sendable {
     private let turn = Atomic(0)
     private let doors: [Door]
 
-    /// A gate with a door for each loop.
     init(_ settings: GRPCSettings, on loops: [any EventLoop], _ registry: MetricRegistry) {
         connectionsMax = Atomic(settings.connectionsMax)
         open = registry.gauge(.connections, "grpc")
@@ -28,16 +27,16 @@ final class ConnectionGate: Sendable {
         doors = loops.indices.map { Door(number: $0, on: loops[$0]) }
     }
 
-    /// Puts a loop's door on its listening channel; on that loop.
+    /// Adds a loop's accepting handler to its listening channel; call this on that loop.
     func install(_ door: Int, on channel: any Channel) throws {
         doors[door].gate = self
         try channel.pipeline.syncOperations.addHandler(doors[door], position: .first)
     }
 
-    /// Changes how many connections may be open; those that are stay.
+    /// Changes the connection limit without closing open connections.
     func limit(to connections: Int) {
         connectionsMax.store(connections, ordering: .relaxed)
-        // Who waits in the listen queue may come in now.
+        // A higher limit may admit connections from the listen queue.
         openNext()
     }
 
@@ -65,9 +64,9 @@ final class ConnectionGate: Sendable {
     }
 }
 
-/// Where one event loop accepts connections.
+/// Accepts connections for one event loop when the gate allows it.
 ///
-/// SENDABLE: everything but the loop is touched on that loop only.
+/// SENDABLE: all mutable state is used only on that loop.
 private final class Door: ChannelDuplexHandler, @unchecked Sendable {
     typealias InboundIn = any Channel
     typealias InboundOut = any Channel
@@ -76,7 +75,7 @@ private final class Door: ChannelDuplexHandler, @unchecked Sendable {
 
     let loop: any EventLoop
     private let number: Int
-    /// Set while it listens.
+    /// Set while the channel listens.
     var gate: ConnectionGate?
     private var context: ChannelHandlerContext?
     private var isHeld = false

@@ -1,9 +1,10 @@
 import NIOCore
 
-/// Closes a connection without a call on which nothing comes, whatever its client leaves unanswered.
+/// Closes a silent connection that has no open call.
 ///
-/// The library ends an idle connection by asking the client to go and waiting for its answer; who does not answer would stay. It
-/// stands first on a connection, so that bytes of any protocol count. On its channel's event loop only.
+/// grpc-swift asks an idle client to leave and waits for its answer, so an unresponsive client would stay forever. This
+/// handler comes first in the pipeline, so bytes of any protocol count as activity. Use it only on the channel's event
+/// loop.
 final class ConnectionWatch: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = NIOAny
     typealias InboundOut = NIOAny
@@ -12,7 +13,6 @@ final class ConnectionWatch: ChannelInboundHandler, RemovableChannelHandler {
     private let silence: TimeAmount
     private var heardAt = NIODeadline.now()
     private var context: ChannelHandlerContext?
-    /// The calls that are open.
     private(set) var calls: [StreamWatch] = []
 
     init(_ sweeper: StreamSweeper, _ settings: GRPCSettings) {
@@ -43,7 +43,7 @@ final class ConnectionWatch: ChannelInboundHandler, RemovableChannelHandler {
         context.fireChannelRead(data)
     }
 
-    /// Closes the connection where it has been silent for too long.
+    /// Closes the connection if it has been silent for too long.
     func look(_ now: NIODeadline) {
         if calls.isEmpty, heardAt + silence <= now { context?.close(promise: nil) }
     }

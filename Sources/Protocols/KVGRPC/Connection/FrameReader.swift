@@ -1,19 +1,19 @@
 import NIOCore
 
-/// The beginning of a frame of HTTP/2 (RFC 9113, 4.1).
+/// The header of an HTTP/2 frame (RFC 9113, 4.1).
 struct FrameHead {
     static let bytes = 9
     static let reset: UInt8 = 3
     static let ping: UInt8 = 6
     static let goAway: UInt8 = 7
 
-    /// How many bytes follow.
+    /// The size of the payload.
     let length: Int
     let kind: UInt8
     let flags: UInt8
     let stream: UInt32
 
-    /// Reads what stands at `offset`; nil where that is less than a head.
+    /// Reads the header at `offset`; nil if it is incomplete.
     init?(_ bytes: ByteBuffer, at offset: Int) {
         guard let first = bytes.getInteger(at: offset, as: UInt32.self),
             let flags = bytes.getInteger(at: offset + 4, as: UInt8.self),
@@ -26,25 +26,25 @@ struct FrameHead {
     }
 }
 
-/// Takes resets and pings out of what a client sends, and leaves all else as it is.
+/// Extracts resets and pings from a client's input, and passes everything else through.
 struct FrameReader {
     enum Part: Equatable {
         /// Anything else, in pieces of any length.
         case other(ByteBuffer)
         /// The client cancels the call of this stream.
         case reset(UInt32)
-        /// The client wants its eight bytes back.
+        /// A ping with the payload to echo.
         case ping(UInt64)
     }
 
     private static let prefaceBytes = 24
 
-    /// How many bytes are still to come of what has begun.
+    /// The remaining bytes of the preface or of the current frame.
     private var left = prefaceBytes
-    /// The beginning of a frame, too short to say what it is.
+    /// The start of a frame that is still too short to classify.
     private var beginning = ByteBuffer()
 
-    /// The next part of `bytes`; nil where the rest waits for more.
+    /// The next part of `bytes`; nil if more input is needed.
     mutating func next(_ bytes: inout ByteBuffer) -> Part? {
         if beginning.readableBytes > 0 {
             beginning.writeBuffer(&bytes)
@@ -73,9 +73,9 @@ struct FrameReader {
         return bytes.readSlice(length: offset - start).flatMap { $0.readableBytes > 0 ? .other($0) : nil }
     }
 
-    /// Whether a frame is one that is taken out; nil where less than all of it is there.
+    /// Whether the frame is a reset or a ping to extract; nil if such a frame is incomplete.
     private func isOurs(_ head: FrameHead, _ bytesThere: Int) -> Bool? {
-        // One of another length is an error, which the library answers.
+        // Frames with a wrong length go to the library, which reports the error.
         let isReset = head.kind == FrameHead.reset && head.length == 4 && head.stream != 0
         let isPing = head.kind == FrameHead.ping && head.length == 8 && head.stream == 0 && head.flags & 1 == 0
         guard isReset || isPing else { return false }

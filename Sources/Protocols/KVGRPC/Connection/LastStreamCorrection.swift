@@ -1,22 +1,23 @@
 import NIOCore
 
-/// Corrects what the library says when it ends a connection for an error: that none of its calls was looked at.
+/// Corrects the last stream id in the GOAWAY frame that the library sends after a connection error.
 ///
-/// gRPC clients then send every call that was under way once more, by themselves, and writes take effect twice. RFC 9113, 6.8: the last stream is the
-/// highest that may have been processed. The highest of all is always right: calls that are open end with an error.
+/// The library claims that it processed no stream. Clients would then resend all open calls, and writes could apply
+/// twice. RFC 9113, 6.8 asks for the highest stream that may have been processed. The maximum id is always safe,
+/// because open calls then fail.
 struct LastStreamCorrection {
     private static let highest = UInt32(Int32.max)
 
-    /// How many bytes are still to come of a frame whose head was written: they are the user's, whatever they look like.
+    /// The remaining payload bytes of the current frame, which must not be parsed as a frame header.
     private var left = 0
 
-    /// Takes what is written next, in the library's own pieces, and corrects it; returns the kind of the frame that begins there, nil within one.
+    /// Corrects the library's next write, and returns the type of the frame that it starts, or nil inside a frame.
     mutating func correct(_ bytes: inout ByteBuffer) -> UInt8? {
         guard left <= 0 else {
             left -= bytes.readableBytes
             return nil
         }
-        // The library writes the head of each frame, with all of it but the bytes of a message, by itself.
+        // Each frame starts a new write. Only the payload of a DATA frame comes in a separate one.
         guard let head = FrameHead(bytes, at: bytes.readerIndex) else { return nil }
         left = head.length - (bytes.readableBytes - FrameHead.bytes)
         let offset = bytes.readerIndex + FrameHead.bytes

@@ -2,10 +2,10 @@ import KVListening
 import KVTelemetry
 import NIOCore
 
-/// Tells a client that does not speak HTTP/2 so at once, where the library would wait in silence.
+/// Refuses a client that does not speak HTTP/2, for which the library would wait silently.
 ///
-/// It stands behind TLS and before HTTP/2 and goes when the client's first bytes are those of HTTP/2. Until then what the server would say
-/// first (its settings) waits, so that the answer is one that a client of HTTP/1 can read. On its channel's event loop only.
+/// The handler sits between TLS and HTTP/2, and removes itself after the client's preface. Until then it holds back the
+/// server's SETTINGS frame, so that an HTTP/1 client can read the refusal. Use it only on the channel's event loop.
 final class PrefaceCheck: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
@@ -34,7 +34,7 @@ final class PrefaceCheck: ChannelDuplexHandler, RemovableChannelHandler {
         guard received.readableBytes >= Self.preface.count else { return }
         let whole = received
         received = ByteBuffer()
-        // What is answered to these bytes comes through here before the handler is gone.
+        // The response to these bytes passes through this handler before it is removed.
         isPassed = true
         release(context)
         context.fireChannelRead(Self.wrapInboundOut(whole))
@@ -57,7 +57,7 @@ final class PrefaceCheck: ChannelDuplexHandler, RemovableChannelHandler {
         isRefused = true
         rejected.add()
         drop()
-        // Who begins with a letter may be HTTP/1 and can read this; others are left alone.
+        // Input that starts with a capital letter may be HTTP/1. Other clients get no explanation.
         let isText = received.readableBytesView.first.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) }
         received = ByteBuffer()
         guard isText == true else { return context.close(promise: nil) }

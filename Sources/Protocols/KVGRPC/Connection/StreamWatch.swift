@@ -4,17 +4,18 @@ import NIOCore
 import NIOHPACK
 import NIOHTTP2
 
-/// Ends a call whose client is slow: the rest of a message does not come, or an answer is not read; and one that announces a message
-/// over the limit or a timeout that is none, with a status that says so, before gRPC sees it.
+/// Enforces timeouts and limits on one call, before grpc-swift sees its frames.
 ///
-/// No timers of its own: `StreamSweeper` looks at all calls of a loop now and then. On its channel's event loop only.
+/// It ends the call if the client sends or reads too slowly. An oversized message or an invalid `grpc-timeout` gets an
+/// error status. `StreamSweeper` checks the deadlines, so calls need no timers. Use it only on the channel's event
+/// loop.
 final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTP2Frame.FramePayload
     typealias InboundOut = HTTP2Frame.FramePayload
     typealias OutboundIn = HTTP2Frame.FramePayload
     typealias OutboundOut = HTTP2Frame.FramePayload
 
-    /// How long a client that was answered early may take to notice.
+    /// The time between an early error status and the reset of the stream.
     static let refusalGrace = TimeAmount.seconds(2)
 
     /// How long a client may read nothing while other requests wait for memory.
@@ -24,22 +25,22 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
 
     private let sweeper: StreamSweeper
     private let settings: GRPCSettings
-    /// The answers of all calls that their clients have not taken.
+    /// The budget for unread answers, shared by all calls.
     private let all: ByteBudget
-    /// What all clients sent of messages that are not whole, and this one's part.
+    /// The budget for partly received messages, shared by all calls.
     private let unfinished: ByteBudget
     private var unfinishedBytes = 0
     private let messageBytesMax: Int
     private var hasAnswered = false
-    /// Whether the call has its status.
+    /// Whether the final status has been written.
     private var hasEnded = false
-    /// Whether the client may send no message at all.
+    /// Whether the method allows a call without any message.
     private var mayBeSilent = false
     private var isRefused = false
-    /// Whether the client has said that it sends no more.
+    /// Whether the client has closed its side of the stream.
     private var isInputOver = false
     private var progress = MessageProgress()
-    /// When what the client owes is due.
+    /// The deadline for the input that the client still has to send.
     private var inputDeadline: NIODeadline?
     private var unread = 0
     private var outputDeadline: NIODeadline?
@@ -70,7 +71,7 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
         forgetUnfinished()
     }
 
-    /// Ends the call where it is overdue.
+    /// Ends the call if it has missed a deadline.
     func look(_ now: NIODeadline) {
         guard let context else { return }
         let isOverdue = (inputDeadline.map { $0 <= now } ?? false) || (outputDeadline.map { $0 <= now } ?? false)
@@ -79,12 +80,12 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
         if isOverdue || (isStalled && settings.replies?.needsRoom == true) { context.close(promise: nil) }
     }
 
-    /// The number of the call's stream; nil where it has none.
+    /// The HTTP/2 stream id, if one is assigned.
     var streamID: UInt32? {
         (try? context?.channel.syncOptions?.getOption(HTTP2StreamChannelOptions.streamID)).map { UInt32(Int($0)) }
     }
 
-    /// Ends the call as a reset by its client does.
+    /// Ends the call as if the client had reset it.
     func cancel() {
         guard let context else { return }
         isInputOver = true
@@ -94,7 +95,7 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
 
     func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
         guard mode == .all, hasEnded, !isInputOver else { return context.close(mode: mode, promise: promise) }
-        // Closed now, the stream would be reset, and that overtakes the status at a client that is still sending.
+        // Closing now would reset the stream, and a client that is still sending would miss the status.
         if let promise { context.channel.closeFuture.cascade(to: promise) }
         guard !isRefused else { return }
         isRefused = true
@@ -118,7 +119,7 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
             let mayBeSilent = path.hasSuffix("/Pipeline") || path.hasSuffix("/ServerReflectionInfo")
             self.mayBeSilent = mayBeSilent
             if headers.endStream, lacksMessage(path) { return refuse(context, .invalidArgument, Self.noMessage) }
-            // Nothing is asked, and nothing is answered: the library would wait for more.
+            // Ends an empty stream here, because grpc-swift would keep waiting for a message.
             if headers.endStream, mayBeSilent { return refuse(context, .ok, "") }
             if !headers.endStream, !mayBeSilent { inputDeadline = .now() + settings.messageTimeout.amount }
             if headers.endStream { inputDeadline = nil }
@@ -159,17 +160,17 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
 
     private static let noMessage = "the call ended without a request message"
 
-    /// Whether a call that ends with its head should have had a message; the library would leave it without an answer.
+    /// Whether the method requires a message; grpc-swift never answers such a call if it has only headers.
     private func lacksMessage(_ path: String) -> Bool {
         !mayBeSilent && GRPCMethod.allCases.contains { $0.path == path }
     }
 
-    /// Says what is wrong; what else comes is dropped, and the stream is reset a little later.
+    /// Sends an error status, discards further input, and resets the stream a little later.
     private func refuse(_ context: ChannelHandlerContext, _ code: Status.Code, _ text: String) {
         isRefused = true
-        // Not at once: a reset would overtake the status at a client that is still sending.
+        // After an immediate reset, a client that is still sending would miss the status.
         inputDeadline = .now() + Self.refusalGrace
-        // One status is all that a call may have.
+        // A call may have only one status.
         guard !hasEnded else { return }
         var headers: HPACKHeaders =
             hasAnswered ? [:] : [":status": "200", "content-type": "application/grpc"]
@@ -225,19 +226,18 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
     }
 }
 
-/// How far the messages of a call have come: each has five bytes before it, a flag and the length.
+/// Tracks message boundaries in a call's input; each message has a five-byte prefix with a flag and its length.
 struct MessageProgress {
     private var header: UInt64 = 0
     private var headerCount = 0
     private var left = 0
     /// The greatest length that was announced.
     private(set) var longest = 0
-    /// How many messages are whole.
+    /// The number of complete messages.
     private(set) var count = 0
-    /// Whether any message has begun.
     private(set) var hasBegun = false
 
-    /// Whether a message has begun and is not whole.
+    /// Whether a message is partly received.
     var isInside: Bool { headerCount > 0 }
 
     mutating func take(_ bytes: some Collection<UInt8>) {
@@ -262,12 +262,12 @@ struct MessageProgress {
     }
 }
 
-/// Looks at the calls and the connections of one event loop once a second.
+/// Checks the deadlines of one event loop's calls and connections once a second.
 ///
-/// SENDABLE: touched on that loop only.
+/// SENDABLE: used only on that loop.
 final class StreamSweeper: @unchecked Sendable {
     private var watches: [ObjectIdentifier: StreamWatch] = [:]
-    /// By their channels.
+    /// Keyed by channel.
     private var connections: [ObjectIdentifier: ConnectionWatch] = [:]
 
     func add(_ watch: StreamWatch, of connection: (any Channel)?) {
@@ -284,12 +284,12 @@ final class StreamSweeper: @unchecked Sendable {
 
     func removeConnection(of channel: any Channel) { connections[ObjectIdentifier(channel)] = nil }
 
-    /// Begins; ends with the loop.
+    /// Starts the timer, which ends with the loop.
     func start(on loop: any EventLoop) {
         loop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { [weak self] task in
             guard let self else { return task.cancel() }
             let now = NIODeadline.now()
-            // A copy: who is ended takes itself out.
+            // Iterates over copies, because an ended watch removes itself.
             for watch in Array(watches.values) { watch.look(now) }
             for connection in Array(connections.values) { connection.look(now) }
         }
@@ -297,7 +297,7 @@ final class StreamSweeper: @unchecked Sendable {
 }
 
 extension HTTP2Frame.FramePayload {
-    /// Whether nothing of the stream follows from the same side.
+    /// Whether this is the sender's last frame on the stream.
     fileprivate var isLast: Bool {
         switch self {
         case .headers(let headers): headers.endStream

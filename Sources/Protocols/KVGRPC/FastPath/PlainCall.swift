@@ -1,14 +1,14 @@
 import NIOHPACK
 
-/// The head of a call as nearly all are: one request and one answer, or a pipeline, and nothing in the metadata that changes either.
+/// The headers of a call that qualifies for the fast path: a unary call or a pipeline, without special metadata.
 ///
-/// What has a session, a compression or metadata that is not known to change nothing is none; gRPC's own server answers that, and every other call.
+/// grpc-swift handles all other calls, including those with a session, compression or unknown metadata.
 struct PlainCall {
     /// A call on one key, or Pipeline.
     let method: GRPCMethod
     /// The `authorization` field.
     private(set) var authorization: String?
-    /// The client's deadline, as `grpc-timeout` says it.
+    /// The client's deadline, from `grpc-timeout`.
     private(set) var timeout: GRPCTimeout?
 
     private static let methods = Dictionary(
@@ -21,7 +21,7 @@ struct PlainCall {
         ":authority", ":scheme", "user-agent", "accept-encoding", "grpc-accept-encoding",
     ]
 
-    /// Reads a call's head; nil where it is not that plain, or wrong.
+    /// Returns nil if the headers are invalid or do not qualify for the fast path.
     init?(_ headers: HPACKHeaders) {
         var (method, isPost, isGRPC, hasTrailers) = (GRPCMethod?.none, false, false, false)
         for (name, value, _) in headers {
@@ -38,7 +38,7 @@ struct PlainCall {
             }
         }
         guard let method, isPost, isGRPC, hasTrailers else { return nil }
-        // Nobody counts on the end of a stream: gRPC's own server has the timer for it.
+        // The fast path has no deadline timer for streams, so grpc-swift handles this call.
         if method == .pipeline, timeout != nil { return nil }
         self.method = method
     }

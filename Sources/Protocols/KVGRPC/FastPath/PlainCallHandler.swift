@@ -9,11 +9,13 @@ import NIOHTTP2
 import SwiftProtobuf
 import Synchronization
 
-/// Answers plain calls on the connection's event loop, without a task; passes all others on to gRPC's own server behind it.
+/// Answers a `PlainCall` on the connection's event loop without a task, and passes other calls to grpc-swift.
 ///
-/// One for each call. It holds the frames back until the whole message is there: `StreamWatch` in front bounds its size and the time it may take.
+/// Each call has its own handler, which buffers frames until the message is complete. `StreamWatch` limits the
+/// message's size and arrival time.
 ///
-/// SENDABLE: all state is touched on the channel's event loop only, but for `plan`, which stands still while a reply may come.
+/// SENDABLE: only the channel's event loop uses the state, except for `plan`, which is constant while a reply is
+/// pending.
 final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendable {
     typealias InboundIn = HTTP2Frame.FramePayload
     typealias InboundOut = HTTP2Frame.FramePayload
@@ -21,26 +23,26 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
     typealias OutboundOut = HTTP2Frame.FramePayload
 
     private enum State {
-        /// Nothing came yet.
+        /// No frame has arrived yet.
         case idle
         case gathering(PlainCall, ClientSession)
         case serving(PlainCall, ClientSession)
         case answered
         case piping(PlainPipeline)
-        /// The server behind answers.
+        /// The call was passed to grpc-swift.
         case passed
     }
 
     private let server: GRPCServerContext
     private let eventLoop: any EventLoop
-    /// The memory for the reply that is awaited.
+    /// The memory reserved for the pending reply.
     private let charge = Mutex<ReplyCharge?>(nil)
     private var context: ChannelHandlerContext?
     private var state = State.idle
     private var gathered: [HTTP2Frame.FramePayload] = []
     private var startedAt = NIODeadline.now()
     private var deadline: Scheduled<Void>?
-    /// What was asked: how its reply becomes a message.
+    /// Determines how the reply is converted to a message.
     private var plan = Asked.get
 
     init(_ server: GRPCServerContext, on eventLoop: any EventLoop) {
@@ -56,7 +58,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
         if case .piping(let pipeline) = state { pipeline.close() }
     }
 
-    // MARK: What comes
+    // MARK: Reading
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch (state, Self.unwrapInboundIn(data)) {
@@ -80,7 +82,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
             return trailers.endStream ? pipeline.take(.init(data: .byteBuffer(.init()), endStream: true)) : ()
         case (.piping(let pipeline), .rstStream): return pipeline.close()
         case (.piping, _): return
-        // A reset ends the call; what was submitted is done all the same.
+        // A reset ends the call, but a submitted request still runs.
         case (.serving, _), (.answered, _): return
         default: break
         }
@@ -89,7 +91,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        // The server behind knows nothing of a call that was served here: to it, the end would be an error to be reported.
+        // grpc-swift never saw a call that was served here, and would report its end as an error.
         switch state {
         case .serving, .answered: return
         case .piping(let pipeline): pipeline.close()
@@ -113,7 +115,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
         gathered = []
     }
 
-    /// The service as the caller may use it; nil where a look into memory does not show who that is.
+    /// The caller's session; nil if the credentials cannot be verified from memory.
     private func session(for call: PlainCall) -> ClientSession? {
         let session = ClientSession(server.service, server.authenticator?.control, isForOneRequest: true)
         guard let authenticator = server.authenticator, authenticator.control.isRequired else { return session }
@@ -126,7 +128,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
 
     private func serve(_ call: PlainCall, _ session: ClientSession, _ context: ChannelHandlerContext) {
         var batch = RequestBatch()
-        // What is wrong with it, the server behind says.
+        // grpc-swift's path reports the error for an invalid message.
         guard let asked = request(call.method, &batch) else { return passGathered(context) }
         gathered = []
         state = .serving(call, session)
@@ -139,7 +141,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
         session.submit(batch, to: self)
     }
 
-    /// What the gathered message asks for; nil where it is no message, or a wrong one.
+    /// Adds the buffered message's request to `batch`; returns nil if the message is invalid.
     private func request(_ method: GRPCMethod, _ batch: inout RequestBatch) -> Asked? {
         var message = ByteBuffer()
         for case .data(let part) in gathered {
@@ -184,7 +186,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
         if eventLoop.inEventLoop { finish(result) } else { eventLoop.execute { [self] in finish(result) } }
     }
 
-    /// Finds out where the leader listens, which the client is told; rare enough for a task.
+    /// Adds the leader's address to the failure, which is rare enough to afford a task.
     private func addLeader(to failure: GRPCFailure) {
         Task { [self] in
             let addressed = await server.addressed(failure)
@@ -196,7 +198,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
 
     private func finish(_ result: Result<[UInt8], GRPCFailure>) {
         charge.withLock { $0 = nil }
-        // The deadline and the reply may both come; the first is the answer.
+        // Both the deadline and the reply can get here. Only the first one answers.
         guard case .serving(let call, let session) = state else { return }
         server.slowCalls(of: session).note(call.method.rawValue, since: startedAt)
         state = .answered

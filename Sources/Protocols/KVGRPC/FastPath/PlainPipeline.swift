@@ -8,12 +8,12 @@ import NIOCore
 import NIOHPACK
 import NIOHTTP2
 
-/// A pipeline on its connection's event loop, without tasks: messages are read as they come, and what is answered in one turn is one message.
+/// Runs a Pipeline call on its connection's event loop, without tasks.
 ///
-/// What `GRPCServerContext.run(pipeline:)` does for the pipelines that gRPC's own server passes on, this does for plain ones; the rules are in
-/// `PipelineInput` and `PipelineSink`.
+/// Answers from the same turn of the loop share a message. This is the fast path for
+/// `GRPCServerContext.run(pipeline:)`; both use `PipelineInput` and `PipelineSink`.
 ///
-/// SENDABLE: touched on the channel's event loop only.
+/// SENDABLE: used only on the channel's event loop.
 final class PlainPipeline: @unchecked Sendable {
     private let server: GRPCServerContext
     private let eventLoop: any EventLoop
@@ -21,24 +21,23 @@ final class PlainPipeline: @unchecked Sendable {
     private var input: PipelineInput
     private let startedAt = NIODeadline.now()
     private let requestID = RequestID.make()
-    /// Where answers go; nil once the stream is closed.
+    /// Nil once the stream is closed.
     private var context: ChannelHandlerContext?
-    /// What came and is no whole message yet.
+    /// Received bytes that do not form a complete message yet.
     private var bytes = ByteBuffer()
     /// Requests that wait for room.
     private var waiting: ArraySlice<Kv_V1_PipelineRequest.Call> = []
-    /// Answers that are to be written.
+    /// Answers that wait to be written.
     private var leaving: ArraySlice<Kv_V1_PipelineResponse> = []
-    /// Whether the client has said that it sends no more.
+    /// Whether the client has closed its side of the stream.
     private var isInputOver = false
-    /// Whether what it sent is no message, and neither is what follows.
+    /// Whether a malformed message has made the rest of the input unreadable.
     private var isUnreadable = false
     private var isWriting = false
     private var isFinished = false
-    /// Whether the client's next messages are left where they are.
+    /// Whether reading is paused for backpressure.
     private var isReadHeld = false
 
-    /// Begins to answer a call that was accepted.
     init(_ server: GRPCServerContext, _ session: ClientSession, _ context: ChannelHandlerContext) {
         self.server = server
         self.context = context
@@ -51,7 +50,6 @@ final class PlainPipeline: @unchecked Sendable {
 
     // MARK: Reading
 
-    /// Takes what the client sent.
     func take(_ part: HTTP2Frame.FramePayload.Data) {
         guard !isInputOver, !isUnreadable, !isFinished else { return }
         if case .byteBuffer(var more) = part.data {
@@ -62,7 +60,7 @@ final class PlainPipeline: @unchecked Sendable {
         readOn()
     }
 
-    /// Whether the stream may be read on; where not, it is once there is room.
+    /// Whether to read more of the stream now; if not, reading resumes once there is room.
     func mayRead() -> Bool {
         isReadHeld = !waiting.isEmpty && !isFinished
         return !isReadHeld
@@ -118,7 +116,7 @@ final class PlainPipeline: @unchecked Sendable {
 
     private func writeOn() {
         guard !isWriting, !isFinished else { return }
-        // The answers of one commit come one after the other: the turn after has them all.
+        // The answers of one commit arrive one by one. Waiting for the next turn collects them all.
         switch sink.ready(orWake: { [self] in eventLoop.executeFairly { [self] in writeOn() } }) {
         case .none: break
         case .over(let failure): finish(failure)
@@ -146,7 +144,7 @@ final class PlainPipeline: @unchecked Sendable {
         let written = eventLoop.makePromise(of: Void.self)
         written.futureResult.assumeIsolated().whenComplete { [self] result in
             if case .failure = result {
-                // The stream is closed, or has its status: whatever else is written now would end the connection, with all its other calls.
+                // The stream has ended. Another write would close the connection, with all its other calls.
                 leaving = []
                 close()
             }
@@ -161,10 +159,10 @@ final class PlainPipeline: @unchecked Sendable {
         }
     }
 
-    /// Ends the call early; what is under way is answered.
+    /// Ends the call early, after answering the requests in flight.
     func stop() { sink.stop(GRPCFailure.endedEarly) }
 
-    /// The stream is closed: nothing is read or written any more.
+    /// Stops reading and writing, because the stream has closed.
     func close() {
         context = nil
         stop()
@@ -172,7 +170,7 @@ final class PlainPipeline: @unchecked Sendable {
 
     private func finish(_ error: (any Error)?) {
         isFinished = true
-        // A call whose client is gone, or that was no call, is counted as one that ended early.
+        // A disconnected client or a malformed message counts as an early end.
         let failure = error.map { $0 as? GRPCFailure ?? .endedEarly }
         server.finish(.pipeline, requestID, failure, since: startedAt)
         var trailers = HPACKHeaders()
@@ -188,7 +186,7 @@ final class PlainPipeline: @unchecked Sendable {
         guard !isInputOver else { return }
         (bytes, waiting) = (ByteBuffer(), [])
         letRead()
-        // `StreamWatch` drops what the client still sends, and closes a little later.
+        // `StreamWatch` discards further input, and closes the stream a little later.
         context?.close(promise: nil)
     }
 }

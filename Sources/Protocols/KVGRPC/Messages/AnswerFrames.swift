@@ -3,12 +3,12 @@ import NIOCore
 import NIOHPACK
 import NIOHTTP2
 
-// What answers of gRPC are made of, as its protocol over HTTP/2 has them.
+// The HTTP/2 headers and frames of gRPC responses.
 
 extension HPACKHeaders {
-    /// Before any answer.
+    /// The headers that start every response.
     static let answered: HPACKHeaders = [":status": "200", "content-type": "application/grpc"]
-    /// After a call that went well.
+    /// The trailers of a successful call.
     static let good: HPACKHeaders = ["grpc-status": "0"]
 }
 
@@ -24,10 +24,10 @@ extension HTTP2Frame.FramePayload {
 }
 
 extension RPCError {
-    /// Adds what ends a call with this error.
+    /// Adds the trailers that end a call with this error.
     func write(to headers: inout HPACKHeaders) {
         headers.add(name: "grpc-status", value: String(code.rawValue))
-        // Percent-encoded but for what is printable, as the protocol has it.
+        // gRPC requires percent-encoding for everything except printable ASCII.
         let text = message.utf8.reduce(into: "") { text, byte in
             if (0x20...0x7e).contains(byte), byte != UInt8(ascii: "%") {
                 text.unicodeScalars.append(Unicode.Scalar(byte))

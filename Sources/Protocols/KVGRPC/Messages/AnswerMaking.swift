@@ -3,7 +3,7 @@ import KVBase
 import KVRequests
 import SwiftProtobuf
 
-// From the service's replies to messages. Values are copied once, out of the reply's view.
+// Converts the service's replies to messages. Each value is copied only once.
 
 extension Kv_V1_GetResponse {
     init(_ reply: borrowing Reply) throws(GRPCFailure) {
@@ -71,7 +71,7 @@ extension Kv_V1_ExpireResponse {
     }
 }
 
-/// A batch that was sent: how its one reply becomes results.
+/// Describes how to split a batch's single reply into results.
 struct BatchPlan: Sendable {
     let conditionCount: Int
     let operations: [Asked]
@@ -82,7 +82,7 @@ struct BatchPlan: Sendable {
         var response = Kv_V1_BatchResponse()
         response.results.reserveCapacity(operations.count)
         if let bytes = reply.value {
-            // What the service encoded can be read; a result that is missing would show in the count.
+            // The service's own encoding always decodes, and a missing result would show in the count.
             try? ReplyFormat.decode(bytes) { tag, reply in
                 let index = Int(clamping: tag) - conditionCount
                 guard operations.indices.contains(index) else { return }
@@ -125,7 +125,7 @@ struct BatchPlan: Sendable {
 }
 
 extension Asked {
-    /// The encoded answer to a call that asked this alone.
+    /// Encodes the reply as the response to a unary call.
     func message(_ reply: borrowing Reply) throws(GRPCFailure) -> [UInt8] {
         switch self {
         case .get: try Self.encoded(Kv_V1_GetResponse(reply))
@@ -161,7 +161,7 @@ extension Asked {
 }
 
 extension Reply {
-    /// - Throws: what a reply that is a failure says.
+    /// - Throws: the reply's error, if it is a failure.
     func expectNoFailure() throws(GRPCFailure) {
         switch outcome {
         case .failed:

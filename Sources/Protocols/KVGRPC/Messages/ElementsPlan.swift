@@ -2,7 +2,7 @@ import FoundationEssentials
 import KVRequests
 import SwiftProtobuf
 
-/// A request on the elements of a collection that was sent: how its reply becomes a response.
+/// Describes how to convert the reply to a collection request into a response.
 struct ElementsPlan: Sendable {
     enum Kind: Sendable {
         case page

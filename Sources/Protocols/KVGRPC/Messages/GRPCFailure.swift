@@ -6,9 +6,9 @@ import SwiftProtobuf
 
 /// Why a call is answered with an error: a status, a reason for programs, a message for people.
 struct GRPCFailure: Error, Equatable {
-    /// How long who may try again is told to wait.
+    /// The delay that clients are advised to wait before a retry.
     static let retryMilliseconds: UInt64 = 1_000
-    /// Whose reasons they are, as `ErrorInfo` says it.
+    /// The `domain` field of `ErrorInfo`.
     static let domain = "kv"
 
     var code: RPCError.Code
@@ -16,13 +16,13 @@ struct GRPCFailure: Error, Equatable {
     var reason: String
     var message: String
     var isRetryable = false
-    /// Whether waiting helps.
+    /// Whether a later retry may succeed.
     var waits = false
-    /// The leader's node, where known.
+    /// The leader's node, if known.
     var leader: NodeID?
-    /// Where that node listens for gRPC, where known.
+    /// The leader's gRPC address, if known.
     var leaderAddress: String?
-    /// What else `ErrorInfo` says.
+    /// Additional entries for `ErrorInfo`.
     var metadata: [String: String] = [:]
 
     init(_ code: RPCError.Code, _ reason: String, _ message: String) {
@@ -35,7 +35,7 @@ struct GRPCFailure: Error, Equatable {
         GRPCFailure(ServiceError(.badRequest, message))
     }
 
-    /// The failure for what the service answered: the one table from codes to gRPC.
+    /// Converts a service error to its gRPC form.
     init(_ error: ServiceError) {
         self.init(Self.status(of: error.code), error.code.rawValue.uppercased(), error.message)
         isRetryable = error.isRetryable
@@ -46,7 +46,7 @@ struct GRPCFailure: Error, Equatable {
         }
     }
 
-    /// A condition did not hold; `version` is the key's, 0 for absent.
+    /// A failed condition; `version` is the key's current version, or 0 if the key is absent.
     init(conditionFailed version: UInt64, _ what: String = "") {
         let now = version == 0 ? "the key is absent" : "the key has version \(version)"
         self.init(.failedPrecondition, "CONDITION_FAILED", "nothing was changed: \(what)\(now)")
@@ -62,14 +62,14 @@ struct GRPCFailure: Error, Equatable {
         return GRPCFailure(.deadlineExceeded, code.rawValue.uppercased(), message)
     }
 
-    /// The client or this server went away before all was answered.
+    /// The client disconnected or the server stopped before all answers were sent.
     static let endedEarly = GRPCFailure(
         .unavailable,
         "UNAVAILABLE",
         "the server is stopping or the call was cancelled"
     )
 
-    /// Nothing that clients try again by themselves is ever a write that may have taken effect: that is `UNKNOWN`.
+    /// A write that may have taken effect maps to `UNKNOWN`, which clients do not retry automatically.
     private static func status(of code: ServiceError.Code) -> RPCError.Code {
         switch code {
         case .badRequest, .tooLarge, .cursorExpired, .badPosition: .invalidArgument
@@ -87,7 +87,7 @@ struct GRPCFailure: Error, Equatable {
         }
     }
 
-    // MARK: What is sent
+    // MARK: Encoding
 
     /// The error with its details.
     func rpcError(requestID: String) -> RPCError {
@@ -104,7 +104,7 @@ struct GRPCFailure: Error, Equatable {
         return RPCError(GoogleRPCStatus(code: code, message: message, details: details))
     }
 
-    /// The error as a pipeline's answer has it.
+    /// The error in the form for a pipeline's answer.
     var inPipeline: Kv_V1_Error {
         var error = Kv_V1_Error()
         error.code = Int32(code.rawValue)

@@ -2,7 +2,7 @@ import FoundationEssentials
 import KVBase
 import KVRequests
 
-// From messages on the elements of collections to the commands that `KVCollections` runs.
+// Converts messages about collections to the commands that `KVCollections` runs.
 
 extension RequestReader {
     /// The most elements that one request carries or asks for.

@@ -3,7 +3,7 @@ import KVAccess
 import KVBase
 import KVRequests
 
-/// What was asked, as far as the answer depends on it.
+/// The kind of a request, with the details needed to build its response.
 enum Asked: Sendable {
     case get
     case put
@@ -14,7 +14,7 @@ enum Asked: Sendable {
     case batch(BatchPlan)
     indirect case elements(ElementsPlan)
 
-    /// How metrics call it.
+    /// The label for metrics.
     var operation: GRPCMetrics.Operation {
         switch self {
         case .get: .get
@@ -28,7 +28,6 @@ enum Asked: Sendable {
         }
     }
 
-    /// Whether it may change something.
     var isWrite: Bool {
         switch self {
         case .get: false
@@ -37,15 +36,15 @@ enum Asked: Sendable {
         }
     }
 
-    /// Whether it only reads, also as a batch.
+    /// Whether the request is a read, or a batch of only reads.
     var onlyReads: Bool {
         if case .batch(let plan) = self { plan.operations.allSatisfy(\.onlyReads) } else { !isWrite }
     }
 }
 
-/// From messages to requests of the service, checked against the limits.
+/// Converts messages to service requests, and checks their limits.
 struct RequestReader: Sendable {
-    /// A thousand years: a time that is added to the present must stay far from 64 bits.
+    /// A thousand years, so that adding a duration to the current time cannot overflow.
     static let millisecondsMax: UInt64 = 31_557_600_000_000
 
     let limits: RequestLimits
@@ -111,7 +110,7 @@ struct RequestReader: Sendable {
         return .expire
     }
 
-    /// Adds a batch as one request: conditions and operations on keys of one slot, all of it or nothing.
+    /// Adds a batch as one atomic request; all its keys must be in one slot.
     func add(_ message: Kv_V1_BatchRequest, to batch: inout RequestBatch, tag: UInt64) throws(GRPCFailure) -> Asked {
         let count = message.conditions.count + message.operations.count
         guard (1...SessionLimits.transactionRequestsMax).contains(count) else {
@@ -180,7 +179,7 @@ struct RequestReader: Sendable {
         }
     }
 
-    /// Adds a call of a user's pipeline; who that is, is asked only where a call names a session or a token.
+    /// Adds one call of a pipeline; the user is looked up only if the call has a session or a token.
     func add(
         _ call: Kv_V1_PipelineRequest.Call,
         of user: @autoclosure () -> String,

@@ -1,7 +1,7 @@
 import KVRequests
 import Synchronization
 
-/// Waits for the reply to one request and makes the answer of it, while the reply's bytes are there.
+/// Waits for the reply to one request, and converts it while its borrowed bytes are valid.
 final class AnswerSink<Answer: Sendable>: ReplySink {
     private enum State {
         case idle
@@ -11,7 +11,7 @@ final class AnswerSink<Answer: Sendable>: ReplySink {
     }
 
     private let state = Mutex(State.idle)
-    /// The memory for the reply that is awaited.
+    /// The memory reserved for the pending reply.
     private let charge = Mutex<ReplyCharge?>(nil)
     private let make: @Sendable (borrowing Reply) throws(GRPCFailure) -> Answer
 
@@ -27,7 +27,7 @@ final class AnswerSink<Answer: Sendable>: ReplySink {
         }
     }
 
-    /// Ends the waiting, unless it has ended.
+    /// Completes the wait; later calls do nothing.
     func end(_ result: Result<Answer, GRPCFailure>) {
         let waiter = state.withLock { state -> CheckedContinuation<Result<Answer, GRPCFailure>, Never>? in
             switch state {
@@ -44,7 +44,7 @@ final class AnswerSink<Answer: Sendable>: ReplySink {
         waiter?.resume(returning: result)
     }
 
-    /// The answer; called once.
+    /// Waits for the answer; call this only once.
     func answer() async -> Result<Answer, GRPCFailure> {
         await withCheckedContinuation { continuation in
             let result = state.withLock { state -> Result<Answer, GRPCFailure>? in

@@ -1,7 +1,7 @@
 import GRPCCore
 import KVRequests
 
-// The calls of kv.v1.KV, one by one.
+// The methods of kv.v1.KV.
 
 extension GRPCServerContext: Kv_V1_KV.ServiceProtocol {
     func get(
@@ -87,7 +87,7 @@ extension GRPCServerContext: Kv_V1_KV.ServiceProtocol {
                 )
             }
             var response = Kv_V1_OpenSessionResponse()
-            // Half of the numbers, so that clients with signed ones can hold it; 0 is no session.
+            // The id must fit a client's signed integer, and 0 means no session.
             response.session = UInt64.random(in: 1...UInt64(Int64.max))
             response.lifeMilliseconds = life
             _ = try await submit(.openSession(response.session, lifeMilliseconds: life), call)

@@ -4,13 +4,13 @@ import KVBase
 import KVRequests
 import NIOCore
 
-// Many requests over one stream: one task reads and submits, another writes what is answered. `PlainPipeline` does it without tasks where it can.
+// Many requests over one stream: one task reads and submits them, and another writes the answers. `PlainPipeline` is
+// the fast path without tasks.
 
 extension GRPCServerContext {
     /// How many bytes of answers may wait before a pipeline is ended.
     private static let answerBytesMax = 64 << 20
 
-    /// What a new pipeline answers through.
     func makePipelineSink(for session: ClientSession) -> PipelineSink {
         PipelineSink(
             countMax: settings.pipelineMax,
@@ -34,7 +34,7 @@ extension GRPCServerContext {
                 do {
                     while let answers = try await sink.answers() { try await write(answers, writer) }
                 } catch {
-                    // Who reads may wait for room, or for what never comes.
+                    // Wakes the reading task, which could otherwise wait forever.
                     sink.stop(error)
                     sink.abandon()
                     group.cancelAll()
@@ -75,7 +75,7 @@ extension GRPCServerContext {
         for message in Kv_V1_PipelineResponse.messages(of: await addressed(answers)) { try await writer.write(message) }
     }
 
-    /// The answers with their leaders' addresses, where they name one.
+    /// Adds the leader's address to each error that names a leader.
     func addressed(_ answers: [Kv_V1_PipelineResponse.Answer]) async -> [Kv_V1_PipelineResponse.Answer] {
         var answers = answers
         var addresses: [UInt64: String] = [:]
@@ -88,7 +88,7 @@ extension GRPCServerContext {
     }
 }
 
-/// Has the requests of one pipeline done, in the order in which they came.
+/// Submits the requests of one pipeline in the order of their arrival.
 struct PipelineInput {
     private let reader: RequestReader
     private let session: ClientSession
@@ -96,7 +96,7 @@ struct PipelineInput {
     private var batch = RequestBatch()
     private var nextTag: UInt64 = 0
 
-    /// For requests that `sink` is to have the answers of; `redirects` where a node that does not lead is to say who does.
+    /// With `redirects`, a follower names the leader instead of forwarding a request.
     init(_ reader: RequestReader, _ session: ClientSession, into sink: PipelineSink, redirects: Bool) {
         self.reader = reader
         self.session = session
@@ -127,10 +127,10 @@ struct PipelineInput {
 }
 
 extension Kv_V1_PipelineResponse {
-    /// How many bytes one message of answers has, about.
+    /// The approximate size of one response message.
     private static let messageBytes = 256 << 10
 
-    /// As many messages as the answers need.
+    /// Splits the answers into messages of about `messageBytes`.
     static func messages(of answers: [Answer]) -> [Kv_V1_PipelineResponse] {
         var messages: [Kv_V1_PipelineResponse] = []
         var message = Kv_V1_PipelineResponse()
@@ -148,13 +148,13 @@ extension Kv_V1_PipelineResponse {
 }
 
 extension Kv_V1_PipelineResponse.Answer {
-    /// Whether it names a leader, and not where that is.
+    /// Whether this is an error that names a leader without its address.
     var lacksAddress: Bool {
         guard case .error(let error) = kind else { return false }
         return error.hasLeader && error.leader.address.isEmpty
     }
 
-    /// About how many bytes of values it has.
+    /// The approximate size of the answer's values.
     var valueBytes: Int {
         switch kind {
         case .get(let get): get.value.count

@@ -7,12 +7,12 @@ import KVTelemetry
 import Logging
 import NIOCore
 
-/// Answers calls: finds out who makes one, has it done by the service as that client may use it, gives every failure its one shape.
+/// Runs calls with their client's permissions, and converts failures to gRPC errors.
 ///
-/// Any thread; a call stays on the event loop of its connection.
+/// Thread-safe. A call stays on its connection's event loop.
 final class GRPCServerContext: Sendable {
     let service: any KeyValueService
-    /// Who finds out whether clients are who they say; nil where nobody is asked.
+    /// Nil if this server never requires a login.
     let authenticator: Authenticator?
     let settings: GRPCSettings
     let metrics: GRPCMetrics
@@ -20,7 +20,7 @@ final class GRPCServerContext: Sendable {
     let reader: RequestReader
     /// The answers of all pipelines that wait to be read.
     let unread: ByteBudget
-    /// What all clients sent of messages that are not whole.
+    /// The budget for partly received messages, shared by all clients.
     let unfinished: ByteBudget
 
     init(
@@ -65,9 +65,9 @@ final class GRPCServerContext: Sendable {
         }
     }
 
-    /// Runs a call whose answers come one after the other.
+    /// Runs a call with a stream of responses.
     ///
-    /// A client that may not make it hears so before the call is accepted.
+    /// An unauthorized client is refused before the call is accepted.
     func stream<Answer: Sendable>(
         _ method: GRPCMethod,
         _ metadata: Metadata,
@@ -89,7 +89,7 @@ final class GRPCServerContext: Sendable {
                     finish(method, requestID, failure, since: started)
                     throw failure.rpcError(requestID: requestID)
                 } catch {
-                    // The client is gone, or what it sent is no message.
+                    // The client disconnected or sent a malformed message.
                     finish(method, requestID, call.endedEarly, since: started)
                     throw error
                 }
@@ -100,7 +100,7 @@ final class GRPCServerContext: Sendable {
         }
     }
 
-    /// Has one request done.
+    /// Submits one request and waits for its answer.
     func one<Answer: Sendable>(
         _ call: OneCall,
         _ fill: (inout RequestBatch) throws(GRPCFailure) -> Asked,
@@ -116,15 +116,14 @@ final class GRPCServerContext: Sendable {
         }
         let sink = AnswerSink<Answer> { (reply: borrowing Reply) throws(GRPCFailure) in try make(reply, asked) }
         call.session.submit(batch, to: sink)
-        // The sink holds the answer's charge.
+        // The sink holds the memory reservation for the answer.
         defer { withExtendedLifetime(sink) {} }
         return try await wait(for: sink, call)
     }
 
-    /// The answer, or the client's deadline.
+    /// Waits for the answer until the client's deadline.
     ///
-    /// A call whose client went away is answered all the same: what was submitted ends in
-    /// bounded time.
+    /// A disconnect does not end the wait, because every submitted request finishes in bounded time.
     func wait<Answer: Sendable>(
         for sink: AnswerSink<Answer>,
         _ call: OneCall
@@ -138,7 +137,7 @@ final class GRPCServerContext: Sendable {
         }.get()
     }
 
-    // MARK: Who asks
+    // MARK: Authentication
 
     private func begin(
         _ method: GRPCMethod,
@@ -148,7 +147,7 @@ final class GRPCServerContext: Sendable {
     ) throws(GRPCFailure) -> OneCall {
         let session = Gatekeeper.admitted ?? ClientSession(service, authenticator?.control, isForOneRequest: true)
         if let authenticator, authenticator.control.isRequired, !method.isOpen, Gatekeeper.admitted == nil {
-            // It became required a moment ago.
+            // Login became required after `Gatekeeper` admitted the call.
             throw GRPCFailure(Gatekeeper.isMissing)
         }
         return OneCall(
@@ -160,7 +159,7 @@ final class GRPCServerContext: Sendable {
         )
     }
 
-    /// What a call is answered that was refused before it was looked at.
+    /// Records and answers a call that was refused before its message was read.
     func refused(
         _ method: GRPCMethod,
         _ metadata: Metadata,
@@ -174,7 +173,7 @@ final class GRPCServerContext: Sendable {
 
     // MARK: After a call
 
-    /// The failure with the leader's address, where it names one.
+    /// Adds the leader's address if the failure names a leader.
     func addressed(_ failure: GRPCFailure) async -> GRPCFailure {
         guard let leader = failure.leader, failure.leaderAddress == nil else { return failure }
         var failure = failure
@@ -182,7 +181,7 @@ final class GRPCServerContext: Sendable {
         return failure
     }
 
-    /// Where a node listens for gRPC, as it announced it.
+    /// A node's advertised gRPC address.
     func address(of node: NodeID) async -> String? {
         let status = await service.status()
         if status.node == node.description { return status.addresses["grpc"] }
@@ -193,7 +192,7 @@ final class GRPCServerContext: Sendable {
         SlowCalls(session: session, slowNanoseconds: settings.slowNanoseconds)
     }
 
-    /// Counts a call that is over, and logs it where it is worth it.
+    /// Records a finished call in the metrics and, if noteworthy, in the log.
     func finish(
         _ method: GRPCMethod,
         _ requestID: @autoclosure () -> String,

@@ -3,9 +3,9 @@ import KVAccess
 import KVRequests
 import NIOCore
 
-/// Finds out who makes a call before any of its message is read: from a stranger no more is held than a stream's window.
+/// Authenticates a call before its message is read, so an unauthenticated client can fill only one stream window.
 struct Gatekeeper: ServerInterceptor {
-    /// The service as the client of the call under way may use it; nil where nobody is asked.
+    /// The session of the current call; nil if no login is required.
     @TaskLocal static var admitted: ClientSession?
 
     let server: GRPCServerContext
@@ -50,13 +50,13 @@ struct Gatekeeper: ServerInterceptor {
         return session
     }
 
-    /// What is told to a client without credentials.
+    /// The error for a client without credentials.
     static let isMissing = ServiceError(
         .unauthenticated,
         "authentication required: send Basic or Bearer credentials in 'authorization'"
     )
 
-    /// `ipv4:10.0.0.1:4711` without what changes from connection to connection.
+    /// The host in a peer address such as `ipv4:10.0.0.1:4711`.
     static func host(of peer: String) -> String {
         let parts = peer.split(separator: ":", maxSplits: 1)
         guard parts.count == 2, let colon = parts[1].lastIndex(of: ":") else { return peer }

@@ -3,11 +3,9 @@ import KVRequests
 import NIOCore
 import Synchronization
 
-/// grpc.health.v1: whether this node serves.
+/// Implements grpc.health.v1, which reports whether this node is ready.
 ///
-/// Everybody may ask, as with `/readyz`.
-///
-/// However many ask, the node is asked at most some times a second.
+/// Like `/readyz`, it needs no login. The result is cached briefly, so that many callers cannot overload the node.
 final class HealthService: Grpc_Health_V1_Health.ServiceProtocol {
     /// The names that have a state: the server as a whole, and the store.
     static let services: Set<String> = ["", Kv_V1_KV.descriptor.fullyQualifiedService]

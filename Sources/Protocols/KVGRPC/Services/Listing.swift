@@ -3,9 +3,9 @@ import GRPCCore
 import KVRequests
 import NIOCore
 
-/// A listing: pages of the service one after the other, in messages of a bounded size.
+/// Streams the pages of a scan in messages of a bounded size.
 ///
-/// A page is read only when what came before it has gone to the client, so that one who does not read costs one page.
+/// The next page is read only after the previous one was sent, so a stalled client holds only one page.
 struct Listing: Sendable {
     private var scan: ScanRequest
     /// How many keys are still wanted; nil for all.
@@ -22,7 +22,7 @@ struct Listing: Sendable {
         slowNanoseconds = settings.slowNanoseconds
         pageLimit = settings.scanPageLimit
         messageBytes = settings.scanMessageBytes
-        // One byte more than a key: where a listing goes on is a key with a zero byte at its end.
+        // A scan resumes at the last key plus a zero byte, so a bound may be one byte longer than a key.
         let bytesMax = reader.limits.keyBytesMax + 1
         for (name, bytes) in [("prefix", message.prefix), ("start", message.start), ("end", message.end)] {
             guard bytes.count <= bytesMax || reader.limits.allows(key: bytes.dropLast()) else {

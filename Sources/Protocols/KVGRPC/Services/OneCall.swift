@@ -4,18 +4,17 @@ import KVRequests
 import KVTelemetry
 import NIOCore
 
-/// One call: who makes it, under which id, until when.
+/// The caller, request id and deadline of one call.
 struct OneCall: Sendable {
     let method: GRPCMethod
-    /// The service as the client may use it.
     let session: ClientSession
-    /// The client's `x-request-id` where it is one, else one of our own.
+    /// The client's `x-request-id` if it is valid, or else a generated id.
     let requestID: String
-    /// From when on a call that is ended is ended by its deadline: a little before the client stops waiting.
+    /// Slightly earlier than the client's own deadline; a call that ends after this time has timed out.
     let deadline: NIODeadline?
     let metadata: Metadata
 
-    /// The failure where the call ended before its answer: by its deadline, or because the client or this server went away.
+    /// The failure for a call that ended unanswered, through its deadline, a disconnect or a shutdown.
     var endedEarly: GRPCFailure {
         if let deadline, NIODeadline.now() >= deadline { return .deadline(isWrite: method.isWrite) }
         return .endedEarly
@@ -35,7 +34,7 @@ struct OneCall: Sendable {
         }
     }
 
-    /// Whether a node that does not lead the shard is to say who does.
+    /// Whether a follower should name the shard's leader instead of forwarding the request.
     var redirects: Bool {
         get throws(GRPCFailure) {
             switch metadata.first("kv-redirect") {
@@ -48,31 +47,31 @@ struct OneCall: Sendable {
 }
 
 extension Metadata {
-    /// The first text under a key.
+    /// The first string value for a key.
     func first(_ key: String) -> String? {
-        // Most calls have none of ours: looking is all that they pay.
+        // Avoids creating an iterator if there is no metadata.
         guard !isEmpty else { return nil }
         var iterator = self[stringValues: key].makeIterator()
         return iterator.next()
     }
 
-    /// The call's `x-request-id` where it is one.
+    /// The call's `x-request-id`, if it is valid.
     var givenRequestID: String? {
         guard let given = first("x-request-id"), RequestID.isOne(given) else { return nil }
         return given
     }
 
-    /// The call's `grpc-timeout`, which `StreamWatch` let through.
+    /// The call's `grpc-timeout`, which `StreamWatch` has already validated.
     var grpcTimeout: GRPCTimeout? { first("grpc-timeout").flatMap(GRPCTimeout.init) }
 }
 
-/// `grpc-timeout`: one to eight digits and a unit, as the protocol has it.
+/// A valid `grpc-timeout`: one to eight digits and a unit.
 ///
-/// The gRPC library takes any number and ends the process over a negative one, so that nothing else may come to it.
+/// grpc-swift accepts any number and crashes on a negative one, so only validated timeouts may reach it.
 struct GRPCTimeout {
     let amount: TimeAmount
 
-    /// When a call that began then is to be over: a little before its client, whose clock began earlier, stops waiting.
+    /// The server's deadline, which is 10 % early because the client's timer started first.
     func end(from start: NIODeadline) -> NIODeadline { start + amount - .nanoseconds(amount.nanoseconds / 10) }
 
     init?(_ text: String) {
@@ -82,7 +81,7 @@ struct GRPCTimeout {
             let count = Int64(text.dropLast())
         else { return nil }
         switch unit {
-        // A day is as good as for ever, and its nanoseconds are a number.
+        // Capping the timeout at a day keeps its nanoseconds from overflowing.
         case UInt8(ascii: "H"): amount = .hours(min(count, 24))
         case UInt8(ascii: "M"): amount = .minutes(min(count, 24 * 60))
         case UInt8(ascii: "S"): amount = .seconds(count)

@@ -2,24 +2,23 @@ import KVRequests
 import NIOCore
 import Synchronization
 
-/// The requests of one pipeline that are under way, and the answers that wait to be written.
+/// Tracks a pipeline's requests in flight and its unwritten answers.
 ///
-/// Who reads the stream takes room before it submits, so that at most `countMax` requests are unanswered or their answers unwritten; who
-/// writes takes all answers that are there. Either is woken where there was nothing to do. Any thread.
+/// The stream's reader asks for room before it submits, which limits both together to `countMax`. The writer takes all
+/// available answers. Either side can ask to be woken when it has work again. Thread-safe.
 final class PipelineSink: ReplySink {
-    /// Called once, on any thread, when it is worth asking again.
+    /// Called once, on any thread, when the waiting side should try again.
     typealias Wake = @Sendable () -> Void
 
-    /// What there is to be written.
+    /// The result of asking for answers to write.
     enum Ready {
         case answers([Kv_V1_PipelineResponse.Answer])
-        /// Nothing now.
+        /// No answer is available yet.
         case none
-        /// Nothing ever again; with why, where the pipeline ends early.
+        /// The pipeline has ended; the error is set if it ended early.
         case over((any Error)?)
     }
 
-    /// A request that was submitted.
     struct InFlight: Sendable {
         var id: UInt64
         var asked: Asked
@@ -32,16 +31,16 @@ final class PipelineSink: ReplySink {
         var underWay: [UInt64: InFlight] = [:]
         var ready: [Kv_V1_PipelineResponse.Answer] = []
         var readyBytes = 0
-        /// Answers that were taken and are not written.
+        /// The number of answers that the writer has taken but not yet written.
         var leaving = 0
         var leavingBytes = 0
         var writer: Wake?
         var reader: Wake?
         var isInputOver = false
         var isStopped = false
-        /// Whether nobody will write further answers.
+        /// Whether the writer has stopped for good.
         var isAbandoned = false
-        /// Whether too much waits to be read.
+        /// Whether the answers that the client has not read exceed their limit.
         var isUnread = false
         var failure: (any Error)?
 
@@ -70,7 +69,9 @@ final class PipelineSink: ReplySink {
 
     // MARK: The reader's side
 
-    /// How many requests may be submitted; 0 where nothing more is to be read, nil where there is no room until `wake` is called.
+    /// Returns how many requests may be submitted, or 0 if reading should end.
+    ///
+    /// If there is no room yet, it returns nil and calls `wake` later.
     func room(orWake wake: Wake?) -> Int? {
         state.withLock { state in
             if state.isStopped { return 0 }
@@ -81,7 +82,7 @@ final class PipelineSink: ReplySink {
         }
     }
 
-    /// Waits until there is room; how much, or 0 where nothing more is to be read.
+    /// Waits for room and returns how many requests may be submitted, or 0 if reading should end.
     func room() async -> Int {
         while true {
             if let room = room(orWake: nil) { return room }
@@ -91,12 +92,12 @@ final class PipelineSink: ReplySink {
         }
     }
 
-    /// Notes requests before they are submitted, by their tags.
+    /// Registers requests by their tags; call this before submitting them.
     func note(_ requests: [(tag: UInt64, InFlight)]) {
         state.withLock { state in for (tag, request) in requests { state.underWay[tag] = request } }
     }
 
-    /// A request that is refused before it is submitted.
+    /// Answers a request with a failure without submitting it.
     func refuse(_ id: UInt64, _ failure: GRPCFailure) {
         metrics.reject(failure)
         var answer = Kv_V1_PipelineResponse.Answer()
@@ -105,7 +106,7 @@ final class PipelineSink: ReplySink {
         push(answer, bytes: 64)
     }
 
-    /// The client has sent all; or what it sent cannot be read.
+    /// Marks the end of the input; `failure` is set if the input was unreadable.
     func endInput(_ failure: (any Error)? = nil) {
         let writer = state.withLock { state in
             state.isInputOver = true
@@ -118,7 +119,7 @@ final class PipelineSink: ReplySink {
         writer?()
     }
 
-    /// Nothing more is read; what is under way is answered.
+    /// Stops reading, but still answers the requests in flight.
     func stop(_ failure: any Error) {
         let (writer, reader) = state.withLock { state in
             state.isStopped = true
@@ -148,7 +149,7 @@ final class PipelineSink: ReplySink {
         let nanoseconds = UInt64(max(0, (NIODeadline.now() - request.started).nanoseconds))
         slowCalls.note("Pipeline \(request.asked.operation.rawValue)", key: request.key, nanoseconds: nanoseconds)
         do throws(GRPCFailure) {
-            // What is read now would only wait behind what nobody reads.
+            // The client is not reading, so refuse reads instead of buffering their results.
             if isUnread, request.asked.onlyReads { throw unread }
             try request.asked.fill(&answer, reply)
             metrics.record(request.asked.operation, .ok, nanoseconds: nanoseconds)
@@ -195,7 +196,9 @@ final class PipelineSink: ReplySink {
         }
     }
 
-    /// Takes all answers that are there, those taken before having been written; where there are none, `wake` is called when there is more.
+    /// Takes all available answers, or calls `wake` later if there are none.
+    ///
+    /// The caller must have written the answers that it took before.
     func ready(orWake wake: Wake?) -> Ready {
         let (ready, reader) = state.withLock { state -> (Ready, Wake?) in
             all.remove(state.leavingBytes)
@@ -214,8 +217,8 @@ final class PipelineSink: ReplySink {
         return ready
     }
 
-    /// Waits for answers and takes all that are there; nil when the last one was taken.
-    /// - Throws: why the pipeline ends early, once everything was taken.
+    /// Waits for answers and takes all available ones; returns nil at the end.
+    /// - Throws: the cause of an early end, after all answers were taken.
     func answers() async throws -> [Kv_V1_PipelineResponse.Answer]? {
         while true {
             var ready = ready(orWake: nil)

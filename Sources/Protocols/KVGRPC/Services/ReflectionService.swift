@@ -4,7 +4,7 @@ import GRPCProtobuf
 import KVBase
 import SwiftProtobuf
 
-/// Server reflection: tells tools what is served here, from the descriptors that were made of the protos.
+/// Server reflection, which describes the services to tools by their compiled proto descriptors.
 final class ReflectionService: RegistrableRPCService, Grpc_Reflection_V1_ServerReflection.ServiceProtocol {
     /// The service's older name, with the same messages, which some tools still ask for.
     private static let olderService = "grpc.reflection.v1alpha.ServerReflection"
@@ -44,7 +44,7 @@ final class ReflectionService: RegistrableRPCService, Grpc_Reflection_V1_ServerR
     }
 }
 
-/// The descriptors of all files that are served, by name and by what they declare.
+/// The descriptors of all served files, indexed by file name and by symbol.
 struct DescriptorIndex: Sendable {
     private struct File {
         var bytes: Data
@@ -55,7 +55,9 @@ struct DescriptorIndex: Sendable {
     private var files: [String: File] = [:]
     private var fileOfSymbol: [String: String] = [:]
 
-    /// - Parameter bytes: A serialized `FileDescriptorSet`; one that is none has no files.
+    /// - Parameter bytes: A serialized `FileDescriptorSet`.
+    ///
+    /// Malformed bytes give an empty index.
     init(_ bytes: [UInt8]) {
         guard let set = try? Google_Protobuf_FileDescriptorSet(serializedBytes: bytes) else { return }
         for file in set.file {
@@ -82,7 +84,6 @@ struct DescriptorIndex: Sendable {
         for kind in message.enumType { add("\(name).\(kind.name)", file) }
     }
 
-    /// The answer to one question.
     func answer(
         _ request: Grpc_Reflection_V1_ServerReflectionRequest
     ) -> Grpc_Reflection_V1_ServerReflectionResponse {
@@ -111,7 +112,7 @@ struct DescriptorIndex: Sendable {
         return response
     }
 
-    /// The file and all that it needs.
+    /// Adds the file and its dependencies to the response.
     private func fill(
         _ response: inout Grpc_Reflection_V1_ServerReflectionResponse,
         file name: String?,

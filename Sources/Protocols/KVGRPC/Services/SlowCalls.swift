@@ -5,7 +5,7 @@ import NIOCore
 /// Adds the slow requests of one call to the node's list.
 struct SlowCalls: Sendable {
     let session: ClientSession
-    /// Zero if no request is slow.
+    /// The threshold for a slow request; 0 turns the list off.
     let slowNanoseconds: UInt64
 
     func note(_ command: @autoclosure () -> String, since started: NIODeadline) {

@@ -7,7 +7,7 @@ import KVTelemetry
 import Logging
 import Synchronization
 
-/// One request under `/admin`, with what its route has found out for the audit log and for forwarding.
+/// One request under `/admin`, with the details that its route collects for the audit log and for forwarding.
 final class AdminCall: Sendable {
     struct Findings {
         /// The body, which can be read only once; it may be a password, so it is never logged.
@@ -22,7 +22,7 @@ final class AdminCall: Sendable {
 
     /// The client's host.
     let address: String
-    /// The client; nil if the node that it asked requires no login.
+    /// The authenticated user; nil if the receiving node requires no login.
     let principal: Principal?
     let findings = Mutex(Findings())
 

@@ -118,7 +118,7 @@ extension HTTPServerContext {
         }
         guard let control = authenticator?.control, control.isRequired else { return }
         guard let claimed, let user = control.renewed(claimed) else {
-            // The client's credentials may be right, so it must not give up.
+            // The client's credentials may be valid, so the error must be retryable.
             let text =
                 "the forwarding node requires no login, or knows other credentials for this user;"
                 + " try again, or send the request to another node"

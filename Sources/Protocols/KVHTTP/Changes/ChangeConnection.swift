@@ -1,9 +1,9 @@
 import KVService
 import NIOCore
 
-/// Stops a connection's wait for changes when the client goes or the node stops, and tells a stream when there is room.
+/// Ends a wait for changes on disconnect or shutdown, and applies backpressure to an event stream.
 ///
-/// SENDABLE: all state is touched on the channel's event loop only.
+/// SENDABLE: all state is used only on the channel's event loop.
 final class ChangeConnection: ChannelInboundHandler, @unchecked Sendable {
     typealias InboundIn = NIOAny
 
@@ -19,12 +19,12 @@ final class ChangeConnection: ChannelInboundHandler, @unchecked Sendable {
 
     init(on eventLoop: any EventLoop) { self.eventLoop = eventLoop }
 
-    /// The handler of a connection; nil if the connection is closed, or is that of a test without a socket.
+    /// A connection's handler; nil if the connection is closed, or in tests without a socket.
     static func of(_ channel: (any Channel)?) async -> ChangeConnection? {
         try? await channel?.pipeline.handler(type: ChangeConnection.self).get()
     }
 
-    /// Takes the follower of the request that is being answered; any thread.
+    /// Registers the current request's follower, so that it can be stopped; thread-safe.
     func serve(_ follower: ChangeFollower, isStream: Bool) {
         eventLoop.execute { [self] in
             (self.follower, self.isStream) = (follower, isStream)
@@ -32,7 +32,7 @@ final class ChangeConnection: ChannelInboundHandler, @unchecked Sendable {
         }
     }
 
-    /// Returns when the socket can take more than the earlier writes, or the connection is ending; any thread.
+    /// Waits until the socket has room after the earlier writes, or is closing; thread-safe.
     func waitUntilWritable() async {
         await withCheckedContinuation { continuation in
             eventLoop.execute { [self] in

@@ -16,7 +16,7 @@ import NIOCore
 //     DELETE /admin/v1/changes                   turns the stream off
 
 extension HTTPServerContext {
-    /// Finds and runs one of these routes; nil if the path is another's.
+    /// Runs a change stream route; nil if the path does not match one.
     func changeRoute(
         _ request: Request,
         _ context: HTTPContext,

@@ -6,9 +6,10 @@ import KVService
 import NIOCore
 import Synchronization
 
-/// Sends a follower's pages as server-sent events, until the client goes, the node stops or an error ends the stream.
+/// Sends pages of changes as server-sent events, until a disconnect, a shutdown or an error.
 ///
-/// Only the `progress` event at the end of a page has an id, so a client that got a part of a page resumes before that page.
+/// Only the `progress` event at the end of a page has an id. A client that got part of a page therefore resumes before
+/// that page.
 struct EventStream: Sendable {
     static let contentType = "text/event-stream"
     /// How long a browser waits before it reconnects.

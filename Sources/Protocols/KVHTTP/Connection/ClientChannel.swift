@@ -7,12 +7,12 @@ import NIOCore
 import NIOHTTP1
 import NIOHTTPTypesHTTP1
 
-/// Connections that speak HTTP: with TLS in front where the settings say so.
+/// Sets up HTTP connections, with TLS if it is configured.
 struct ClientChannel: ServerChildChannel {
     typealias Value = HTTP1Channel.Value
 
     private let server: HTTPServerContext
-    /// Serves what `PlainRequestHandler` passes on.
+    /// Serves the requests that `PlainRequestHandler` passes on.
     private let http: HTTP1Channel
     private let unexpectedTLS: UnexpectedTLS.Notice
 
@@ -42,7 +42,7 @@ struct ClientChannel: ServerChildChannel {
         }
     }
 
-    /// What stands between the bytes and the server, in the order in which requests pass it.
+    /// The channel handlers, in the order in which a request passes them.
     private func handlers(_ eventLoop: any EventLoop, _ logger: Logger) -> [any ChannelHandler] {
         let settings = server.settings
         let stalledReader = StalledReader(timeout: TimeAmount(settings.writeTimeout))

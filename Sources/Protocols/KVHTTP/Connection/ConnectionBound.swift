@@ -1,11 +1,11 @@
 import HummingbirdCore
 import Synchronization
 
-/// How many connections a listener has open at once; further ones wait in the listen queue.
+/// Limits a listener's open connections; further ones wait in the listen queue.
 ///
-/// The bound may change at any time, from any thread.
+/// Any thread may change the limit.
 struct ConnectionBound: AvailableConnectionsDelegate {
-    /// What copies share.
+    /// The limit, shared by all copies of this struct.
     final class Maximum: Sendable {
         let count: Atomic<Int>
 

@@ -1,9 +1,9 @@
 import KVTelemetry
 import NIOCore
 
-/// Counts the HTTP connections that are open and that were accepted.
+/// Counts open and accepted HTTP connections.
 ///
-/// SENDABLE: it holds constants that any thread may use.
+/// SENDABLE: it holds only thread-safe constants.
 final class ConnectionCounter: ChannelInboundHandler, RemovableChannelHandler, Sendable {
     typealias InboundIn = NIOAny
 

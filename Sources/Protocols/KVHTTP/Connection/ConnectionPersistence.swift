@@ -1,30 +1,28 @@
 import NIOCore
 import NIOHTTP1
 
-/// Knows after which answer a connection ends, by the request's version and the words in its `Connection` header.
+/// Decides on keep-alive from a request's version and `Connection` header, and normalizes both for later handlers.
 ///
-/// What comes behind it sees neither the version nor more than one word. A client of HTTP/1.0 that does not ask for more reads until
-/// the connection ends, as ApacheBench does; one that asks wants to be told that it stays.
+/// An HTTP/1.0 client such as ApacheBench reads until the connection closes, unless it asks for keep-alive and the
+/// response confirms that. Its `Expect` header is ignored (RFC 9110, 10.1.1).
 ///
-/// A request that needs another protocol (`CONNECT`) gets the connection's last answer: the decoder takes what follows for the other protocol,
-/// reads none of it and would keep all of it. An offer to change the protocol (`Upgrade`) is ignored.
+/// The connection closes after a `CONNECT`, because the decoder would buffer all later input without parsing it. An
+/// `Upgrade` offer is ignored.
 ///
-/// A client of HTTP/1.0 knows no interim answers: its `Expect` is ignored too (RFC 9110, 10.1.1).
-///
-/// On its channel's event loop only.
+/// Use it only on the channel's event loop.
 final class ConnectionPersistence: ChannelDuplexHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart
     typealias OutboundIn = HTTPServerResponsePart
     typealias OutboundOut = HTTPServerResponsePart
 
-    /// What the answers to the requests that are under way say of the connection, in their order; nil where nothing needs saying.
+    /// The `Connection` value for each pending response, in order; nil if it needs none.
     private var words: CircularBuffer<String?> = []
-    /// Whether the last request was of HTTP/1.0.
+    /// Whether the last request used HTTP/1.0.
     private var isOldClient = false
     /// Whether the request that is arriving needs another protocol.
     private var wantsOther = false
-    /// Whether no more is read.
+    /// Whether reading has stopped for good.
     private var isDeaf = false
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -48,16 +46,16 @@ final class ConnectionPersistence: ChannelDuplexHandler {
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         switch Self.unwrapOutboundIn(data) {
-        // An interim answer, such as 100, is followed by the answer.
+        // Skips interim responses such as 100, because the final one still follows.
         case .head(var head) where head.status.code >= 200:
-            // HTTP/1.0 has no chunks, and with that version the encoder makes none. The stream then ends with its connection.
+            // Setting HTTP/1.0 turns off chunked encoding, which such a client lacks. Closing then ends the stream.
             if isOldClient, head.headers["Content-Type"] == [EventStream.contentType] { head.version = .http1_0 }
             if let word = words.popFirst() ?? nil, !head.headers.contains(name: "Connection") {
                 head.headers.add(name: "Connection", value: word)
             }
             return context.write(Self.wrapOutboundOut(.head(head)), promise: promise)
         case .end where isDeaf && words.isEmpty:
-            // Nobody would hear the client close.
+            // Reading has stopped, so the server would never notice the client's close.
             let isWritten = promise ?? context.eventLoop.makePromise()
             isWritten.futureResult.assumeIsolated().whenComplete { _ in context.close(promise: nil) }
             return context.writeAndFlush(data, promise: isWritten)

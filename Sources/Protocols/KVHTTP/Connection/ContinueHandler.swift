@@ -2,10 +2,11 @@ import HTTPTypes
 import NIOCore
 import NIOHTTPTypes
 
-/// Tells a client that waits for it (`Expect: 100-continue`) to send the body, unless its head already says that it is too long: curl
-/// otherwise waits a second before each value over 1 MiB.
+/// Answers `Expect: 100-continue`, unless the announced body is too long.
 ///
-/// SENDABLE: it holds a constant.
+/// Without this, curl waits a second before sending a value over 1 MiB.
+///
+/// SENDABLE: it holds only a constant.
 final class ContinueHandler: ChannelInboundHandler, RemovableChannelHandler, Sendable {
     typealias InboundIn = HTTPRequestPart
     typealias InboundOut = HTTPRequestPart

@@ -1,14 +1,14 @@
 import NIOCore
 import NIOHTTP1
 
-/// Refuses a request of HTTP/1.1 that does not say for which host it is, or says it twice (RFC 9112, 3.2): a proxy in front may have read another one.
+/// Refuses an HTTP/1.1 request with a missing or repeated `Host`, which a proxy may interpret differently.
 ///
-/// On its channel's event loop only.
+/// See RFC 9112, 3.2. Use it only on the channel's event loop.
 final class HostField: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart
 
-    /// Whether the connection ends with the refusal: what else comes is dropped.
+    /// After a refusal, further input is dropped until the connection closes.
     private var hasRefused = false
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

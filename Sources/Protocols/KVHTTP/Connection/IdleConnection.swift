@@ -1,36 +1,35 @@
 import NIOCore
 import NIOHTTP1
 
-/// Closes a connection on which nothing came or went for a while, and sooner where a request has begun and does not go on, unless its client waits
-/// for an answer; and lets nobody else close it before an answer has left: a long one would be cut off.
+/// Closes idle connections and those with a stalled request, but never while the client waits for a response.
 ///
-/// `StalledReader`, in front, ends that where the client does not read. What `PlainRequestHandler` answers passes neither: it tells both.
+/// It also delays other handlers' closes until all responses are sent, so that long ones are not cut off.
+/// `StalledReader` ends that delay if the client stops reading. `PlainRequestHandler` bypasses both handlers, and
+/// notifies them directly.
 ///
-/// On its channel's event loop only.
+/// Use it only on the channel's event loop.
 final class IdleConnection: ChannelDuplexHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart
     typealias OutboundIn = HTTPServerResponsePart
     typealias OutboundOut = HTTPServerResponsePart
 
-    /// Between requests.
+    /// Applies between requests.
     private let idleTimeout: TimeAmount
-    /// Before the first one.
+    /// Applies before the first request.
     private let silenceTimeout: TimeAmount
-    /// Within one.
-    ///
-    /// No connection is looked at less often.
+    /// Applies within a request, and is also the longest interval between checks.
     private let requestTimeout: TimeAmount
     private var lastActivity = NIODeadline.now()
-    /// Requests whose answers have not left.
+    /// The number of requests whose responses are not fully sent.
     private var unanswered = 0
-    /// Answers that were written and have not left.
+    /// The number of responses that are written but not fully sent.
     private var leaving = 0
-    /// What waits for them.
+    /// Closes that are deferred until the written responses are sent.
     private var closes: [(mode: CloseMode, promise: EventLoopPromise<Void>?)] = []
-    /// Whether a request is arriving: its client is to get on with it.
+    /// Whether a request is partly received.
     private var isRequestOpen = false
-    /// Since when a head is arriving.
+    /// When the first bytes of an incomplete request head arrived.
     private var headBeganAt: NIODeadline?
     private var hasAnswered = false
     private var look: Scheduled<Void>?
@@ -53,16 +52,16 @@ final class IdleConnection: ChannelDuplexHandler {
         self.context = nil
     }
 
-    /// Bytes came that are not yet a request's head.
+    /// Records that part of a request head has arrived.
     func headBegan() { if headBeganAt == nil, !isRequestOpen { headBeganAt = context?.eventLoop.now } }
 
-    /// All of a request has come, past this handler.
+    /// Records a complete request that bypassed this handler.
     func requestCame() {
         headBeganAt = nil
         unanswered += 1
     }
 
-    /// The answer to the oldest request that waits for one is written; `hasLeft` is kept when it has left.
+    /// Records that the oldest pending response was written; `hasLeft` completes once it is sent.
     func answerLeaves(_ hasLeft: EventLoopPromise<Void>) {
         leaving += 1
         hasLeft.futureResult.assumeIsolated().whenComplete { [self] _ in

@@ -2,12 +2,12 @@ import HTTPTypes
 import NIOCore
 import NIOHTTPTypes
 
-/// Ends a connection behind an answer that says so by itself (`Connection: close`), as the refusal of a body that is too long does.
+/// Drains the request before closing a connection after a `Connection: close` response, such as a 413.
 ///
-/// The client may still be sending. Closed at once with bytes unread, the system would reset the connection, and a client that sends
-/// all before it reads would never see why. So what comes is read and dropped, until the request ends or `patience` does.
+/// Closing with unread input would reset the connection, and a client that is still sending would miss the response. So
+/// input is discarded until the request ends or `patience` runs out.
 ///
-/// On its channel's event loop only.
+/// Use it only on the channel's event loop.
 final class LingeringClose: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPRequestPart
     typealias InboundOut = HTTPRequestPart

@@ -6,9 +6,9 @@ import NIOCore
 import NIOHTTP1
 import NIOHTTPTypes
 
-/// Says why a request that is no HTTP is refused, in the one shape of errors: the library's own answer is a 400 without a body.
+/// Answers malformed HTTP with the usual JSON error, instead of the library's empty 400.
 ///
-/// On its channel's event loop only.
+/// Use it only on the channel's event loop.
 final class MalformedRequest: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPRequestPart
     typealias InboundOut = HTTPRequestPart

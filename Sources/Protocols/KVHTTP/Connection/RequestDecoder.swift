@@ -1,11 +1,11 @@
 import NIOCore
 import NIOHTTP1
 
-/// Decodes requests, also behind one that offers another protocol (`Upgrade: h2c`, as Java's client does with each request).
+/// Decodes requests, and continues after an upgrade offer such as the `Upgrade: h2c` that Java's client always sends.
 ///
-/// Such an offer may be ignored. The library's decoder, however, leaves all that follows to the other protocol, so a new one takes over there.
+/// A server may ignore the offer, but NIO's decoder stops after it, so this class starts a new decoder.
 ///
-/// On its channel's event loop only.
+/// Use it only on the channel's event loop.
 final class RequestDecoder: ByteToMessageDecoder {
     typealias InboundOut = HTTPServerRequestPart
 
@@ -17,12 +17,12 @@ final class RequestDecoder: ByteToMessageDecoder {
     private var decoder = makeDecoder()
     /// Whether the request that is arriving offers another protocol.
     private var isOffering = false
-    /// Whether the decoder has stopped behind such a request.
+    /// Whether NIO's decoder has stopped after an upgrade offer.
     private var hasStopped = false
-    /// Whether the bytes that are being decoded ended anything.
+    /// Whether the current input has produced a request part.
     private var hasDecoded = false
 
-    /// A decoder that tells `idleConnection` of heads that have begun, of which nobody else knows.
+    /// Reports incomplete request heads to `idleConnection`, because only the decoder sees them.
     init(_ idleConnection: IdleConnection) { self.idleConnection = idleConnection }
 
     private static func makeDecoder() -> HTTPRequestDecoder {
@@ -33,7 +33,7 @@ final class RequestDecoder: ByteToMessageDecoder {
         return HTTPRequestDecoder(limitConfiguration: limits)
     }
 
-    /// Whoever stands next in the pipeline calls this with each part, as soon as it gets it.
+    /// The next handler must call this as soon as it receives a part.
     func decoded(_ part: HTTPServerRequestPart) {
         hasDecoded = true
         switch part {
@@ -69,24 +69,25 @@ final class RequestDecoder: ByteToMessageDecoder {
     }
 }
 
-/// What a request says about the protocol that its connection is to speak afterwards.
+/// Whether a request asks to switch its connection to another protocol.
 enum ProtocolChange {
     case none
-    /// Another one, if the server likes: the library's decoder stops behind the request.
+    /// An optional upgrade; NIO's decoder stops after the request.
     case offered
-    /// Another one (`CONNECT`), or words that the decoder may read in another way than we do: nothing is read behind such a request.
+    /// `CONNECT`, or headers that NIO's decoder may interpret differently; nothing is read after the request.
     case demanded
 }
 
 extension HTTPRequestHead {
     /// The change of protocol that the request asks for.
     ///
-    /// It is `offered` only where the decoder certainly stops: a new one in place of one that still reads would begin in the midst of a request.
+    /// It is `offered` only if NIO's decoder is certain to stop. Replacing a running decoder would start the new one in
+    /// the middle of a request.
     var protocolChange: ProtocolChange {
         if method == .CONNECT { return .demanded }
         guard headers.contains(name: "upgrade") else { return .none }
         let connection = headers.filter { $0.name.isField("connection") }.map { $0.value.lowercased() }
-        // `Upgrade` is for the next hop only, which `Connection` has to say.
+        // `Upgrade` is a hop-by-hop header, so it counts only if `Connection` lists it.
         guard connection.contains(where: { $0.contains("upgrade") }) else { return .none }
         let isNamed = connection.contains { value in
             value.split(separator: ",").contains { $0.split(separator: " ") == ["upgrade"] }

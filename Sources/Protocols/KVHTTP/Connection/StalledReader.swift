@@ -1,10 +1,10 @@
 import NIOCore
 import NIOHTTP1
 
-/// Closes a connection whose client does not read its answer: bytes that wait for it would otherwise stay in memory for as long as it likes.
+/// Closes a connection whose client stops reading, so that unsent responses cannot stay in memory forever.
 ///
-/// While something waits it looks four times in each timeout whether any of it left the process. So a client is let go when it read nothing
-/// for one timeout to one and a half, and an answer that is read costs no timer of its own.
+/// While output is pending, it checks for progress four times per timeout, which avoids a timer per response. A stalled
+/// client is disconnected after 1 to 1.5 timeouts.
 final class StalledReader: ChannelOutboundHandler {
     typealias OutboundIn = HTTPServerResponsePart
     typealias OutboundOut = HTTPServerResponsePart
@@ -15,13 +15,13 @@ final class StalledReader: ChannelOutboundHandler {
     private let bytesWaiting: (any Channel) -> Int
     /// How many bytes of bodies were written.
     private var written = 0
-    /// How many of them had left at the last look.
+    /// The number of bytes that had been sent at the last check.
     private var left = Int.min
     private var looksInVain = 0
     private var look: Scheduled<Void>?
     private var context: ChannelHandlerContext?
 
-    /// `bytesWaiting` says how many bytes a channel has not got rid of.
+    /// `bytesWaiting` returns the number of a channel's unsent bytes.
     init(
         timeout: TimeAmount,
         bytesWaiting: @escaping (any Channel) -> Int = {
@@ -48,7 +48,7 @@ final class StalledReader: ChannelOutboundHandler {
         context.write(data, promise: promise)
     }
 
-    /// So many bytes of an answer are written, also past this handler.
+    /// Counts response bytes, including those that bypass this handler.
     func noteWritten(_ bytes: Int) {
         written += bytes
         guard look == nil, let context else { return }

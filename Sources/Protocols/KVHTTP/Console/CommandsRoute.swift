@@ -72,7 +72,7 @@ extension CommandSeries {
             else { throw .badRequest("an entry of 'watch' must have a 'key', and a 'version' as a string of digits") }
             return Watched(name: try Self.bytes(key), version: version)
         }
-        // A command outside the transaction would run whatever the versions are.
+        // A command outside the transaction would run even if the version check failed.
         let names = self.commands.map { String(decoding: $0[0].prefix(8), as: UTF8.self).uppercased() }
         let isOneTransaction =
             names.first == "MULTI" && names.firstIndex { $0 == "EXEC" || $0 == "DISCARD" } == names.count - 1

@@ -32,7 +32,7 @@ extension HTTPServerContext {
                 json.field("leads", strings: member.leads)
                 guard let summary = member.summary else { return }
                 json.key("pulse")
-                // Slow requests name keys.
+                // Slow requests reveal keys, so only administrators see them.
                 json.object { $0.write(summary, withSlowRequests: isAdministrator) }
             }
             json.field("layoutTag", overview.layoutTag)

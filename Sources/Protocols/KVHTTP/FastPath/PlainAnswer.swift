@@ -5,14 +5,14 @@ import KVListening
 import KVRequests
 import NIOCore
 
-/// The answer to a request for one key, the same that `HTTPServerContext` would give, as it goes over the connection.
+/// The encoded response to a `PlainRequest`, which must match the response of `HTTPServerContext`.
 struct PlainAnswer {
     private static let headBytes = 352
 
     let status: HTTPResponse.Status
     private(set) var bytes: ByteBuffer
 
-    /// What the service replied to `request`.
+    /// Encodes the service's reply to `request`.
     init(_ reply: borrowing Reply, to request: PlainRequest, _ server: HTTPServerContext, requestID: String) {
         switch (request.operation, reply.outcome) {
         case (_, .failed):

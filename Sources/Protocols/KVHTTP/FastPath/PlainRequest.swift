@@ -3,11 +3,10 @@ import KVRequests
 import KVTelemetry
 import NIOHTTP1
 
-/// A request for one key as nearly all of them are: it asks for nothing but the key.
+/// A request that qualifies for the fast path: a GET, PUT or DELETE of one key, without options.
 ///
-/// What has a query, a condition or a header that is not known to change nothing is none; `HTTPServerContext` answers it, and everything else.
+/// `HTTPServerContext` handles all others, including those with a query, a condition or an unknown header.
 struct PlainRequest {
-    /// What is done with the key.
     enum Operation {
         case get
         case put
@@ -25,16 +24,16 @@ struct PlainRequest {
     let operation: Operation
     /// The key's bytes, at least one.
     let key: [UInt8]
-    /// Which request it is, as the client calls it.
+    /// The client's `X-Request-Id`.
     private(set) var requestID: String?
     /// The `Authorization` field.
     private(set) var authorization: String?
 
     private static let beginning = "/v1/kv/"
-    /// What Java's client says of the connection with each request: an offer that is ignored.
+    /// The `Connection` value of the upgrade offer that Java's client always sends, and that is ignored.
     private static let offer = "upgrade, http2-settings"
 
-    /// Reads a request's head; nil where the request is not that plain, or wrong.
+    /// Returns nil if the request is invalid or does not qualify for the fast path.
     init?(_ head: HTTPRequestHead, _ limits: RequestLimits) {
         switch head.method {
         case .GET: operation = .get
@@ -48,12 +47,12 @@ struct PlainRequest {
         var length: Int?
         var hosts = 0
         for (name, value) in head.headers {
-            // By its length first, so that each name is compared with one or two others.
+            // Switching on the length leaves only one or two names to compare.
             switch name.utf8.count {
             case 4 where name.isField("host"): hosts += 1
             // A browser gets the checks and headers of `BrowserGuard`.
             case 10 where name.isField("user-agent"): if BrowserGuard.isBrowser(userAgent: value) { return nil }
-            // The fields that no route for one key looks at.
+            // These headers do not affect the routes for one key.
             case 6 where name.isField("accept"),
                 12 where name.isField("content-type"), 13 where name.isField("cache-control"),
                 14 where name.isField("http2-settings"), 15 where name.isField("accept-encoding"),
@@ -70,7 +69,7 @@ struct PlainRequest {
             default: return nil
             }
         }
-        // `HostField` says what is wrong.
+        // On the normal path, `HostField` reports the error.
         guard hosts == 1 else { return nil }
         guard operation == .put ? (0...limits.valueBytesMax).contains(length ?? -1) : (length ?? 0) == 0 else {
             return nil
@@ -90,7 +89,7 @@ struct PlainRequest {
 }
 
 extension String {
-    /// Whether this is the name (or word) `other`, which is in lowercase, whatever the case of its letters.
+    /// Compares case-insensitively with `other`, which must be lowercase.
     func isField(_ other: String) -> Bool {
         utf8.count == other.utf8.count
             && zip(utf8, other.utf8).allSatisfy { $0 == $1 || ($0 | 0x20 == $1 && $1 >= UInt8(ascii: "a")) }

@@ -6,15 +6,16 @@ import NIOCore
 import NIOHTTP1
 import Synchronization
 
-/// Answers requests for one key on the connection's event loop, without a task; passes all others on to the server behind it.
+/// Answers a `PlainRequest` on the connection's event loop without a task, and passes other requests to Hummingbird.
 ///
-/// It stands right behind the decoder, and its answers go past the encoder: written in one piece, they cost none of the other handlers' time. Two of
-/// them have to know of requests and answers all the same, and are told.
+/// It directly follows the decoder, and writes each response in one piece, bypassing the encoder and the other
+/// handlers. It therefore notifies `IdleConnection` and `StalledReader` itself.
 ///
-/// A request is taken where all of it came with one read of the socket and no other is under way, so that slow bodies and the order of
-/// answers stay the business of the server. While one is served, what else comes is held back.
+/// It takes a request only if it arrived in one read and no other is in flight, which leaves slow bodies and response
+/// order to Hummingbird. Further input is held until the response is written.
 ///
-/// SENDABLE: all state is touched on the channel's event loop only, but for `request`, which stands still while a reply may come.
+/// SENDABLE: only the channel's event loop uses the state, except for `request`, which is constant while a reply is
+/// pending.
 final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendable {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart
@@ -28,43 +29,41 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         case error(any Error)
     }
 
-    /// How many parts may wait behind a request before no more is read: a mebibyte, where each is as long as can be.
+    /// Reading pauses at this many held request parts, which is at most 1 MiB.
     private static let heldMax = 16
     /// How much memory a connection keeps for its next request, in bytes.
     private static let keptBytesMax = 4_096
 
     private let server: HTTPServerContext
-    /// The service as this client may use it.
     private let session: ClientSession
     private let eventLoop: any EventLoop
     private let decoder: RequestDecoder
     private let stalledReader: StalledReader
     private let idleConnection: IdleConnection
     private var context: ChannelHandlerContext?
-    /// Where bytes go out past the encoder.
+    /// Writing to this context bypasses the encoder.
     private var encoder: ChannelHandlerContext?
 
-    /// The parts of a request whose end is not there yet.
+    /// The parts of an incomplete request.
     private var gathered: [HTTPServerRequestPart] = []
-    /// What is gathered or served.
+    /// The request that is being received or served.
     private var request: PlainRequest?
     private var startedAt = NIODeadline.now()
     private var batch = RequestBatch()
-    /// The memory for the reply that is awaited.
+    /// The memory reserved for the pending reply.
     private let charge = Mutex<ReplyCharge?>(nil)
     private var isServing = false
     private var held: CircularBuffer<Held> = []
     private var isReleasing = false
     private var isReadHeld = false
 
-    /// How many requests the server behind has not answered.
+    /// The number of requests that were passed on and are not answered yet.
     private var passed = 0
-    /// Whether the connection ends with what was passed on last.
+    /// Whether the connection closes after the last request that was passed on.
     private var isLast = false
-    /// The `Authorization` field that was right last, and for which state of the users that holds.
+    /// The last verified `Authorization` field, and the generation of the user table for which it is valid.
     private var proven: (field: [UInt8], generation: UInt64)?
 
-    /// A handler that tells the others, of the same connection, what they do not see.
     init(
         _ server: HTTPServerContext,
         on eventLoop: any EventLoop,
@@ -82,7 +81,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        // Whoever speaks HTTP has one.
+        // Every HTTP pipeline has an encoder.
         encoder = try? context.pipeline.syncOperations.context(handlerType: Encoder.self)
     }
 
@@ -91,7 +90,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         encoder = nil
     }
 
-    // MARK: What comes
+    // MARK: Reading
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let part = Self.unwrapInboundIn(data)
@@ -100,13 +99,13 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        // The rest takes its time: that is watched elsewhere.
+        // An incomplete request takes the normal path, which enforces the timeouts.
         if !isServing, request != nil { passGathered(context) }
         context.fireChannelReadComplete()
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        // The end of what the client sends, or of the server, is no reason to leave out an answer.
+        // Defers a half-close or a shutdown until the pending responses are written.
         if isServing || !held.isEmpty {
             held.append(.event(event))
         } else {
@@ -147,7 +146,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
     private func pass(_ part: HTTPServerRequestPart, _ context: ChannelHandlerContext) {
         if case .head(let head) = part {
             passed += 1
-            // `ConnectionPersistence` says so to the client.
+            // `ConnectionPersistence` adds `Connection: close` to the response.
             if !head.isKeepAlive || head.protocolChange == .demanded { isLast = true }
         }
         context.fireChannelRead(Self.wrapInboundOut(part))
@@ -168,7 +167,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         context.write(data, promise: promise)
     }
 
-    /// Whether the client need not say who it is, or said so rightly with this request, as a look into memory shows.
+    /// Whether login is off, or the request's credentials can be verified from memory.
     private func isProven(_ request: PlainRequest) -> Bool {
         guard let authenticator = server.authenticator, authenticator.control.isRequired else { return true }
         guard let field = request.authorization.map({ [UInt8]($0.utf8) }) else { return false }
@@ -199,7 +198,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         batch.removeAll(keepingAtMost: Self.keptBytesMax)
     }
 
-    /// The gathered body as one.
+    /// Passes the body to `use` as one contiguous buffer.
     private func withBody(_ use: (UnsafeRawBufferPointer) -> Void) {
         var whole = ByteBuffer()
         for case .body(var part) in gathered {
@@ -237,9 +236,9 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         release(context)
     }
 
-    /// Goes on with what was held, up to the next request that is served, and with reading.
+    /// Processes held input until the next fast-path request, and resumes reading.
     private func release(_ context: ChannelHandlerContext) {
-        // A reply that comes at once ends up here within the loop below.
+        // An immediate reply re-enters this method from `takeHeld`.
         guard !isReleasing else { return }
         if !held.isEmpty { takeHeld(context) }
         if isReadHeld, held.count < Self.heldMax {

@@ -31,7 +31,7 @@ struct CollectionAnswer {
         (version, expiresAt, content) = (reply.version, reply.expiresAt, decoded)
     }
 
-    /// Nil if the result does not have the shape.
+    /// Nil if the result does not have the expected shape.
     private static func content(
         of reply: OwnedReply,
         _ shape: CollectionOperation.Shape

@@ -2,21 +2,21 @@ import HTTPTypes
 import KVJSON
 import KVRequests
 
-/// Why a request is answered with an error: one shape for all, `{"code":…,"message":…,"retryable":…,"leader":…,"requestId":…}`.
+/// An error response; every route uses the same JSON fields for it.
 struct HTTPFailure: Error {
     var status: HTTPResponse.Status
     var code: String
     var message: String
     var isRetryable = false
-    /// The leader's node, where known.
+    /// The leader's node, if known.
     var leader: String?
     /// With `compacted`, the oldest position of the change stream.
     var oldest: String?
-    /// Headers beside the usual ones.
+    /// Additional response headers.
     var headers: [(HTTPField.Name, String)] = []
-    /// Numbers beside the usual members.
+    /// Additional numeric fields for the JSON body.
     var details: [(name: String, value: Int)] = []
-    /// Whether what is left of the body is not worth reading.
+    /// Whether to close the connection instead of reading the rest of the body.
     var closesConnection = false
 
     init(_ status: HTTPResponse.Status, _ code: String, _ message: String) {
@@ -27,7 +27,7 @@ struct HTTPFailure: Error {
 
     static func badRequest(_ message: String) -> HTTPFailure { HTTPFailure(.badRequest, "bad_request", message) }
 
-    /// The failure for what the service answered: the one table from codes to HTTP.
+    /// Converts a service error to its HTTP form.
     init(_ error: ServiceError) {
         self.init(Self.status(of: error.code), error.code.rawValue, error.message)
         if error.code == .wrongType { message += Self.wrongTypeRemedy }
@@ -58,7 +58,6 @@ struct HTTPFailure: Error {
         }
     }
 
-    /// The error as JSON.
     func json(requestID: String) -> String {
         var json = JSONText()
         json.object {

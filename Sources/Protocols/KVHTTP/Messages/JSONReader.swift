@@ -1,17 +1,17 @@
-/// JSON as it was sent: strict (RFC 8259), bounded in depth, a name given twice refused.
+/// Strictly parsed JSON (RFC 8259), with limited depth and without duplicate names.
 enum JSONValue: Equatable {
     case null
     case bool(Bool)
-    /// As it was written.
+    /// The number's original text.
     case number(String)
     case string(String)
     case array([JSONValue])
     case object([String: JSONValue])
 
-    /// How deep arrays and objects may stand in each other.
+    /// The deepest nesting of arrays and objects.
     static let depthMax = 16
 
-    /// - Throws: 400 with the place where the bytes stop being JSON.
+    /// - Throws: 400 with the position of the syntax error.
     init(_ bytes: [UInt8]) throws(HTTPFailure) {
         var reader = JSONReader(bytes: bytes)
         self = try reader.readDocument()

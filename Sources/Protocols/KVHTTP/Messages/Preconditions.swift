@@ -4,8 +4,8 @@ import KVRequests
 /// The entity tag of a version.
 func entityTag(_ version: UInt64) -> String { "\"\(version)\"" }
 
-/// What `If-Match` and `If-None-Match` ask of a write.
-/// - Throws: 400 for a tag that is no version, or both at once.
+/// The write condition from `If-Match` or `If-None-Match`.
+/// - Throws: 400 if a tag is not a version, or if both headers are present.
 func condition(_ headers: HTTPFields) throws(HTTPFailure) -> Condition {
     let match = headers[.ifMatch]
     let noneMatch = headers[.ifNoneMatch]
@@ -30,8 +30,8 @@ func version(_ tag: String) -> UInt64? {
     return UInt64(digits)
 }
 
-/// What a read's `If-Match` and `If-None-Match` make of a value with this version: 304, or nil where it is sent.
-/// - Throws: 412 where `If-Match` has other versions.
+/// Evaluates a read's conditional headers, and returns 304, or nil if the value should be sent.
+/// - Throws: 412 if `If-Match` does not list this version.
 func unsent(_ version: UInt64, _ headers: HTTPFields) throws(HTTPFailure) -> HTTPResponse.Status? {
     let tag = entityTag(version)
     if let wanted = headers[.ifMatch], !lists(wanted, tag) {
@@ -45,7 +45,7 @@ func unsent(_ version: UInt64, _ headers: HTTPFields) throws(HTTPFailure) -> HTT
 
 /// Whether a list of entity tags has this one, or is `*`.
 private func lists(_ list: String, _ tag: String) -> Bool {
-    // Ours have neither comma nor space; what is cut out of others that have is none of ours.
+    // Our tags contain no comma or space, so fragments of foreign tags that do cannot match.
     list == "*" || list.split { $0 == "," || $0 == " " || $0 == "\t" }.contains { $0 == tag }
 }
 
@@ -59,19 +59,19 @@ func consistency(_ target: Target) throws(HTTPFailure) -> Consistency {
     }
 }
 
-/// `?ttl=30s`: a whole number and `ms`, `s`, `m`, `h` or `d`, more than nothing.
+/// Parses `?ttl=30s`: a positive integer with `ms`, `s`, `m`, `h` or `d`.
 func expiry(_ target: Target) throws(HTTPFailure) -> Expiry {
     guard let text = target.text("ttl") else { return .none }
     return try duration(text, named: "'ttl'")
 }
 
-/// The moment so long after now.
+/// Parses a duration into a relative expiry.
 func duration(_ text: String, named name: String) throws(HTTPFailure) -> Expiry {
     let units: [(String, UInt64)] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)]
     for (unit, factor) in units where text.hasSuffix(unit) {
         guard let count = UInt64(text.dropLast(unit.count)) else { continue }
         let (milliseconds, overflowed) = count.multipliedReportingOverflow(by: factor)
-        // A thousand years: what is added to the present time must stay far from 64 bits.
+        // The limit is a thousand years, so that adding the current time cannot overflow.
         guard milliseconds > 0, !overflowed, milliseconds <= 31_557_600_000_000 else { break }
         return .after(milliseconds: milliseconds)
     }

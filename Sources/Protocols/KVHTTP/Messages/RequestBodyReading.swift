@@ -4,9 +4,10 @@ import KVRequests
 import NIOCore
 import Synchronization
 
-/// Reads a request's body, at most `bytesMax` bytes: a longer one is refused as soon as that is known, by its head or while it comes.
-/// - Throws: 411 where the request does not say how long its body is, 413, 408 where it takes too long, 400 where it ends early, 429 where the
-///   bodies of all clients outgrow the budget.
+/// Reads a request's body, and refuses it as soon as it is known to exceed `bytesMax`.
+///
+/// It throws 411 if the length is missing, 413 if the body is too long, and 408 on timeout. A truncated body gives 400,
+/// and an exhausted memory budget 429.
 func readBody(
     _ request: Request,
     _ context: HTTPContext,

@@ -32,7 +32,7 @@ struct RequestFields {
         }
     }
 
-    /// Bytes in base64 under `name`, or as text under `name` and Utf8.
+    /// Reads base64 from the field `name`, or text from `nameUtf8`.
     private func bytes(_ name: String) throws(HTTPFailure) -> [UInt8]? {
         let (encoded, plain) = (try text(name), try text(name + "Utf8"))
         guard let encoded else { return plain.map { Array($0.utf8) } }
@@ -43,7 +43,7 @@ struct RequestFields {
         return bytes
     }
 
-    /// Bytes that must be there; both forms are accepted together if they agree, so that a response can be sent back.
+    /// Reads required bytes; base64 and text may both be present if they agree, so that a response can be sent back.
     func requiredBytes(_ name: String) throws(HTTPFailure) -> [UInt8] {
         if let encoded = try text(name), let plain = try text(name + "Utf8") {
             guard Base64.decode(encoded) == Array(plain.utf8) else {
@@ -74,7 +74,7 @@ struct RequestFields {
         return number
     }
 
-    /// The objects in an array that must be there, with 1 to `countMax` of them.
+    /// Reads a required array of 1 to `countMax` objects.
     func objects(_ name: String, countMax: Int) throws(HTTPFailure) -> [RequestFields] {
         guard case .array(let values) = members[name], (1...countMax).contains(values.count) else {
             throw .badRequest("\(location): '\(name)' must be an array of 1 to \(countMax) objects")

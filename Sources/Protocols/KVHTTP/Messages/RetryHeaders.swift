@@ -3,8 +3,8 @@ import KVAccess
 import KVRequests
 
 extension RetrySafety {
-    /// What the headers of a request ask for.
-    /// - Throws: 400 for headers that are none, or both kinds at once.
+    /// Reads the retry headers.
+    /// - Throws: 400 if one is malformed, or if both a session and an idempotency key are given.
     init(_ headers: HTTPFields) throws(HTTPFailure) {
         do throws(ServiceError) {
             self = try .init(
@@ -19,11 +19,8 @@ extension RetrySafety {
 }
 
 extension HTTPField.Name {
-    /// `Kv-Session`.
     static let kvSession = field("kv-session")
-    /// `Kv-Sequence`.
     static let kvSequence = field("kv-sequence")
-    /// `Idempotency-Key`.
     static let idempotencyKey = field("idempotency-key")
     /// `Kv-Redirect`: the same as `?redirect=true`.
     static let kvRedirect = field("kv-redirect")

@@ -1,10 +1,10 @@
 import KVBase
 
-/// Where the next page of a listing goes on: opaque to the caller, base64 of a version, flags and a key.
+/// The opaque position at which a scan resumes: a format version, flags and a key, in base64.
 struct ScanCursor: Equatable {
-    /// The direction that it belongs to.
+    /// The direction of the scan that issued the cursor.
     var isReversed: Bool
-    /// Whether `key` itself is still to come: a page that found nothing yet goes on where it began.
+    /// Whether the scan resumes at `key` instead of after it, as it does after an empty first page.
     var isInclusive: Bool
     var key: [UInt8]
 

@@ -1,23 +1,23 @@
 import KVBase
 import KVListening
 
-/// A request's target, taken apart by hand: keys are bytes, percent-decoded once, and may hold encoded and plain slashes.
+/// A request's path and query, with its own parser because keys are arbitrary bytes and may contain slashes.
 struct Target {
-    /// How many parameters there may be: no route knows as many, and each is compared with all others.
+    /// More than any route accepts; it bounds the quadratic check for duplicates.
     private static let parametersMax = 32
 
     /// The path as it was sent.
     let path: Substring
-    /// A value is nil where there is no `=`.
+    /// A value is nil if the parameter has no `=`.
     private let parameters: [(name: String, value: [UInt8]?)]
 
-    /// - Throws: 400 for characters that must be percent-encoded, a bad escape in the query, or a parameter given twice.
+    /// - Throws: 400 for characters that must be percent-encoded, a bad escape in the query, or a repeated parameter.
     init(_ raw: String) throws(HTTPFailure) {
         guard raw.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
             throw .badRequest("the request target has bytes that must be percent-encoded")
         }
         var rest = Substring(raw)
-        // The absolute form, as proxies send it: the authority is of no interest here.
+        // Proxies send the absolute form, whose scheme and authority are skipped.
         if rest.utf8.first != UInt8(ascii: "/") {
             for scheme in ["http://", "https://"] where rest.prefix(scheme.count).lowercased() == scheme {
                 let authority = rest.dropFirst(scheme.count)
@@ -45,12 +45,10 @@ struct Target {
         self.parameters = parameters
     }
 
-    /// A parameter's bytes.
     func bytes(_ name: String) -> [UInt8]? {
         parameters.first { $0.name == name }.map { $0.value ?? [] }
     }
 
-    /// A parameter as text.
     func text(_ name: String) -> String? {
         bytes(name).map { String(decoding: $0, as: UTF8.self) }
     }
@@ -66,7 +64,7 @@ struct Target {
         }
     }
 
-    /// As `flag`, for one that must be there.
+    /// Like `flag`, but throws if the parameter is missing.
     func requiredFlag(_ name: String) throws(HTTPFailure) -> Bool {
         guard parameters.contains(where: { $0.name == name }) else {
             throw .badRequest("'\(name)' is missing; expected true or false")
@@ -83,7 +81,7 @@ struct Target {
     }
 }
 
-/// Bytes with `%HH` replaced, once; nil for an escape that is none.
+/// Decodes `%HH` escapes once; nil if one is malformed.
 func percentDecoded(_ text: some Sequence<UInt8>, plusIsSpace: Bool = false) -> [UInt8]? {
     var bytes: [UInt8] = []
     var iterator = text.makeIterator()

@@ -6,25 +6,26 @@ import KVRequests
 import KVService
 import Synchronization
 
-// Administration of members and leadership: what `kvctl member` uses. Ids are strings; numbers are taken, too.
+// The routes for `kvctl member`. Ids are strings, but requests may also use numbers.
 //
-//     GET    /admin/v1/members                     who belongs to the cluster, as this node knows it
+//     GET    /admin/v1/members                     the members, as this node knows them
 //     POST   /admin/v1/members                     {"id","peer","role":"voter"|"learner"}: adds
 //     DELETE /admin/v1/members/{id}                removes
 //     POST   /admin/v1/members/{id}/promote        makes a learner a voter
-//     POST   /admin/v1/members/{id}/replace        {"by","peer"}: another takes its place
+//     POST   /admin/v1/members/{id}/replace        {"by","peer"}: replaces the member
 //     GET, POST /admin/v1/shards …                 groups and shards: see ShardRoutes
 //     GET, POST /admin/v1/placement …              the nodes of each group: see PlacementRoutes
-//     POST   /admin/v1/leadership                  {"group","to"}, both optional: hands over what this node leads
+//     POST   /admin/v1/leadership                  {"group","to"}, both optional: transfers this node's leadership
 //     POST   /admin/v1/stop                        {"force"}: stops this node
 //
-// A change is answered with 202 when it is written down, `"changed":false` where it was so already; `GET /admin/v1/members` shows how far it is.
+// A change gets a 202 once it is recorded, with `"changed":false` if there was nothing to do.
+// `GET /admin/v1/members` shows its progress.
 
 extension HTTPServerContext {
     private static let bodyBytesMax = 64 * 1024
     private static let bodyTimeout = Duration.seconds(5)
 
-    /// Whether a path is one of these, and as what metrics know it.
+    /// The administration endpoint for a path, if there is one.
     func adminEndpoint(_ path: Substring) -> Endpoint? {
         switch path {
         case "/admin/v1/members": return .members
@@ -40,7 +41,6 @@ extension HTTPServerContext {
         }
     }
 
-    /// Answers a request to one of these routes.
     func administer(
         _ endpoint: Endpoint,
         _ request: Request,
@@ -119,7 +119,7 @@ extension HTTPServerContext {
 
     // MARK: Bodies
 
-    /// What bodies of these routes have; each route takes some of it.
+    /// The fields of all administration requests; each route uses a subset.
     struct AdminBody: Decodable {
         var id: Name?
         var by: Name?
@@ -159,7 +159,7 @@ extension HTTPServerContext {
 
         init(from decoder: any Decoder) throws {
             let container = try decoder.singleValueContainer()
-            // Each form is tried; what has none of them is refused by the second.
+            // Tries a number first. Decoding a string then rejects any other type.
             if let number = try? container.decode(UInt64.self) {
                 text = String(number)
             } else {
@@ -168,13 +168,13 @@ extension HTTPServerContext {
         }
     }
 
-    /// Yes or no: a Boolean, or its name.
+    /// A Boolean, with or without quotes.
     struct Flag: Decodable {
         let isSet: Bool
 
         init(from decoder: any Decoder) throws {
             let container = try decoder.singleValueContainer()
-            // As above.
+            // Tries a Boolean first. Decoding a string then rejects any other type.
             if let flag = try? container.decode(Bool.self) {
                 isSet = flag
             } else if let flag = try Bool(container.decode(String.self)) {
@@ -196,7 +196,7 @@ extension HTTPServerContext {
         return bytes
     }
 
-    /// Reads a body, which may be absent; one that has others than these members is refused, since what they ask for would not be done.
+    /// Reads an optional body, and refuses unexpected fields instead of silently ignoring them.
     func adminBody(
         _ request: Request,
         _ context: HTTPContext,

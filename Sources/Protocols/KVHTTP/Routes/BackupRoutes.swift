@@ -4,17 +4,19 @@ import KVBase
 import KVService
 import NIOCore
 
-// Backups: what `kvctl snapshot` uses. docs/operations/backup.md
+// The routes for `kvctl snapshot`. docs/operations/backup.md
 //
 //     POST   /admin/v1/snapshots?fence=&stale=&groups=     captures these groups, or all shards, and lists the files
-//     GET    /admin/v1/snapshots/{id}?path=&offset=&count= a piece of a file: u32 CRC32C of the rest (little-endian) · bytes
-//     DELETE /admin/v1/snapshots/{id}                      ends it
-//     GET    /admin/v1/log?group=&from=&count=             applied entries: u32 CRC32C of the rest · u64 last · u64 applied · entries
+//     GET    /admin/v1/snapshots/{id}?path=&offset=&count= a piece of a file: checksum · bytes
+//     DELETE /admin/v1/snapshots/{id}                      releases the snapshot
+//     GET    /admin/v1/log?group=&from=&count=             applied entries: checksum · u64 last · u64 applied · entries
+//
+// The checksum is the CRC32C of the rest of the body, as a little-endian u32.
 
 extension HTTPServerContext {
     private static let pieceBytes = 4 << 20
 
-    /// Whether a path is one of these, and as what metrics know it.
+    /// The backup endpoint for a path, if there is one.
     func backupEndpoint(_ path: Substring) -> Endpoint? {
         switch path {
         case "/admin/v1/snapshots": return .snapshots
@@ -23,7 +25,6 @@ extension HTTPServerContext {
         }
     }
 
-    /// Answers a request to one of these routes.
     func backUp(
         _ endpoint: Endpoint,
         _ method: HTTPRequest.Method,

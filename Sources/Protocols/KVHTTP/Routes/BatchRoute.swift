@@ -4,12 +4,12 @@ import KVBase
 import KVJSON
 import KVRequests
 
-// POST /v1/batch: conditions and operations on keys of one slot, all of it or nothing.
+// POST /v1/batch: conditions and operations on keys of one slot, applied atomically.
 //
 //   {"conditions": [{"keyUtf8": "a", "ifVersion": "7"}, {"keyUtf8": "b", "ifAbsent": true}],
 //    "operations": [{"op": "put", "keyUtf8": "a", "valueUtf8": "1", "ttl": "30s"}, {"op": "get", "key": "Yg=="}]}
 //
-// Keys and values are base64, or text with the suffix Utf8, as answers have them.
+// Keys and values are base64, or text with the suffix Utf8, as in responses.
 
 extension HTTPServerContext {
     func batch(_ request: Request, _ context: HTTPContext, _ target: Target) async throws(HTTPFailure) -> Response {
@@ -26,7 +26,7 @@ extension HTTPServerContext {
         if reply.outcome == .conditionFailed { throw plan.failure(reply) }
         let results = reply.transactionReplies(from: plan.conditionCount)
         guard results.count == plan.names.count else {
-            // What a session keeps by its sequence number is the reply to whatever was asked first.
+            // The session replayed the reply to an earlier request with this sequence number.
             throw .badRequest(
                 "the batch was not applied: the session already used this sequence number for a different request"
             )
@@ -83,10 +83,10 @@ extension OwnedReply {
     }
 }
 
-/// A batch that was read: requests that become one transaction.
+/// A parsed batch, whose requests form one transaction.
 private struct BatchPlan {
     private(set) var conditionCount = 0
-    /// What the operations are.
+    /// The `op` of each operation.
     private(set) var names: [String] = []
     /// The operations on collections, by their index.
     private(set) var collections: [Int: CollectionOperation] = [:]
@@ -119,12 +119,12 @@ private struct BatchPlan {
     func batch(_ settings: RequestBatch) -> RequestBatch {
         var batch = requests
         batch.redirects = settings.redirects
-        // All slots are equal, so they can be joined.
+        // Joining cannot fail, because all keys are in one slot.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
         return batch
     }
 
-    /// 409 for what did not hold.
+    /// The 409 error for the condition or operation that failed.
     func failure(_ reply: OwnedReply) -> HTTPFailure {
         let index = Int(reply.integer)
         let isCondition = index < conditionCount

@@ -5,10 +5,10 @@ import KVBase
 import KVJSON
 import KVRequests
 
-// The routes beside those of single keys: batches, sessions, the query routes, the description of the interface.
+// The routes for batches, sessions, query-style requests and the OpenAPI description.
 
 extension HTTPServerContext {
-    /// Finds and runs one of these routes; nil where the path is another's.
+    /// Runs one of this file's routes; nil if the path does not match one.
     func dataRoute(
         _ request: Request,
         _ context: HTTPContext,
@@ -53,7 +53,7 @@ extension HTTPServerContext {
         guard SessionLimits.lifeMilliseconds.contains(life) else {
             throw .badRequest("a session's ttl must be between 1s and 1d")
         }
-        // Half of the numbers, so that clients with signed ones can hold it; 0 is no session.
+        // The id must fit a client's signed integer, and 0 means no session.
         let (session, milliseconds) = (UInt64.random(in: 1...UInt64(Int64.max)), life)
         _ = try await serve { service throws(ServiceError) in
             try await service.submit(.openSession(session, lifeMilliseconds: milliseconds))

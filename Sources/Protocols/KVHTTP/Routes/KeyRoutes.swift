@@ -15,7 +15,7 @@ extension HTTPServerContext {
         return try found(reply, request)
     }
 
-    /// A value that was asked for, unless the client has that version.
+    /// Responds with the value, or with 304 if the client already has this version.
     func found(_ reply: OwnedReply, _ request: Request) throws(HTTPFailure) -> Response {
         guard reply.outcome == .found else { throw .noSuchKey }
         if let status = try unsent(reply.version, request.headers) {
@@ -40,7 +40,8 @@ extension HTTPServerContext {
         }
         var response = Response(status: .ok, headers: headers(reply))
         response.headers[.kvType] = reply.type.name
-        // A collection has no bytes at this path. Without any length, the server would end the response with an empty chunk.
+        // A collection has no bytes at this path. Without any length, the server would end the response with an empty
+        // chunk.
         response.headers[.contentLength] = reply.type == .string ? String(reply.integer) : "0"
         if reply.type != .string { response.headers[.contentType] = nil }
         return response
@@ -72,7 +73,7 @@ extension HTTPServerContext {
             }
         }
         guard reply.outcome != .conditionFailed else { throw preconditionFailed(reply) }
-        // What is known to be new: the condition said so, or the previous value was asked for and there was none.
+        // The key is known to be new only if it had to be absent, or if the requested previous value is missing.
         let isNew = condition == .absent || (returnsPrevious && reply.value == nil)
         var body = JSONText()
         body.object {
@@ -133,7 +134,7 @@ extension HTTPServerContext {
         return response
     }
 
-    /// Calls the service; its failure becomes ours.
+    /// Calls the service, and converts its error to an `HTTPFailure`.
     func serve<Answer: Sendable>(
         _ call: (any KeyValueService) async throws(ServiceError) -> Answer
     ) async throws(HTTPFailure) -> Answer {
@@ -172,13 +173,13 @@ extension HTTPFailure {
 }
 
 extension JSONText {
-    /// What a write made: the key's version, and when it expires where it does.
+    /// Writes the key's version, and its expiry if it has one.
     mutating func receipt(_ version: UInt64, expiresAt: UInt64) {
         field("version", String(version))
         if expiresAt != 0 { field("expiresAt", expiresAt) }
     }
 
-    /// The value from before, or null.
+    /// Writes the previous value, or null.
     fileprivate mutating func previous(_ value: [UInt8]?) {
         if let value { bytes("previous", value) } else { null("previous") }
     }

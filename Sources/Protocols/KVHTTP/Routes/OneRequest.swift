@@ -4,7 +4,7 @@ import KVAccess
 import KVBase
 import KVRequests
 
-// One request to the service for one of HTTP, with what its headers say about retries and redirects.
+// Submits one HTTP request to the service, honouring its retry and redirect headers.
 
 extension HTTPServerContext {
     /// Sends a read.
@@ -19,7 +19,7 @@ extension HTTPServerContext {
         return try await send(batch, request)
     }
 
-    /// Sends a write, once for its session's sequence or its token.
+    /// Sends a write, which a session or an idempotency key makes safe to retry.
     func write(
         _ request: Request,
         _ target: Target,
@@ -66,7 +66,7 @@ extension HTTPServerContext {
         failure.isRetryable = true
         failure.leader = leader.description
         failure.headers.append((.location, "\(settings.scheme)://\(address)\(request.head.path ?? "/")"))
-        // What is left of a body is for the other node.
+        // The client resends the body to the leader, so this node does not read the rest.
         failure.closesConnection = request.headers[.contentLength] != nil || request.headers[.transferEncoding] != nil
         return failure
     }

@@ -9,14 +9,14 @@ import KVService
 import KVTelemetry
 import Logging
 
-// What an operator asks a running process itself: the level of its log, what was slow, its settings, and compaction.
+// The routes that concern only this process: its log level, slow requests, settings and compaction.
 //
-//     GET  /admin/v1/config                every setting with where it comes from; none is a secret
-//     PUT  /admin/v1/config?name=&value=   changes one that can change, until the process ends
+//     GET  /admin/v1/config                every setting with its source; none is a secret
+//     PUT  /admin/v1/config?name=&value=   changes a runtime setting until the process ends
 //     POST /admin/v1/compact?shard=        rewrites this node's own tablets; answered when that is done
 
 extension HTTPServerContext {
-    /// Answers where the path is one of these; nil where it is not.
+    /// Runs an operator route; nil if the path does not match one.
     func operatorRoute(
         _ path: Substring,
         _ method: HTTPRequest.Method,
@@ -110,7 +110,7 @@ extension HTTPServerContext {
         return json(.ok, fields: ["slowRequests": requests.map(\.report)])
     }
 
-    /// Lists a request for data if it was slow; the commands of `/v1/commands` are listed one by one where they run.
+    /// Adds a slow data request to the slow log; `/v1/commands` reports its commands individually instead.
     func noteIfSlow(
         _ method: HTTPRequest.Method,
         _ endpoint: Endpoint,
@@ -126,7 +126,7 @@ extension HTTPServerContext {
         }
     }
 
-    /// Says what took long or failed in this program, with the id by which the client knows it.
+    /// Logs slow requests and internal errors with their request id.
     func logIfNotable(
         _ method: HTTPRequest.Method,
         _ endpoint: Endpoint,

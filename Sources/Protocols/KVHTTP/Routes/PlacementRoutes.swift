@@ -28,7 +28,6 @@ enum PlacementOrder: String, CaseIterable {
 }
 
 extension HTTPServerContext {
-    /// Answers a request to one of these routes.
     func administer(
         placement endpoint: Endpoint,
         _ request: Request,
@@ -59,7 +58,7 @@ extension HTTPServerContext {
             let names = PlacementOrder.allCases.map(\.rawValue).joined(separator: ", ")
             throw .badRequest("'change' is '\(body.change ?? "")'; expected one of \(names)")
         }
-        // If it were ignored, "group" in a pause would pause the whole cluster.
+        // Refuses extra fields: ignoring "group" in a pause, for example, would pause the whole cluster.
         let given: KeyValuePairs<AdminBody.CodingKeys, Name?> = [
             .replicas: body.replicas, .group: body.group, .from: body.from, .to: body.to, .like: body.like,
             .node: body.node,

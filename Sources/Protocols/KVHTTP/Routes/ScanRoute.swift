@@ -32,14 +32,14 @@ extension HTTPServerContext {
             if let last = page.rows.last {
                 next = ScanCursor(isReversed: asked.isReversed, isInclusive: false, key: last.key)
             } else {
-                // Nothing found yet: the same place again.
+                // The page is empty, so the next one starts at the same position.
                 next = cursor ?? ScanCursor(isReversed: asked.isReversed, isInclusive: true, key: asked.start)
             }
         }
         return json(.ok, body(page, next, position, asked))
     }
 
-    /// Narrows the request to what comes behind the cursor.
+    /// Narrows the request to the keys after the cursor.
     private func cursor(_ target: Target, _ request: inout ScanRequest) throws(HTTPFailure) -> ScanCursor? {
         guard let text = target.text("cursor") else { return nil }
         guard let cursor = ScanCursor(text) else {

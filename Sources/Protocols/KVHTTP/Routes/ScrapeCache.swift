@@ -2,9 +2,9 @@ import KVTelemetry
 import NIOCore
 import Synchronization
 
-/// The text of the newest scrape, given again while it is fresh: a storm of scrapes costs as much as a few.
+/// Caches the response of `/metrics` briefly, so that frequent scrapes cost little.
 ///
-/// Any thread.
+/// Thread-safe.
 final class ScrapeCache: Sendable {
     private struct Scrape {
         var text: String

@@ -3,17 +3,17 @@ import KVBase
 import KVRequests
 import KVService
 
-// Groups and the shards that they own: what `kvctl group add` and `kvctl shard` use.
+// The routes for `kvctl group add` and `kvctl shard`.
 //
 //     GET    /admin/v1/shards                      the shards, their groups, and where they move
-//     POST   /admin/v1/shards/moves                {"change":"move","shard","group"} · {"change":"join"|"leave","group"} ·
+//     POST   /admin/v1/shards/moves                {"change":"move","shard","group"} ·
+//                                                  {"change":"join"|"leave","group"} ·
 //                                                  {"change":"rebalance"}; with "dryRun":true nothing is done
-//     POST   /admin/v1/groups                      {"group"}, optional: adds a group, of this number where it is not there yet
+//     POST   /admin/v1/groups                      {"group"}, optional: adds a group unless that number exists
 //
-// Like changes of members, these are answered when they are written down.
+// A change is answered once it is recorded, and is carried out afterwards.
 
 extension HTTPServerContext {
-    /// Answers a request to one of these routes.
     func administer(
         shards endpoint: Endpoint,
         _ request: Request,

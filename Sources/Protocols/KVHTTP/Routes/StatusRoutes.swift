@@ -10,7 +10,7 @@ extension HTTPServerContext {
         return json(.ok, fields: ["digests": digests.map(\.report)])
     }
 
-    /// 200 where the node serves, 503 with the reasons where it does not.
+    /// Responds with 200 if the node is ready, or with 503 and the reasons.
     func health() async -> Response {
         let status = await service.status()
         var json = JSONText()

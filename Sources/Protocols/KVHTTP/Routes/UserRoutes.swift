@@ -7,22 +7,22 @@ import KVRequests
 import KVService
 import Synchronization
 
-// What administrators do with users; see docs/operations/security.md.
+// The routes for managing users; see docs/operations/security.md.
 //
-//   GET    /admin/v1/auth                                 whether clients must say who they are
+//   GET    /admin/v1/auth                                 whether login is required
 //   PUT    /admin/v1/auth?enabled=true|false
 //   GET    /admin/v1/users                                names, rights and token ids, no secrets
-//   PUT    /admin/v1/users/{name}[?admin=true]            a new one; the body is its password, or empty for none
+//   PUT    /admin/v1/users/{name}[?admin=true]            adds a user; the body is the optional password
 //   DELETE /admin/v1/users/{name}
 //   PUT    /admin/v1/users/{name}/password                the body is the password; a user may change its own
 //   PUT    /admin/v1/users/{name}/admin?is=true|false
 //   PUT    /admin/v1/users/{name}/grants?permissions=rw&prefix=…
 //   DELETE /admin/v1/users/{name}/grants?prefix=…
-//   POST   /admin/v1/users/{name}/tokens                  a new one, shown this once
+//   POST   /admin/v1/users/{name}/tokens                  creates a token, which is shown only once
 //   DELETE /admin/v1/users/{name}/tokens/{id}
 
 extension HTTPServerContext {
-    /// Answers where the path is one of these; nil where it is not.
+    /// Runs a user management route; nil if the path does not match one.
     func userRoute(
         _ request: Request,
         _ context: HTTPContext,
@@ -104,7 +104,7 @@ private struct UserChange {
     let users: any AccessAdministration
     let authenticator: Authenticator
 
-    /// Has a change logged; what the service refuses becomes the answer.
+    /// Commits a change of users, and converts a refusal to an `HTTPFailure`.
     static func apply(_ command: AccessCommand, _ users: any AccessAdministration) async throws(HTTPFailure) {
         do throws(ServiceError) {
             try await users.change(command)
