@@ -2,7 +2,7 @@ import ArgumentParser
 import Glibc
 import KVBase
 
-/// `kvbench`: measures what the product stands on.
+/// `kvbench` benchmarks the storage engine, the Raft core and running clusters.
 @main
 struct KVBench: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -15,7 +15,7 @@ struct KVBench: ParsableCommand {
         ]
     )
 
-    /// As ArgumentParser's own, but a usage error exits with 2 as all our programs do.
+    /// Like ArgumentParser's `main`, but a usage error exits with 2, as in the other programs.
     static func main() {
         do {
             var command = try parseAsRoot(translatedDBBenchFlags(Array(CommandLine.arguments.dropFirst())))

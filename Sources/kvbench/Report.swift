@@ -2,7 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 
-/// What a benchmark came to, for a person and for programs.
+/// A benchmark's results, printable as text or JSON.
 protocol BenchmarkReport: Encodable {
     var text: String { get }
 }
@@ -16,24 +16,24 @@ func show(_ report: some BenchmarkReport, json: Bool) throws {
         line = String(decoding: try encoder.encode(report), as: UTF8.self)
     }
     print(line)
-    // Into a pipe it would wait for the program's end, which a killed one does not reach.
+    // Output to a pipe is buffered, and would be lost if the process were killed.
     fflush(nil)
 }
 
 /// Writes a line to the standard error.
 func complain(_ text: String) {
     let line = Array((text + "\n").utf8)
-    // Who closed it does not want to know.
+    // A failed write to standard error cannot be reported.
     _ = write(STDERR_FILENO, line, line.count)
 }
 
-/// Says what went wrong; the exit code to throw.
+/// Prints the error, and returns the exit code to throw.
 func reported(_ error: any Error) -> ExitCode {
     complain("kvbench: \(error)")
     return ExitCode.failure
 }
 
-/// A number with so many digits after the point, its end at the right of `width` places.
+/// Formats a number with `digits` decimal places, right-aligned to `width`.
 func fixed(_ value: Double, _ digits: Int, _ width: Int = 0) -> String {
     // The largest number has 309 digits before the point.
     withUnsafeTemporaryAllocation(of: CChar.self, capacity: 512) { buffer in
@@ -43,8 +43,8 @@ func fixed(_ value: Double, _ digits: Int, _ width: Int = 0) -> String {
     }
 }
 
-/// A text of at least `width`, its end at the right.
+/// Right-aligns the text to `width`.
 func padded(_ text: String, _ width: Int) -> String { String(repeating: " ", count: max(0, width - text.count)) + text }
 
-/// A text of at least `width`, its beginning at the left.
+/// Left-aligns the text to `width`.
 func filled(_ text: String, _ width: Int) -> String { text + String(repeating: " ", count: max(0, width - text.count)) }

@@ -24,7 +24,7 @@ struct CertifiedHosts {
     /// Whether the certificate that was last in use did not have this defect.
     func isLoss(_ defect: CertificateDefect) -> Bool { defect.host.map { hosts.contains($0) } ?? false }
 
-    /// A failure is ignored, because the next look at the certificates tries again.
+    /// Saves the hosts; a failure is ignored, because the next certificate check tries again.
     func record(_ covered: [String]) {
         guard covered != hosts, files.exists(directory + "/node.yaml") else { return }
         try? files.replace(path, with: Array(covered.map { $0 + "\n" }.joined().utf8))

@@ -3,9 +3,7 @@ import KVNode
 import KVPosix
 import KVRESP
 
-/// The variables of the process.
-///
-/// Called once, before there are other threads.
+/// Reads the environment; call this before other threads start.
 func environmentVariables() -> [String: String] {
     var found: [String: String] = [:]
     var next = environ
@@ -17,24 +15,24 @@ func environmentVariables() -> [String: String] {
     return found
 }
 
-/// What a process must set before it serves.
+/// Process-wide setup and resource usage.
 enum HostProcess {
-    /// Raises the number of open files to what the system allows, and lets a write to a closed socket be an error, not the end.
+    /// Raises the limit on open files to its maximum, and ignores SIGPIPE.
     static func prepare() {
         signal(SIGPIPE, SIG_IGN)
         var limit = rlimit()
         let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
         guard getrlimit(resource, &limit) == 0, limit.rlim_cur < limit.rlim_max else { return }
         limit.rlim_cur = limit.rlim_max
-        // Where it is refused the lower limit stays, and connections past it are refused one by one.
+        // If this fails, the lower limit stays, and connections beyond it are refused.
         _ = setrlimit(resource, &limit)
     }
 
-    /// As the superuser, becomes who owns a folder: no file in it then ends up as one that the node may not open.
-    /// - Throws: `NodeError` where the system refuses it.
+    /// If running as root, switches to the directory's owner, so that the node can open the new files later.
+    /// - Throws: `NodeError` if the switch fails.
     static func becomeOwner(of directory: String) throws {
         var status = stat()
-        // One that is not there is somebody else's error to tell.
+        // A missing directory is reported later, when it is opened.
         guard geteuid() == 0, stat(directory, &status) == 0, status.st_uid != 0 else { return }
         guard setgroups(0, nil) == 0, setgid(status.st_gid) == 0, setuid(status.st_uid) == 0 else {
             throw NodeError(
@@ -44,7 +42,7 @@ enum HostProcess {
         }
     }
 
-    /// How many processors it may use.
+    /// The number of processors that the process may use.
     static let processors = ProcessLimits.current.processors(online: sysconf(Int32(_SC_NPROCESSORS_ONLN)))
 
     /// Processor time used so far, in nanoseconds.
@@ -66,7 +64,7 @@ enum HostProcess {
         return (UInt64(text) ?? 0) * UInt64(sysconf(Int32(_SC_PAGESIZE)))
     }
 
-    /// Memory and processor time, as INFO tells them.
+    /// Memory and processor time, for INFO.
     static var usage: ProcessUsage {
         var usage = rusage()
         let isKnown = getrusage(__rusage_who_t(RUSAGE_SELF.rawValue), &usage) == 0
@@ -74,23 +72,22 @@ enum HostProcess {
         let microseconds = { (time: timeval) in UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_usec) }
         return ProcessUsage(
             residentBytes: resident,
-            // The system tells it in KiB; it looks now and then, so that what is resident now may be more.
+            // `ru_maxrss` is in KiB, and can lag behind the current resident size.
             residentBytesPeak: max(resident, isKnown ? UInt64(usage.ru_maxrss) * 1_024 : 0),
             userMicroseconds: isKnown ? microseconds(usage.ru_utime) : 0,
             systemMicroseconds: isKnown ? microseconds(usage.ru_stime) : 0
         )
     }
 
-    /// How many descriptors are open.
     static var openDescriptors: Int {
         guard let directory = opendir("/proc/self/fd") else {
-            // Where none is left to count them with, all are open.
+            // Counting needs a descriptor itself, so EMFILE means that all are in use.
             return errno == EMFILE ? descriptorsMax : 0
         }
         defer { closedir(directory) }
         var count = 0
         while readdir(directory) != nil { count += 1 }
-        // Without ".", ".." and the one that reads the directory.
+        // Excludes ".", ".." and the directory's own descriptor.
         return max(0, count - 3)
     }
 }

@@ -1,11 +1,10 @@
 import Glibc
 import KVPosix
 
-/// What the system has left for this process, at one moment.
+/// A sample of the disk space, memory and descriptors available to this process.
 struct HostReadings: Sendable, Equatable {
-    /// Room on a disk.
     struct Disk: Sendable, Equatable {
-        /// What it holds: `data`, `log`.
+        /// The disk's use: `data` or `log`.
         var location: String
         var free: UInt64
         var size: UInt64
@@ -13,16 +12,14 @@ struct HostReadings: Sendable, Equatable {
 
     var disks: [Disk] = []
     var residentBytes: UInt64 = 0
-    /// Its control group's bound, else the machine's memory.
+    /// The cgroup's limit, or else the machine's memory.
     var memoryLimitBytes: UInt64 = 0
     var virtualBytes: UInt64 = 0
     var openDescriptors = 0
     var descriptorsMax = 0
     var threads = 0
 
-    /// Asks the system.
-    ///
-    /// May block on a slow disk.
+    /// Takes a sample, which may block on a slow disk.
     static func take(_ locations: [(name: String, path: String)]) -> HostReadings {
         var found = HostReadings()
         for location in locations {
@@ -42,7 +39,7 @@ struct HostReadings: Sendable, Equatable {
         return found
     }
 
-    /// The least of what the control groups allow and what the machine has.
+    /// The smaller of the cgroup limit and the machine's memory.
     static var memoryLimit: UInt64 {
         let machine = UInt64(max(0, sysconf(Int32(_SC_PHYS_PAGES)))) * UInt64(max(0, sysconf(Int32(_SC_PAGESIZE))))
         return ProcessLimits.current.memoryBytes(installed: machine)
@@ -50,7 +47,7 @@ struct HostReadings: Sendable, Equatable {
 }
 
 extension HostProcess {
-    /// The first 4 KiB of a small file of the system; empty where there is none.
+    /// The first 4 KiB of a system file; empty if it cannot be opened.
     static func text(_ path: String) -> String {
         guard let file = fopen(path, "r") else { return "" }
         defer { fclose(file) }
@@ -72,7 +69,6 @@ extension HostProcess {
         return Int(clamping: limit.rlim_cur)
     }
 
-    /// How many threads there are.
     static var threads: Int {
         guard let directory = opendir("/proc/self/task") else { return 0 }
         defer { closedir(directory) }

@@ -8,8 +8,7 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// Looks every few seconds at what the system has left, and raises and clears the node's alarms for it: a node that runs short says
-/// so before it fails.
+/// Samples the host's resources every few seconds, and raises alarms before a shortage makes the node fail.
 final class HostWatch: Sendable {
     fileprivate struct State {
         var readings = HostReadings()
@@ -20,7 +19,7 @@ final class HostWatch: Sendable {
         var diskFreeBytes: UInt64
     }
 
-    /// Goes by other bounds from the next look on.
+    /// Applies new thresholds from the next sample on.
     func follow(_ alarms: NodeConfiguration.Alarms) {
         state.withLock { state in
             let readings = state.readings
@@ -30,7 +29,6 @@ final class HostWatch: Sendable {
         }
     }
 
-    /// How often it looks.
     static let interval = TimeAmount.seconds(2)
 
     private let node: Node
@@ -47,10 +45,10 @@ final class HostWatch: Sendable {
         sayWhatDoesNotFit(configuration, log)
     }
 
-    /// What was seen last.
+    /// The latest sample.
     var readings: HostReadings { state.withLock { $0.readings } }
 
-    /// Looks, on a worker: a slow disk keeps nobody waiting, and one look at most is under way.
+    /// Takes a sample on a worker, because the disk may be slow; does nothing if one is in progress.
     func look() {
         let isFree = state.withLock { state in
             defer { state.isLooking = true }
@@ -74,7 +72,7 @@ final class HostWatch: Sendable {
     private func judge(_ readings: HostReadings, _ state: inout State) -> [(NodeAlarm, String?)] {
         var short: [String] = []
         for disk in readings.disks {
-            // The mark rises where room falls: it is raised below the bound and cleared a quarter above it.
+            // Negated, because less space is worse. The alarm is raised below the bound, and cleared 25 % above it.
             let bound = Double(min(state.diskFreeBytes, disk.size / 10))
             let isLow = state.disks[disk.location, default: Watermark(raiseAt: -bound, clearBelow: -bound * 1.25)]
                 .update(-Double(disk.free))
@@ -82,7 +80,7 @@ final class HostWatch: Sendable {
             short.append("\(disk.free >> 20) of \(disk.size >> 20) MiB are free on the \(disk.location) disk")
         }
         let memory = share(readings.residentBytes, readings.memoryLimitBytes)
-        // Clients get no further than this: the rest is for files.
+        // The remaining descriptors are reserved for files.
         let forClients = readings.descriptorsMax - DescriptorReserve.count(of: readings.descriptorsMax)
         let descriptors = share(UInt64(readings.openDescriptors), UInt64(forClients))
         let isMemoryHigh = state.memory.update(memory)
@@ -106,7 +104,7 @@ final class HostWatch: Sendable {
 
     private func share(_ part: UInt64, _ whole: UInt64) -> Double { whole == 0 ? 0 : Double(part) / Double(whole) }
 
-    /// Settings that this machine cannot honour are said at the start.
+    /// Warns at startup about settings that exceed this machine's limits.
     private func sayWhatDoesNotFit(_ configuration: NodeConfiguration, _ log: Logger) {
         let descriptors = HostProcess.descriptorsMax
         let wanted = configuration.limits.connections * 2
@@ -131,7 +129,7 @@ final class HostWatch: Sendable {
 }
 
 extension HostWatch.State {
-    /// Nothing raised, by these bounds.
+    /// Starts with these thresholds and no raised alarm.
     fileprivate init(_ alarms: NodeConfiguration.Alarms) {
         let descriptors = Double(alarms.descriptorsPercent) / 100
         let memory = Double(alarms.memoryPercent) / 100

@@ -8,7 +8,7 @@ import KVTransport
 import Logging
 import NIOCore
 
-/// Makes a new host a member: asks members until one of them says which replicas this node hosts.
+/// Joins a cluster by asking its members until one says which replicas this node hosts.
 struct Joining {
     private let configuration: NodeConfiguration
     private let settings: NodeSettings
@@ -35,8 +35,8 @@ struct Joining {
         self.log = log
     }
 
-    /// What a member said, or nil where there is nothing to join: none was named, or the node is a member already.
-    /// - Throws: why the node can never join, in a line for a person.
+    /// Returns a member's answer; nil if no member was given or the node has already joined.
+    /// - Throws: an error for the operator if the node can never join.
     func plan(asking texts: [String]) async throws -> JoinAnswer? {
         guard !texts.isEmpty else { return nil }
         var addresses = try texts.map { text in
@@ -91,7 +91,7 @@ struct Joining {
         }
     }
 
-    /// Says why it waits, again only where a member says something else than before.
+    /// Logs why the node is waiting, unless this member gave the same reason last time.
     private func tell(_ text: String, of member: PeerAddress, _ told: inout [PeerAddress: String]) {
         guard told.updateValue(text, forKey: member) != text else { return }
         log.notice("waiting to join: \(text)")

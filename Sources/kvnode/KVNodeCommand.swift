@@ -103,14 +103,13 @@ struct KVNodeCommand: AsyncParsableCommand {
         guard recover || follow == nil else { throw ValidationError("--follow requires --recover") }
     }
 
-    /// The exit codes beside 0.
     private enum Exit {
         static let failed: Int32 = 1
         /// Wrong flags, or a wrong configuration.
         static let configuration: Int32 = 2
     }
 
-    /// As ArgumentParser's own, but a usage error exits with 2, as with the tools.
+    /// Like ArgumentParser's `main`, but a usage error exits with 2, as in the other programs.
     static func main() async {
         silenceDispatchLog()
         do {
@@ -171,7 +170,7 @@ struct KVNodeCommand: AsyncParsableCommand {
         if faults.isEmpty {
             print(files.defects.isEmpty ? "ok" : "the node would start, but clients may refuse its certificate")
         } else {
-            // The files may come later, or be another host's.
+            // This is not an error, because the files may be created later or belong to another host.
             print((["ok, but the node would not start with the files on this host:"] + faults).joined(separator: "\n"))
         }
     }

@@ -6,7 +6,7 @@ import KVRequests
 import NIOCore
 import Synchronization
 
-/// Keeps the process within its memory limit: measures the resident memory, and resizes the cache and the buffers to fit.
+/// Keeps the process within its memory limit by measuring resident memory and resizing the cache and buffers.
 ///
 /// Measuring also covers the memory that no budget counts, such as that of scripts and of the allocator itself.
 final class MemoryKeeper: Sendable {
@@ -29,9 +29,10 @@ final class MemoryKeeper: Sendable {
         buffers = ByteBudget(bytesMax: plan.bufferBytes)
     }
 
-    /// Stops the allocator from keeping freed blocks that are large for this limit.
+    /// Makes the allocator return large freed blocks to the system.
     ///
-    /// By default it keeps blocks of up to 32 MiB for reuse, in each thread's heap, which a small limit has no room for.
+    /// By default, each thread's heap keeps blocks of up to 32 MiB for reuse, which is too much for a small memory
+    /// limit.
     static func fitAllocator(toLimit bytes: Int) { kv_malloc_map_from(Int32(min(bytes / 1024, 32 << 20))) }
 
     var replies: ReplyBudget? { node.replyBudget }
@@ -39,7 +40,7 @@ final class MemoryKeeper: Sendable {
     /// How much of `buffers` the clients use.
     var bufferedBytes: Int { max(0, buffers.bytes - withheldBytes.load(ordering: .relaxed)) }
 
-    /// Measures, and leaves any change of the cache to a worker.
+    /// Measures resident memory; a worker resizes the cache if needed.
     func look() {
         let (resident, cached) = (Int(clamping: HostProcess.residentBytes), node.blockCacheBytes)
         resizeBuffers(to: plan.bufferCapacity(uncachedBytes: resident - cached, bufferedBytes: bufferedBytes))

@@ -1,7 +1,7 @@
 import KVNode
 import KVTelemetry
 
-// What the modules counted, under the names that dashboards know.
+// Publishes the modules' counters as metrics.
 
 extension NodeMetrics {
     func showRequests(_ node: NodeMeasurements, in registry: MetricRegistry) {

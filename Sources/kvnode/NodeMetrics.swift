@@ -10,9 +10,9 @@ import KVTLS
 import KVTelemetry
 import Synchronization
 
-/// Shows a node's numbers and the process in the metrics.
+/// Publishes the measurements of the node and the process as metrics.
 ///
-/// A scrape does not wait for the node: it shows the numbers as they were last gathered, at most about a second ago.
+/// A scrape never waits for the node. It gets the latest measurements, which are up to about a second old.
 final class NodeMetrics: Sendable {
     private struct Last {
         var node: NodeMeasurements
@@ -48,7 +48,7 @@ final class NodeMetrics: Sendable {
         registry.collect { [weak self] registry in self?.show(in: registry) }
     }
 
-    /// Any thread.
+    /// Thread-safe.
     func update(_ node: NodeMeasurements, _ peers: [NodeID: PeerStatistics]) {
         last.withLock { $0 = Last(node: node, peers: peers) }
     }

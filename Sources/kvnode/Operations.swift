@@ -8,7 +8,7 @@ import KVTelemetry
 import Logging
 import Synchronization
 
-/// What an operator changes while the process runs: the settings that it takes up at once, and compaction.
+/// Serves operators' requests to change settings at runtime and to compact.
 final class Operations: OperationsService {
     private let node: Node
     private let log: Logger
@@ -16,7 +16,7 @@ final class Operations: OperationsService {
 
     private struct State {
         var loaded: LoadedConfiguration
-        /// Called with what was and what is.
+        /// Each is called with the old and the new configuration.
         var followers: [@Sendable (NodeConfiguration, NodeConfiguration) -> Void] = []
     }
 
@@ -26,8 +26,9 @@ final class Operations: OperationsService {
         self.log = log
     }
 
-    /// Has a part of the process follow a part of the configuration: `body` is called with every change of it, in order, and only
-    /// stores numbers.
+    /// Calls `body` for every change of `part`, in order.
+    ///
+    /// `body` runs under a lock, so it should only store values.
     func follow<Part: Equatable & SendableMetatype>(
         _ part: @escaping @Sendable (NodeConfiguration) -> Part,
         _ body: @escaping @Sendable (Part) -> Void
@@ -41,7 +42,7 @@ final class Operations: OperationsService {
     }
 
     var settings: [NodeSetting] {
-        // `log-level` changes the level too.
+        // `kvctl log-level` bypasses the configuration, so read the level in effect.
         let level = LogLevelControl.shared.level.rawValue
         return state.withLock { $0.loaded.shown }.map { setting in
             let isOther = setting.path == "logging.level" && setting.value != level
@@ -59,9 +60,10 @@ final class Operations: OperationsService {
             do throws(LoadedConfiguration.ChangeError) {
                 let old = state.loaded.configuration
                 state.loaded = try state.loaded.changing(name, to: value)
-                // Under the lock, so that the process follows the last change.
+                // Notifying under the lock keeps concurrent changes in order.
                 for follow in state.followers { follow(old, state.loaded.configuration) }
-                // `log-level` changes it beside the configuration: what is asked for here holds, whatever was before.
+                // Always sets the level, because `kvctl log-level` may have changed it without changing the
+                // configuration.
                 if name == "logging.level" { LogLevelControl.shared.level = state.loaded.configuration.loggerLevel }
                 return nil
             } catch {

@@ -6,28 +6,28 @@ import KVPosix
 import KVTLS
 import NIOCore
 
-/// What `--probe` asks of the node that runs with the same configuration: for health checks of containers, which have no curl.
+/// A request that `--probe` sends to the local node, for health checks in containers without curl.
 enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
-    /// Whether it runs.
+    /// Checks that the node is running.
     case livez
-    /// Whether it serves.
+    /// Checks that the node can serve requests.
     case readyz
     /// Hand leadership over, before the node is stopped.
     case handOver = "hand-over"
 
-    /// For how long load balancers are given to forget a node that is about to stop.
+    /// The time for load balancers to stop routing to a node that is about to stop.
     private static let forgetSeconds: UInt32 = 3
 
-    /// Asks.
-    /// - Throws: `ProbeError` where the answer is not 2xx, or there is none.
+    /// Sends the probe.
     ///
-    /// Handing over is for administrators; `credentials` is the file that tells of one.
+    /// `credentials` is a file with an administrator's login, which `handOver` needs.
+    /// - Throws: `ProbeError` unless the node responds with 2xx.
     func run(_ address: HostPort, overTLS isSecure: Bool, credentials: String? = nil) throws {
         switch self {
         case .livez: try Self.expectSuccess(Self.exchange("GET", "/livez", at: address, isSecure))
         case .readyz: try Self.expectSuccess(Self.exchange("GET", "/readyz", at: address, isSecure))
         case .handOver:
-            // Also where leadership stays: it is handed over when the node stops, and clients are to be elsewhere by then.
+            // Waits even if the handover fails, so that clients have moved away before the node stops.
             defer { sleep(Self.forgetSeconds) }
             let proof = credentials.flatMap(Self.authorization)
             do {
@@ -43,9 +43,9 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
         }
     }
 
-    /// The header field that proves who asks: `name:password` or a token on the file's first line; nil where there is none.
+    /// The Authorization value for the `name:password` or token on the file's first line; nil if there is none.
     static func authorization(inFile path: String) -> String? {
-        // A file that cannot be read proves nothing: the node then says what it wants.
+        // If the file is unreadable, the probe goes without credentials, and the node's error explains the need.
         guard let bytes = try? PosixFileSystem().readAll(path) else { return nil }
         let line = String(decoding: SavedText.firstLine(bytes), as: UTF8.self)
         guard !line.isEmpty else { return nil }
@@ -107,7 +107,7 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
         }
     }
 
-    /// What listens on every address is asked at this machine's own.
+    /// Replaces a wildcard address with loopback.
     private static func host(_ address: HostPort) -> String {
         ["0.0.0.0": "127.0.0.1", "::": "::1"][address.host] ?? address.host
     }
@@ -128,7 +128,7 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
             guard socket >= 0 else { continue }
             var patience = timeval(tv_sec: 2, tv_usec: 0)
             let length = socklen_t(MemoryLayout<timeval>.size)
-            // A system that refuses the bound waits longer; the health check that asked has its own.
+            // Failures are ignored, because the calling health check has its own timeout.
             setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &patience, length)
             setsockopt(socket, SOL_SOCKET, SO_SNDTIMEO, &patience, length)
             if Glibc.connect(socket, candidate.ai_addr, candidate.ai_addrlen) == 0 { return socket }
@@ -138,7 +138,6 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
     }
 }
 
-/// Why a probe failed, for a person.
 struct ProbeError: Error, CustomStringConvertible {
     let description: String
 

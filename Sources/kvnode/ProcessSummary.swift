@@ -5,7 +5,7 @@ import KVService
 import KVTelemetry
 
 extension Node {
-    /// Has the node's pulse tell the traffic and the resource use of this process.
+    /// Adds this process's traffic and resource use to the node summary.
     func reportProcess(_ metrics: MetricRegistry, _ clock: PosixClock) {
         let startedAt = clock.monotonicNanoseconds
         let untimed = RESPServer.waitingCommandNames

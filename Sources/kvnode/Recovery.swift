@@ -6,15 +6,15 @@ import Logging
 import NIOCore
 import NIOPosix
 
-/// `kvnode --recover`: offline, where a majority of a cluster is lost for good.
+/// `kvnode --recover`, the offline recovery for a cluster that has permanently lost its majority.
 struct Recovery {
     let configuration: NodeConfiguration
     let acceptsDataLoss: Bool
     /// The value of `--follow`.
     let followed: RecoveryTicket?
 
-    /// Shows what the data directory holds, and where data loss is accepted makes the node a cluster of its own.
-    /// - Throws: what keeps it from that, in a line for a person.
+    /// Shows the data directory's contents and, if data loss is accepted, turns the node into its own cluster.
+    /// - Throws: an error with a message for the operator.
     func run() async throws {
         HostProcess.prepare()
         try HostProcess.becomeOwner(of: configuration.node.dataDirectory)

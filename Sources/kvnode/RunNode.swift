@@ -18,15 +18,15 @@ import ServiceLifecycle
 import Synchronization
 import UnixSignals
 
-/// Puts a node together from the bottom up, runs it until a signal, and takes it apart from the top down.
-/// - Throws: what keeps it from running, in a line for a person.
+/// Starts a node's parts, runs them until a signal arrives, and stops them in reverse order.
+/// - Throws: an error with a message for the operator.
 func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     let configuration = loaded.configuration
-    // Until there is something to hand over. The first process of a container would otherwise ignore them.
+    // During startup, signals exit immediately. Without a handler, PID 1 in a container would ignore them.
     for number in [SIGTERM, SIGINT] { signal(number) { _exit(128 + $0) } }
     HostProcess.prepare()
     if let limit = configuration.memoryLimitBytes { MemoryKeeper.fitAllocator(toLimit: limit) }
-    // Every logger of the process, those inside packages too.
+    // These settings also apply to the loggers of libraries.
     let format = configuration.logging.format
     LogLevelControl.shared.level = configuration.loggerLevel
     LoggingSystem.bootstrap { StandardErrorLogHandler(label: $0, format: format) }
@@ -153,7 +153,7 @@ private func makeMetricsServer(
     )
 }
 
-/// The listener for Redis clients, and the one for clients of Redis Cluster where it is configured.
+/// The listener for Redis clients and, if configured, the one for Redis Cluster clients.
 private func makeRESPServices(
     _ configuration: NodeConfiguration,
     _ node: Node,
@@ -193,7 +193,7 @@ private func stopAtSignal(_ stopper: GracefulStop) async {
     }
 }
 
-/// What others reload at a hang-up: certificates; settings that may change while the node runs are changed by `kvctl config set`.
+/// Reloads the certificates on SIGHUP; settings are changed with `kvctl config set` instead.
 private func renewAtSignal(_ security: Security, _ log: Logger) async {
     for await _ in await UnixSignalsSequence(trapping: .sighup) {
         log.notice("SIGHUP: reloading certificates; to change settings, use 'kvctl config set'")
@@ -201,7 +201,7 @@ private func renewAtSignal(_ security: Security, _ log: Logger) async {
     }
 }
 
-/// Stops the process so that clients notice nothing: leadership goes first, then the listeners close, then the node.
+/// Stops the process without disturbing clients: transfers leadership, closes the listeners, then closes the node.
 final class GracefulStop: Sendable {
     private let node: Node
     private let services: ServiceGroup
@@ -214,7 +214,7 @@ final class GracefulStop: Sendable {
         self.log = log
     }
 
-    /// Begins once; false where it has begun before.
+    /// Starts the shutdown; returns false if it has already started.
     @discardableResult
     func begin(_ reason: String) -> Bool {
         guard !hasBegun.exchange(true, ordering: .relaxed) else { return false }
@@ -226,9 +226,9 @@ final class GracefulStop: Sendable {
     }
 }
 
-/// Waits two seconds at most for whoever holds the data directory: the system may still be clearing away a process that was killed a moment ago.
+/// Waits up to two seconds for the data directory's lock, which a just-killed process may still hold.
 ///
-/// Who holds it longer is named when the node opens it.
+/// If the lock stays taken, opening the node reports its holder.
 private func awaitDirectory(_ directory: String, _ fileSystem: any FileSystem) async {
     for _ in 0..<20 {
         do throws(FileError) {
@@ -237,7 +237,7 @@ private func awaitDirectory(_ directory: String, _ fileSystem: any FileSystem) a
         } catch {
             guard error.reason == .locked else { return }
         }
-        // Cancelled: the node is told to stop, which it does once it is open.
+        // On cancellation, the node still opens, and then stops.
         do { try await Task.sleep(for: .milliseconds(100)) } catch { return }
     }
 }

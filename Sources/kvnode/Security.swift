@@ -9,9 +9,9 @@ import Logging
 import NIOCore
 import ServiceLifecycle
 
-/// What keeps others out: the certificates in use, and who finds out whether clients are who they say.
+/// Owns the TLS certificates and the authenticator.
 struct Security: Service {
-    /// The certificates; nil where no listener uses TLS.
+    /// Nil if no listener uses TLS.
     let contexts: TLSContexts?
     let authenticator: Authenticator
     private let configuration: NodeConfiguration
@@ -20,8 +20,8 @@ struct Security: Service {
     private let log: Logger
     private let clock: PosixClock
 
-    /// Reads the certificates; nil where no listener uses TLS.
-    /// - Throws: `TLSError` where a file cannot be used.
+    /// Reads the certificates; nil if no listener uses TLS.
+    /// - Throws: `TLSError` if a file is unusable.
     static func contexts(_ configuration: NodeConfiguration, _ log: Logger) throws -> TLSContexts? {
         let tls = configuration.tls
         guard tls.isOn, let certificate = tls.certificate, let key = tls.key else { return nil }
@@ -44,7 +44,7 @@ struct Security: Service {
         return contexts
     }
 
-    /// - Throws: `FileError` or `StartError` where the file of an administrator cannot be used.
+    /// - Throws: `FileError` or `StartError` if an administrator's credentials file is unusable.
     init(
         _ configuration: NodeConfiguration,
         _ contexts: TLSContexts?,
@@ -56,7 +56,7 @@ struct Security: Service {
         self.node = node
         self.log = log
         self.clock = clock
-        // One at a time: each takes 16 MiB and a processor.
+        // Hashes one password at a time, because each takes 16 MiB and a processor.
         let pool = ThreadWorkerPool(name: "auth", count: 1, niceness: 5)
         self.pool = pool
         var random = SystemRandomNumberGenerator()
@@ -94,7 +94,7 @@ struct Security: Service {
         }
     }
 
-    /// Has the administrators of the files made, once there is a leader.
+    /// Creates the administrators named in the credentials files, once there is a leader.
     func start() {
         let settings = configuration.authentication
         if let path = settings.recoveryFile {
@@ -134,7 +134,7 @@ struct Security: Service {
         return (name, password)
     }
 
-    /// Looks at the certificates' files now and then until the node stops.
+    /// Checks the certificate files periodically until the node stops.
     func run() async throws {
         guard let contexts else {
             try? await gracefulShutdown()
@@ -145,13 +145,13 @@ struct Security: Service {
         await cancelWhenGracefulShutdown {
             while !Task.isCancelled {
                 pool.submit { [self] in renew(contexts) }
-                // Ends early only with the node.
+                // The sleep is cancelled only when the node stops.
                 try? await Task.sleep(for: interval)
             }
         }
     }
 
-    /// Takes renewed files over, and raises and clears the alarms for certificates.
+    /// Loads renewed certificates, and updates their alarms.
     private func renew(_ contexts: TLSContexts) {
         contexts.reload()
         CertifiedHosts(configuration).record(contexts.coveredHosts)
@@ -163,7 +163,7 @@ struct Security: Service {
         node.setHostAlarm(.certificateRefused, refusal ?? contexts.defects.first(where: \.isolatesNode)?.text)
     }
 
-    /// Looks at the certificates' files now.
+    /// Checks the certificate files immediately.
     func renewNow() {
         if let contexts { pool.submit { [self] in renew(contexts) } }
     }

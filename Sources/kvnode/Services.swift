@@ -11,7 +11,7 @@ import Logging
 import NIOCore
 import ServiceLifecycle
 
-// What the process runs, each stopped on its own: the node with its connections to others, and the two listeners for clients.
+// The services that the process starts and stops: the node with its peer transport, and the client listeners.
 
 /// The node and its transport.
 struct ConsensusService: Service {
@@ -46,12 +46,12 @@ struct ConsensusService: Service {
         )
     }
 
-    /// Listens for other nodes and takes part from then on.
-    /// - Throws: `StartError` where it cannot listen; the node is closed again then.
+    /// Listens for peers and starts the node.
+    /// - Throws: `StartError` if the address cannot be bound, after closing the node.
     func start() async throws {
         let address = configuration.peer.listen
         do {
-            // On the home loop at once: no peer may be heard before the node has started.
+            // Starts the node in the same turn of the home loop, so that no peer message can arrive first.
             _ = try await transport.start(listen: PeerAddress(host: address.host, port: address.port), receiver: node)
                 .map { [node, transport] port in
                     node.start(transport)
@@ -61,7 +61,7 @@ struct ConsensusService: Service {
             await stop()
             throw StartError("peer", address, error)
         }
-        // On the home loop, which is the transport's too: a scrape then reads what is there and waits for nobody.
+        // Measures periodically on the home loop, which also owns the transport, so that scrapes never wait.
         let refresh = { @Sendable [node, metrics, transport] in
             node.measure { metrics.update($0, transport.statistics) }
         }
@@ -74,12 +74,12 @@ struct ConsensusService: Service {
         await stop()
     }
 
-    /// Answers what waits, closes the data directory, then the connections.
+    /// Answers pending requests, closes the data directory, and then closes the connections.
     func stop() async {
         await withCheckedContinuation { continuation in
             node.stop { continuation.resume() }
         }
-        // It only reports that all is closed.
+        // The future only signals completion, so there is no error to handle.
         try? await transport.stop().get()
     }
 }
@@ -96,10 +96,9 @@ struct RESPService: Service {
 
     func makeCommandRunner(_ loop: any EventLoop) -> any CommandRunner { server.makeCommandRunner(loop) }
 
-    /// Changes how many clients may be connected at once.
     func limitConnections(to count: Int) { server.limitConnections(to: count) }
 
-    /// - Throws: `StartError` where it cannot listen.
+    /// - Throws: `StartError` if the address cannot be bound.
     func start(on group: any EventLoopGroup) async throws {
         do {
             try await server.start(on: group, host: address.host, port: address.port)
@@ -116,7 +115,7 @@ struct RESPService: Service {
 
 /// The listener for HTTP.
 struct HTTPService: Service {
-    /// `http`, or `metrics` for the listener that has nothing else.
+    /// `http`, or `metrics` for the metrics-only listener.
     private let name: String
     private let address: HostPort
     private let server: HTTPServer
@@ -169,7 +168,6 @@ struct GRPCService: Service {
         )
     }
 
-    /// Changes how many connections may be open at once.
     func limitConnections(to count: Int) { listener.limitConnections(to: count) }
 
     func run() async throws {
@@ -182,12 +180,12 @@ struct GRPCService: Service {
                 group.addTask {
                     try await gracefulShutdown()
                     listener.stop()
-                    // Streams that a client keeps open would keep the process.
+                    // Without a deadline, a client's open stream would keep the process alive.
                     try await Task.sleep(for: stopDeadline)
                     return false
                 }
                 defer { group.cancelAll() }
-                // Whichever ends first: all calls, or the time that they have.
+                // Waits until all calls have ended or the deadline has passed.
                 _ = try await group.next()
             }
         } catch is CancellationError {

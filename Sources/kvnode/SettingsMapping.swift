@@ -12,9 +12,9 @@ import KVService
 import KVTLS
 import Logging
 
-// From what people configure to what each module wants to be told.
+// Converts the configuration to each module's settings.
 
-/// Into how many ticks a heartbeat is divided: elections are drawn in ticks.
+/// Sets the resolution of the random election timeouts, which are counted in ticks.
 private let ticksPerHeartbeat = 5
 
 extension NodeConfiguration {
@@ -103,7 +103,7 @@ extension NodeConfiguration {
         group.retainedLogEntries = UInt64(log.retainEntries)
         group.retainedLogNanoseconds = log.retainTime.wholeNanoseconds
         group.snapshotLogBytesMax = UInt64(log.retainedMax)
-        // At a low rate, a window of full chunks would take so long that the sender took them for lost.
+        // At a low rate, a window of full-size chunks would take so long that the sender would consider them lost.
         group.snapshotChunkBytes = min(group.snapshotChunkBytes, peerLinks.bulkBytesPerSecond / 16)
     }
 
@@ -193,14 +193,14 @@ extension NodeConfiguration {
 
     private static var usualLoopCount: Int { max(1, HostProcess.processors / 2) }
 
-    /// How many event loops there are: other threads write the log, read blocks and compact.
+    /// The number of event loops, which excludes the threads for the log, block reads and compaction.
     var loopCount: Int { threads.loops > 0 ? threads.loops : Self.usualLoopCount }
 
     var loggerLevel: Logger.Level { Logger.Level(rawValue: logging.level.rawValue) ?? .info }
 }
 
 extension NodeSettings {
-    /// Whom to connect to at first: the configuration's members, or those that a member named; group 0 knows better later.
+    /// The initial peers, from the join answer or the configuration; group 0 supplies the current ones later.
     var peerAddresses: [NodeID: PeerAddress] {
         let named = join.map { $0.members.map { ($0.node, $0.address) } } ?? members.map { ($0.id, $0.peerAddress) }
         return Dictionary(named.compactMap { id, text in PeerAddress(text).map { (id, $0) } }) { one, _ in one }

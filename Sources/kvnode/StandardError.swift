@@ -3,32 +3,28 @@ import KVPosix
 import Logging
 import Synchronization
 
-/// Writes lines to standard error and waits for nobody who reads them.
+/// Writes lines to standard error without blocking.
 ///
-/// 1. A line is written at once where the system takes it without waiting.
-/// 2. Where it does not (a log collector that hangs, a terminal that was stopped), lines queue, and a thread of their own writes them in
-///    their order until nothing waits.
-/// 3. What is past the queue's bound is dropped, and counted: the log says so when it goes on.
-///
-/// Any thread.
+/// If a write would block, for example on a hung log collector, lines are queued for a background thread. If the queue
+/// is full, lines are dropped, and their number is logged later. Thread-safe.
 enum StandardError {
     private struct State {
-        /// Whether the thread writes: then everything goes through the queue.
+        /// Whether the background thread is writing; all lines then go through the queue.
         var isBehind = false
         var waiting: [[UInt8]] = []
         var waitingBytes = 0
         var dropped: UInt64 = 0
-        /// How many of the dropped the log has told of.
+        /// The number of dropped lines that have been reported.
         var told: UInt64 = 0
     }
 
     private static let waitingBytesMax = 1 << 20
-    /// So much fits where the system says that there is room (a page of a pipe).
+    /// A writable pipe accepts one page without blocking.
     private static let pieceBytes = 4_096
     private static let state = Mutex(State())
     private static let writer = ThreadWorkerPool(name: "log", count: 1)
 
-    /// How many lines nobody read in time.
+    /// The number of lines dropped because the queue was full.
     static var droppedLines: UInt64 { state.withLock(\.dropped) }
 
     static func write(_ text: String) {
@@ -50,12 +46,12 @@ enum StandardError {
         writer.submit { catchUp() }
     }
 
-    /// Gives who reads a last second before the process ends.
+    /// Gives the queue up to a second to drain at exit.
     private static let finishesAtExit: Void = {
         atexit { for _ in 0..<100 where StandardError.state.withLock(\.isBehind) { usleep(10_000) } }
     }()
 
-    /// Writes as much as the system takes at once; what is left.
+    /// Writes as much as possible without blocking, and returns the rest.
     private static func writeWithoutWaiting(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
         var rest = bytes
         while !rest.isEmpty {
@@ -75,7 +71,7 @@ enum StandardError {
                 state.waitingBytes = 0
                 let untold = lines.isEmpty ? state.dropped - state.told : 0
                 state.told += untold
-                // What tells of the dropped goes through here, too.
+                // The report about dropped lines also goes through the queue.
                 state.isBehind = !lines.isEmpty || untold > 0
                 return (lines, untold)
             }
@@ -94,14 +90,14 @@ enum StandardError {
         }
     }
 
-    /// How much was written; nil where nobody reads what it says: there is nobody to tell.
+    /// Returns the number of bytes written, or nil after an error, which cannot be reported anywhere.
     private static func writePiece(_ bytes: ArraySlice<UInt8>) -> Int? {
         while true {
             let written = bytes.withUnsafeBytes { Glibc.write(STDERR_FILENO, $0.baseAddress, $0.count) }
             if written > 0 { return written }
             if written < 0, errno == EINTR { continue }
             guard written < 0, errno == EAGAIN else { return nil }
-            // Whoever shares it has made it one that does not wait.
+            // Another process that shares the descriptor has made it non-blocking.
             var descriptor = pollfd(fd: STDERR_FILENO, events: Int16(POLLOUT), revents: 0)
             poll(&descriptor, 1, 1_000)
         }

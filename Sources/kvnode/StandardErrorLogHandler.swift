@@ -5,11 +5,11 @@ import KVJSON
 import KVTelemetry
 import Logging
 
-/// Writes log lines to standard error: for people, or as one JSON object a line.
+/// Writes log lines to standard error, as text or as one JSON object per line.
 struct StandardErrorLogHandler: LogHandler {
     let label: String
     let format: LogFormat
-    /// The process's level, which may change while it runs, unless this logger was given one of its own.
+    /// This logger's own level if it has one, or else the process's current level.
     var logLevel: Logger.Level {
         get { ownLevel ?? LogLevelControl.shared.level }
         set { ownLevel = newValue }

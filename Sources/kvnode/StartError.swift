@@ -2,11 +2,10 @@ import Glibc
 import KVConfiguration
 import NIOCore
 
-/// Why the program does not start: one line with what to do.
+/// A startup failure, as one line that includes the remedy.
 struct StartError: Error, CustomStringConvertible {
     let description: String
 
-    /// Anything else.
     init(_ description: String) { self.description = description }
 
     /// A listener cannot be opened.

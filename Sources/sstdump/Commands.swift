@@ -159,7 +159,6 @@ extension SSTDumpTool {
     }
 }
 
-/// A path and a key.
 private func requireKey(_ words: [String]) throws {
     guard words.count >= 2 else { throw ValidationError("a path and a key are needed: PATH … KEY") }
 }

@@ -2,29 +2,25 @@ import KVBase
 package import KVEnvironment
 import KVStorage
 
-/// A folder with backups, each in a folder of its own that is complete once it has a manifest.
+/// A backup's folder, or a repository of such folders.
 ///
-///     REPOSITORY/<name>/manifest.json  data/<group>/<shard>/<file>  log.json  log/<group>-<first>.log
-///
-/// A backup that is being made has a name that ends in `.partial`.
+/// A backup holds `manifest.json`, `data/<group>/<shard>/<file>`, `log.json` and `log/<group>-<first>.log`. It is
+/// complete once it has a manifest. While it is being written, its name ends in `.partial`.
 package struct BackupFolder: Sendable {
-    /// The files.
     package let fileSystem: any FileSystem
-    /// Its path.
     package let path: String
 
-    /// The backup or repository at `path`.
     package init(_ fileSystem: any FileSystem, _ path: String) {
         self.fileSystem = fileSystem
         self.path = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
     }
 
-    /// The end of the name of one that is not complete.
+    /// Marks the folder of an unfinished backup.
     package static let partialSuffix = ".partial"
     static let pieceBytes = 1 << 20
 
-    /// The manifest of the backup here.
-    /// - Throws: `usage` where there is none, else what is wrong with it.
+    /// Reads this backup's manifest.
+    /// - Throws: `usage` if it is missing, or another error if it is unreadable.
     package func manifest() throws(BackupError) -> BackupManifest {
         let file = path + "/" + BackupManifest.fileName
         guard fileSystem.exists(file) else { throw absence }
@@ -33,9 +29,9 @@ package struct BackupFolder: Sendable {
         return try BackupManifest(decoding: bytes, file)
     }
 
-    /// Why there is no manifest; who named the repository instead of a backup in it is told which ones there are.
+    /// The error for a missing manifest; if the path is a repository, the message lists its backups.
     private var absence: BackupError {
-        // What cannot be listed has none to name.
+        // If listing fails, the message suggests no backups.
         let names = ((try? list()) ?? []).map { "\(path)/\($0.name)" }
         guard let last = names.last else {
             return BackupError(
@@ -53,7 +49,7 @@ package struct BackupFolder: Sendable {
 
     private static let namesShown = 5
 
-    /// The backups in the repository here, by name, with what is wrong with a manifest where something is.
+    /// The repository's backups by name, each with its manifest or the error from reading it.
     package func list() throws(BackupError) -> [(name: String, manifest: Result<BackupManifest, BackupError>)] {
         let names: [String]
         do throws(FileError) { names = try fileSystem.list(path).ordered() } catch {
@@ -66,7 +62,7 @@ package struct BackupFolder: Sendable {
         }
     }
 
-    /// The newest whole backup in the repository here that was taken from the same life of the same node.
+    /// The repository's newest complete backup from this incarnation of the node.
     package func newest(cluster: String, node: String, incarnation: String) -> (name: String, BackupManifest)? {
         newest { $0.cluster == cluster && $0.node == node && $0.incarnation == incarnation }
     }
@@ -92,7 +88,7 @@ package struct BackupFolder: Sendable {
     }
 
     private func newest(where fits: (BackupManifest) -> Bool) -> (name: String, BackupManifest)? {
-        // A repository that cannot be listed has nothing to use again.
+        // If the repository cannot be listed, no backup is reused.
         let all = (try? list()) ?? []
         let fitting = all.compactMap { name, result -> (String, BackupManifest)? in
             guard case .success(let manifest) = result, fits(manifest) else { return nil }
@@ -101,9 +97,9 @@ package struct BackupFolder: Sendable {
         return fitting.max { $0.1.createdAtMs < $1.1.createdAtMs }
     }
 
-    /// Checks every byte: sizes and checksums of all files, then each tablet block by block, and the retained log.
+    /// Verifies the size and checksum of each file, every block of each tablet, and the saved log.
     ///
-    /// `progress` hears how many bytes were read.
+    /// `progress` receives the number of bytes read.
     package func verify(progress: (UInt64) -> Void = { _ in }) throws(BackupError) -> [String] {
         let manifest = try manifest()
         var findings: [String] = []
@@ -127,7 +123,7 @@ package struct BackupFolder: Sendable {
         return findings + logFindings(manifest)
     }
 
-    /// Reads a file to its end; its size and checksum.
+    /// Reads a whole file, and returns its size and checksum.
     func read(
         _ file: String,
         _ body: (UnsafeRawBufferPointer) throws(FileError) -> Void
@@ -157,7 +153,7 @@ package struct BackupFolder: Sendable {
         }
     }
 
-    /// Copies a file of the backup and holds it against its entry in the manifest.
+    /// Copies a file of the backup, and verifies it against the manifest.
     func copy(
         _ name: String,
         _ file: BackupManifest.File,

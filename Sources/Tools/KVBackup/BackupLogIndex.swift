@@ -1,61 +1,56 @@
 import KVBase
 import KVEnvironment
 
-/// Which files of entries were saved behind a backup: `log.json` in its folder. docs/formats/backup.md
+/// A backup's `log.json`, which lists the log files saved after the backup (docs/formats/backup.md).
 ///
-/// What it does not name is no part of the backup, and what it names has to be there.
+/// Unlisted files are ignored, and every listed file must exist.
 package struct BackupLogIndex: Codable, Equatable, Sendable {
     /// A file of a group's entries.
     package struct File: Codable, Equatable, Sendable {
-        /// Its name in the folder `log`.
+        /// The file's name in the folder `log`.
         package var name: String
-        /// The group.
         package var group: UInt32
-        /// The first index in it.
+        /// The index of the file's first entry.
         package var first: UInt64
-        /// The last index in it.
+        /// The index of the file's last entry.
         package var last: UInt64
         /// The latest time of its entries, in milliseconds since 1970.
         package var timeMs: UInt64
-        /// Its size in bytes.
+        /// In bytes.
         package var size: UInt64
-        /// The CRC32C of all its bytes.
+        /// The checksum of the whole file.
         package var crc32c: UInt32
     }
 
-    /// Through which moment a group's log is known to have every write that was answered.
+    /// The time up to which a group's saved log contains every acknowledged write.
     package struct Reach: Codable, Equatable, Sendable {
-        /// The group.
         package var group: UInt32
         /// The moment, in milliseconds since 1970, by the clock of the host that saved the log.
         package var timeMs: UInt64
     }
 
     static let formatNumber = 1
-    /// The file.
     package static let fileName = "log.json"
 
-    /// The format.
     package var format = BackupLogIndex.formatNumber
-    /// The CRC32C of the backup's `manifest.json`, all bytes: of another backup this is none.
+    /// The CRC32C of `manifest.json`, which ties this index to its backup.
     package var manifest: UInt32
-    /// The files; those of a group follow each other in the order of their indexes.
+    /// Each group's files are in log order.
     package var files: [File] = []
-    /// How far the groups' logs reach in time; nil where nobody wrote it down, and then they reach as far as their last entries.
+    /// If nil, each group's log is complete only up to its last entry.
     package var reached: [Reach]?
 
     init(manifest: UInt32) { self.manifest = manifest }
 
-    /// The files of a group.
     package func files(of group: UInt32) -> [File] { files.filter { $0.group == group } }
 
-    /// The moment that a group's log reaches; nil where none was saved.
+    /// The time up to which a group's saved log is complete; nil if no log was saved.
     package func reachedMs(of group: UInt32) -> UInt64? {
         let times = files(of: group).map(\.timeMs) + (reached ?? []).filter { $0.group == group }.map(\.timeMs)
         return times.max()
     }
 
-    /// Writes down that a group's log has every write that was answered by `timeMs`.
+    /// Records that a group's log contains every write acknowledged by `timeMs`.
     mutating func note(_ group: UInt32, reaches timeMs: UInt64) {
         let others = (reached ?? []).filter { $0.group != group }
         let before = (reached ?? []).first { $0.group == group }?.timeMs ?? 0
@@ -64,8 +59,8 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
 
     func encoded() throws(BackupError) -> [UInt8] { try ChecksummedJSON.encode(self) }
 
-    /// Reads the file and checks all that becomes a path.
-    /// - Throws: `damage` where the bytes are not what was written, `usage` for another format.
+    /// Decodes the file, and validates the names that become paths.
+    /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
         self = try ChecksummedJSON.decode(bytes, format: Self.formatNumber, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
@@ -89,8 +84,8 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
 extension BackupFolder {
     private var logIndexPath: String { path + "/" + BackupLogIndex.fileName }
 
-    /// What was saved behind the backup; nil where nothing was.
-    /// - Throws: `damage` where `log.json` is not what was written, or another backup's.
+    /// The index of the saved log; nil if no log was saved.
+    /// - Throws: `damage` if `log.json` is corrupt or belongs to another backup.
     package func logIndex() throws(BackupError) -> BackupLogIndex? {
         guard fileSystem.exists(logIndexPath) else { return nil }
         let bytes: [UInt8]
@@ -104,7 +99,7 @@ extension BackupFolder {
         return index
     }
 
-    /// Writes down what is saved behind the backup; durable when this returns.
+    /// Durably replaces `log.json`.
     func replaceLogIndex(_ index: BackupLogIndex) throws(BackupError) {
         let bytes = try index.encoded()
         do throws(FileError) { try fileSystem.replace(logIndexPath, with: bytes) } catch {
@@ -116,7 +111,7 @@ extension BackupFolder {
         try read(path + "/" + BackupManifest.fileName) { _ in }.checksum
     }
 
-    /// What is wrong with the log behind the backup.
+    /// Describes any damage in the saved log.
     func logFindings(_ manifest: BackupManifest) -> [String] {
         do throws(BackupError) {
             guard let index = try logIndex() else {

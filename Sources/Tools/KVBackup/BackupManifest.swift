@@ -1,20 +1,18 @@
 import KVBase
 import KVController
 
-/// What a backup consists of: `manifest.json` in its folder, written last. docs/formats/backup.md
+/// A backup's `manifest.json`, which lists its contents and is written last (docs/formats/backup.md).
 package struct BackupManifest: Codable, Equatable, Sendable {
     /// A file of a tablet.
     package struct File: Codable, Equatable, Sendable {
-        /// Its name.
         package var name: String
-        /// Its size in bytes.
+        /// In bytes.
         package var size: UInt64
-        /// The CRC32C of all its bytes.
+        /// The checksum of the whole file.
         package var crc32c: UInt32
-        /// Whether it was taken from the backup before instead of from the node.
+        /// Whether the file came from the previous backup instead of from the node.
         package var reused: Bool
 
-        /// A file with these parts.
         package init(name: String, size: UInt64, crc32c: UInt32, reused: Bool) {
             self.name = name
             self.size = size
@@ -23,26 +21,23 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         }
     }
 
-    /// A shard at the group's index.
+    /// A shard's data as of its group's `index`.
     package struct Tablet: Codable, Equatable, Sendable {
-        /// The shard.
         package var shard: UInt32
-        /// Its ownership epoch.
+        /// The shard's ownership epoch.
         package var epoch: UInt64
         /// The tablet's directory in the node.
         package var directory: String
         /// The last entry that concerned the shard.
         package var appliedIndex: UInt64
-        /// Its revision counter.
+        /// The shard's revision counter.
         package var revision: UInt64
-        /// The leader's time that was logged last, in milliseconds since 1970.
+        /// The latest logged time, in milliseconds since 1970.
         package var loggedTimeMs: UInt64
         /// The hash over all its mutations, in hexadecimal.
         package var chainedHash: String
-        /// Its files.
         package var files: [File]
 
-        /// A tablet with these parts.
         package init(
             shard: UInt32,
             epoch: UInt64,
@@ -66,18 +61,15 @@ package struct BackupManifest: Codable, Equatable, Sendable {
 
     /// A group's shards.
     package struct Group: Codable, Equatable, Sendable {
-        /// The group.
         package var group: UInt32
-        /// The index at which all its shards are.
+        /// The log index at which all the group's shards were captured.
         package var index: UInt64
-        /// The term of the entry there.
+        /// The term of the entry at `index`.
         package var term: UInt64
-        /// The shards.
         package var tablets: [Tablet]
         /// The node that supplied the group; nil if one node supplied the whole backup.
         package var node: String?
 
-        /// A group with these parts.
         package init(group: UInt32, index: UInt64, term: UInt64, tablets: [Tablet]) {
             self.group = group
             self.index = index
@@ -88,31 +80,27 @@ package struct BackupManifest: Codable, Equatable, Sendable {
 
     /// The format that this version writes and reads.
     package static let formatNumber = 1
-    /// The manifest's file.
     package static let fileName = "manifest.json"
 
-    /// The format.
     package var format = BackupManifest.formatNumber
     /// The cluster, 32 hexadecimal digits.
     package var cluster: String
-    /// The node that it was taken from, or the first of several.
+    /// The node that supplied the backup, or the first of several.
     package var node: String
     /// The incarnation of that node; empty if several nodes supplied the backup.
     package var incarnation: String
     /// How many shards the cluster has.
     package var shardCount: Int
-    /// Whether it is one moment of the whole cluster.
+    /// Whether all groups were captured at the same moment.
     package var fenced: Bool
-    /// When it was made, in milliseconds since 1970, by the clock of who made it.
+    /// In milliseconds since 1970, by the clock of the host that made the backup.
     package var createdAtMs: UInt64
-    /// The backup whose tables were used again.
+    /// The earlier backup whose tables were reused.
     package var base: String?
-    /// The groups.
     package var groups: [Group]
     /// The number of replicas of each group; nil if placement was off.
     package var replicas: Int?
 
-    /// A manifest with these parts.
     package init(
         cluster: String,
         node: String,
@@ -151,7 +139,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         }
     }
 
-    /// Where a file stands below the backup's folder.
+    /// A file's path relative to the backup's folder.
     package static func path(_ group: UInt32, _ shard: UInt32, _ name: String) -> String {
         "data/\(group)/\(shard)/\(name)"
     }
@@ -161,14 +149,14 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     /// The file's bytes: the JSON on one line, and a line with its checksum.
     package func encoded() throws(BackupError) -> [UInt8] { try ChecksummedJSON.encode(self) }
 
-    /// Reads a manifest and checks all that later becomes a path or a number of the restored node.
-    /// - Throws: `damage` where the bytes are not what was written, `usage` for another format.
+    /// Decodes a manifest, and validates the names and numbers that a restore will use.
+    /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
         self = try ChecksummedJSON.decode(bytes, format: Self.formatNumber, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
     }
 
-    /// What is wrong with it; nil where nothing is.
+    /// Why the manifest is invalid; nil if it is valid.
     package var fault: String? {
         guard ClusterID(cluster) != nil else { return "'\(cluster)' is not a cluster id" }
         guard (1...16_384).contains(shardCount) else { return "invalid shard count \(shardCount)" }
@@ -194,7 +182,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         return nil
     }
 
-    /// Whether a name can be a file's: it becomes part of a path.
+    /// Whether a name is safe to use as a path component.
     package static func isPlain(_ name: String) -> Bool {
         !name.isEmpty && name != "." && name != ".." && name.utf8.count <= 64
             && name.utf8.allSatisfy { byte in

@@ -8,27 +8,26 @@ import KVReplication
 import KVShard
 import KVStorage
 
-/// Makes the data directory of a member of a new cluster from a backup.
+/// Builds the data directory for a member of a new cluster from a backup.
 ///
-/// 1. A file `RESTORING` says that the directory is being made: nobody takes it for a node's, and the next attempt clears it.
-/// 2. Every file is copied, held against its checksum and synced.
-/// 3. For another point in time (`RestorePoint`) each tablet takes the entries behind the backup of its group's log, by the node's own state
-///    machine. Then its revision counter jumps, so that no version is given out again that the old cluster gave out after the backup. Where
-///    shards were in several groups, or had moved, each tablet is then given its place in its new group's log.
-/// 4. The groups' manifests: the shards and members of `RestoreLayout`, each log cut at the index that the tablets hold.
-/// 5. `node.yaml`, which makes it a data directory: the new cluster and a random incarnation. Then `RESTORING` goes.
+/// 1. Creates the marker file `RESTORING`, which keeps a node from using the directory.
+/// 2. Copies, verifies and syncs every file.
+/// 3. For a later `RestorePoint`, applies the saved log with the node's own state machine.
+/// 4. Advances the revision counters, so that no version of the old cluster is issued again.
+/// 5. If shards had moved or were in several groups, gives each tablet a position in its new group's log.
+/// 6. Writes the group manifests from `RestoreLayout`, with each log truncated at the tablets' index.
+/// 7. Writes `node.yaml` with the new cluster id and a random incarnation, and removes `RESTORING`.
 ///
-/// A crash leaves either a directory that no node starts from and the next attempt clears, or a whole one.
+/// A crash leaves either a complete directory or one that the next attempt clears.
 package struct BackupRestore {
-    /// What a restore came to.
     package struct Outcome: Sendable, Equatable {
-        /// The index that the shards are at.
+        /// The log index of the restored shards.
         package var index: LogIndex
         /// How many entries of the log were applied.
         package var entries: UInt64
         /// Bytes that were copied.
         package var bytes: UInt64
-        /// Whether it had been done before.
+        /// Whether an earlier run had already restored the directory.
         package var wasComplete = false
     }
 
@@ -41,16 +40,16 @@ package struct BackupRestore {
     private let backup: BackupFolder
     private var fileSystem: any FileSystem { environment.fileSystem }
 
-    /// A restore from the backup in `path`.
     package init(_ environment: ToolEnvironment, from path: String) {
         self.environment = environment
         backup = BackupFolder(environment.fileSystem, path)
     }
 
-    /// Makes the data directory of `node`, up to a point in time where one is given.
+    /// Builds the data directory of `node`, optionally up to a point in time.
     ///
-    /// - Throws: `damage` where the backup is not what was saved, `usage` for a directory that is not empty or a point that the backup and its
-    ///   log do not reach; nothing that was there before is changed.
+    /// Existing data is never changed.
+    ///
+    /// - Throws: `damage` if the backup is corrupt, `usage` for a non-empty directory or an unreachable point.
     package func restore(
         _ node: NodeID,
         of plan: RestorePlan,
@@ -62,7 +61,7 @@ package struct BackupRestore {
         }
         let (manifest, layout, all) = try prepare(plan, until: end)
         let shards = all.filter { layout.holds(node, shard: $0.tablet.shard) }
-        // All shards as if they had been in one group, at the highest index of all.
+        // Treats all shards as one group, at the highest index among them.
         let target = TruncationPoint(
             index: all.map(\.lastEntry.index).max() ?? 1,
             term: all.map(\.lastEntry.term).max() ?? 1
@@ -126,7 +125,7 @@ package struct BackupRestore {
         }
     }
 
-    /// A shard of the backup, and where in its group's log it is brought to.
+    /// A shard of the backup, with the log position to which it is restored.
     private struct Shard {
         let tablet: BackupManifest.Tablet
         let group: BackupManifest.Group
@@ -164,7 +163,7 @@ package struct BackupRestore {
         }
     }
 
-    /// How many entries were applied behind the backup, in all groups.
+    /// The number of log entries applied on top of the backup, over all groups.
     private static func entries(_ shards: [Shard]) -> UInt64 {
         let byGroup = Dictionary(shards.map { ($0.group.group, $0.lastEntry.index - $0.group.index) }) { first, _ in
             first
@@ -174,7 +173,7 @@ package struct BackupRestore {
 
     // MARK: The directory
 
-    /// Takes the lock that a node takes, so that nobody else makes or uses the directory; a directory that is not to be made stays as it is.
+    /// Takes the data directory's lock, to keep out nodes and other restores; a refused directory stays untouched.
     private func lock(_ directory: String) throws(BackupError) -> any FileLock {
         do {
             if fileSystem.exists(directory) {
@@ -194,10 +193,10 @@ package struct BackupRestore {
         }
     }
 
-    /// What may be in an empty directory: its lock, and what ext4 puts at the top of a disk.
+    /// A directory with only the lock file and ext4's `lost+found` counts as empty.
     private static func mayStay(_ name: String) -> Bool { name == lockName || name == "lost+found" }
 
-    /// Refuses a directory that holds what no restore has begun.
+    /// Refuses a directory unless it is empty or holds an interrupted restore.
     private func checkIsFree(_ directory: String) throws {
         let names = try fileSystem.list(directory)
         guard names.contains(Self.marker) || names.allSatisfy(Self.mayStay) else {
@@ -240,14 +239,14 @@ package struct BackupRestore {
     }
 
     private func complete(_ directory: String, _ node: NodeID, _ plan: RestorePlan) throws {
-        // The name of what is in it comes to the disk before the name that makes it a node's.
+        // The directory's contents must be durable before `node.yaml` marks it as complete.
         try fileSystem.synchronizeDirectory(directory)
         try fileSystem.replace(directory + "/node.yaml", with: Array(identity(node, plan).text.utf8))
         try fileSystem.remove(directory + "/" + Self.marker)
         try fileSystem.synchronizeDirectory(directory)
     }
 
-    /// Each restore draws a new incarnation, so that members recognize a host that is restored again as one that lost its data.
+    /// Each restore draws a new incarnation, so that members know that a host restored twice has lost its data.
     private func identity(_ node: NodeID, _ plan: RestorePlan) -> NodeIdentity {
         let incarnation = Incarnation(environment.randomness.next() | 1)
         var identity = NodeIdentity(cluster: plan.cluster, node: node, incarnation: incarnation)
@@ -288,7 +287,7 @@ package struct BackupRestore {
         directory + "/groups/\(shard.owner)/" + shard.name.directory
     }
 
-    /// Gives every tablet the epoch and the place in the log that the new cluster's groups have.
+    /// Sets each tablet's epoch and log position to those of the new cluster.
     private func renumber(_ shards: [Shard], to target: TruncationPoint, in directory: String) throws {
         for shard in shards {
             let path = Self.path(shard, in: directory)
@@ -318,7 +317,7 @@ package struct BackupRestore {
         var value: Result<TabletMark, StorageError>?
     }
 
-    /// Applies what its group's log has for a shard, by the node's own state machine, and has versions continue where the plan says.
+    /// Applies the saved log to a shard with the node's state machine, and advances its versions to `versionsFrom`.
     private func replay(_ shard: Shard, in directory: String, _ plan: RestorePlan) throws {
         let path = Self.path(shard, in: directory)
         let offline = try OfflineTablet(environment, directory: path, mark: TabletMark(), creates: false)

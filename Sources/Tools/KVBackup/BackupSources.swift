@@ -12,7 +12,6 @@ package struct BackupSources {
         let term: UInt64
         let appliedIndex: UInt64
 
-        /// A replica with these parts.
         package init(node: String, group: UInt32, isLeader: Bool, term: UInt64, appliedIndex: UInt64) {
             self.node = node
             self.group = group
@@ -33,11 +32,10 @@ package struct BackupSources {
     }
 
     private let preference: Preference
-    /// The operator's choice, which supplies every group that it has.
+    /// The node that the operator chose, which supplies every group that it hosts.
     private let wanted: String?
     private var failures: [String: Int] = [:]
 
-    /// A choice for which no node has failed yet.
     package init(preferring preference: Preference, node wanted: String? = nil) {
         self.preference = preference
         self.wanted = wanted
@@ -87,7 +85,6 @@ package struct BackupSources {
 package struct ShardCoverage: Sendable {
     private var newest: [UInt32: (group: UInt32, epoch: UInt64)] = [:]
 
-    /// A coverage of no shard.
     package init() {}
 
     /// Records a captured copy of a shard; the highest epoch wins.

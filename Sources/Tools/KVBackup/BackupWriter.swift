@@ -1,26 +1,26 @@
 import KVBase
 package import KVEnvironment
 
-/// Writes a backup, file by file, into a folder that gets its name when all of it is on stable storage.
+/// Writes a backup into a temporary folder, and renames the folder once everything is durable.
 ///
-/// A table of the backup before, of the same life of the same node, is linked instead of fetched: tables never change, and it is held
-/// against its checksum first. So each backup stands by itself, and any may be removed.
+/// Tables never change, so those in the previous backup of the same node incarnation are verified and linked instead of
+/// fetched. Each backup is still self-contained, and can be deleted on its own.
 package struct BackupWriter: Sendable {
     private let repository: BackupFolder
     private let folder: BackupFolder
     private let name: String
     private let baseName: String?
     private let known: [String: BackupManifest.File]
-    /// Held while the backup is being made: a folder whose lock is free was left by a process that ended.
+    /// Held while writing, so a partial folder with a free lock is known to be abandoned.
     private let lock: any FileLock
     private var fileSystem: any FileSystem { repository.fileSystem }
 
     private static let lockName = "LOCK"
 
-    /// Begins a backup of this name in a repository, on top of `base` where one is given.
+    /// Starts a backup, reusing the tables of `base` if given.
     ///
-    /// What interrupted saves left in the repository is removed.
-    /// - Throws: `usage` where there is a backup of this name, or another process makes it.
+    /// It also removes the remains of interrupted backups.
+    /// - Throws: `usage` if a backup with this name exists or is being written.
     package init(
         _ fileSystem: any FileSystem,
         repository path: String,
@@ -49,7 +49,7 @@ package struct BackupWriter: Sendable {
         do throws(FileError) {
             try fileSystem.createDurableDirectory(repository.path)
             for name in try fileSystem.list(repository.path) where name.hasSuffix(BackupFolder.partialSuffix) {
-                // What cannot be removed is in nobody's way, but for one of this name: that shows below.
+                // A leftover matters only if it has this backup's name, which causes an error below.
                 try? Self.removeAbandoned(fileSystem, repository.path + "/" + name)
             }
             try fileSystem.createDirectory(folder.path)
@@ -66,7 +66,7 @@ package struct BackupWriter: Sendable {
         }
     }
 
-    /// Removes a backup that nobody is at.
+    /// Removes a partial backup unless another process holds its lock.
     private static func removeAbandoned(_ fileSystem: any FileSystem, _ path: String) throws(FileError) {
         let lock = try fileSystem.lock(path + "/" + lockName)
         defer { lock.release() }
@@ -85,7 +85,7 @@ package struct BackupWriter: Sendable {
         } catch { throw BackupError(.file, "\(error)") }
     }
 
-    /// Takes a table from the backup before; nil where that does not have it, whole.
+    /// Links a table from the previous backup; nil if that backup has no intact copy.
     package func reuse(
         group: UInt32,
         shard: UInt32,
@@ -93,13 +93,13 @@ package struct BackupWriter: Sendable {
         name: String,
         size: UInt64
     ) -> BackupManifest.File? {
-        // What changes under one name is fetched anew; tables do not.
+        // Only tables are immutable. Other files must be fetched again.
         guard name.hasSuffix(".sst"), let baseName,
             let file = known[Self.key(group, shard, directory, name)], file.size == size
         else { return nil }
         let path = BackupManifest.path(group, shard, name)
         let source = repository.path + "/" + baseName + "/" + path
-        // Whatever is wrong with the old copy, the node has the table.
+        // After any problem with the old copy, the caller fetches the table from the node.
         guard let found = try? BackupFolder(fileSystem, repository.path).read(source, { _ in }), found.size == size,
             found.checksum == file.crc32c, (try? fileSystem.shareFile(source, to: folder.path + "/" + path)) != nil
         else { return nil }
@@ -109,13 +109,12 @@ package struct BackupWriter: Sendable {
     /// A file that is fetched piece by piece.
     package final class Incoming {
         private let file: any File
-        /// How much is there.
+        /// The number of bytes written so far.
         package private(set) var size: UInt64 = 0
         private var checksum: UInt32 = 0
 
         init(_ file: any File) { self.file = file }
 
-        /// Adds a piece.
         package func add(_ bytes: [UInt8]) throws(BackupError) {
             do throws(FileError) {
                 let position = size
@@ -127,7 +126,7 @@ package struct BackupWriter: Sendable {
             size += UInt64(bytes.count)
         }
 
-        /// Ends the file; durable when this returns.
+        /// Syncs the file, and returns its entry for the manifest.
         package func end(_ name: String) throws(BackupError) -> BackupManifest.File {
             do throws(FileError) { try file.synchronize() } catch { throw BackupError(.file, "\(error)") }
             file.close()
@@ -135,7 +134,7 @@ package struct BackupWriter: Sendable {
         }
     }
 
-    /// Begins a file that is not taken from the backup before.
+    /// Creates a file that will be fetched from the node.
     package func incoming(group: UInt32, shard: UInt32, name: String) throws(BackupError) -> Incoming {
         guard BackupManifest.isPlain(name) else { throw BackupError(.damage, "'\(name)' is not a valid file name") }
         do throws(FileError) {
@@ -167,9 +166,9 @@ package struct BackupWriter: Sendable {
         } catch { throw BackupError(.file, "\(error)") }
     }
 
-    /// Removes what was written so far.
+    /// Deletes the partial backup.
     package func abandon() {
-        // The next backup begins by removing it.
+        // If this fails, the next backup removes the folder.
         try? fileSystem.removeTree(folder.path)
         lock.release()
     }

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import KVBase
 
-/// The form of a backup's own small files: a JSON object on one line, and a line with its checksum.
+/// The format of a backup's metadata files: one line of JSON, then a line with its checksum.
 enum ChecksummedJSON {
     static func encode<Value: Encodable>(_ value: Value) throws(BackupError) -> [UInt8] {
         let encoder = JSONEncoder()
@@ -14,8 +14,7 @@ enum ChecksummedJSON {
         }
     }
 
-    /// The value of a file of this format.
-    /// - Throws: `damage` where the bytes are not what was written, `usage` for another format.
+    /// - Throws: `damage` if the file is corrupt, `usage` for another format version.
     static func decode<Value: Decodable>(_ bytes: [UInt8], format: Int, _ path: String) throws(BackupError) -> Value {
         guard let end = bytes.firstIndex(of: UInt8(ascii: "\n")) else {
             throw BackupError(.damage, "\(path) is truncated: it has no complete line; use another backup")

@@ -1,22 +1,21 @@
 package import KVBase
 
-/// What a backup is restored into: a new cluster with an id of its own, and where its members are.
+/// The id and the members of the new cluster into which a backup is restored.
 ///
 ///     format: 2
-///     cluster: 32 hexadecimal digits                   drawn when the plan is made, so that no other cluster ever has it
-///     versions_from: 1766423341000000                  microseconds since 1970 when the plan was made; absent in format 1
+///     cluster: 32 hexadecimal digits                   random, so that no other cluster has it
+///     versions_from: 1766423341000000                  creation time in µs since 1970; absent in format 1
 ///     member.1: 10.0.0.1:7400 /var/lib/kv              peer address and data directory of node 1
 ///
 /// The same file is used on every host.
 package struct RestorePlan: Equatable, Sendable {
     /// A member of the new cluster.
     package struct Member: Equatable, Sendable {
-        /// Where the others reach it.
+        /// The member's peer address.
         package var peer: String
-        /// Where its data goes.
+        /// The member's data directory.
         package var directory: String
 
-        /// A member with this address and directory.
         package init(peer: String, directory: String) {
             self.peer = peer
             self.directory = directory
@@ -25,15 +24,13 @@ package struct RestorePlan: Equatable, Sendable {
 
     /// The new cluster.
     package var cluster: ClusterID
-    /// Its members.
     package var members: [NodeID: Member]
     /// New versions of keys are higher than this; 0 in a plan that an earlier release made.
     package var versionsFrom: UInt64
 
-    /// Versions stay far below 2^53, the highest integer that JSON readers keep.
+    /// Versions stay far below 2^53, above which JSON readers lose precision.
     private static let versionsFromMax: UInt64 = 1 << 52
 
-    /// A plan for these members.
     package init(cluster: ClusterID, members: [NodeID: Member], versionsFrom: UInt64 = 0) {
         self.cluster = cluster
         self.members = members
@@ -50,8 +47,8 @@ package struct RestorePlan: Equatable, Sendable {
         return text
     }
 
-    /// The plan that a text says; `#` begins a comment.
-    /// - Throws: `usage` with the line that is wrong.
+    /// Parses a plan; `#` starts a comment.
+    /// - Throws: `usage`, naming the invalid line.
     package init(parsing text: String) throws(BackupError) {
         var values: [String: String] = [:]
         for (number, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
@@ -113,8 +110,8 @@ package struct RestorePlan: Equatable, Sendable {
         return String(value.dropFirst().dropLast())
     }
 
-    /// Makes sure that these members can all be made on one host.
-    /// - Throws: `usage` where two have the same data directory, as members on hosts of their own may.
+    /// Checks that these members can all be restored on one host.
+    /// - Throws: `usage` if two of them have the same data directory.
     package func checkDirectories(of nodes: [NodeID]) throws(BackupError) {
         var owners: [String: NodeID] = [:]
         for node in nodes {

@@ -4,10 +4,9 @@ import KVRaft
 import KVReplication
 import KVShard
 
-/// Finds how far the log behind a backup is to be applied.
+/// Determines how much of the saved log a restore applies.
 ///
-/// A time is one for all groups, each of which has a log of its own. An index is one group's, so that it can be asked for only where all shards were
-/// in one.
+/// A time applies to all groups. An index refers to one group's log, so it is allowed only if one group had all shards.
 struct RestorePoint {
     /// A shard move in a group's log, past which nothing can be restored.
     private typealias Move = (timeMs: UInt64, text: String)
@@ -23,8 +22,8 @@ struct RestorePoint {
     /// The latest time that the backup itself holds.
     private var time: UInt64 { groups.flatMap(\.tablets).map(\.loggedTimeMs).max() ?? 0 }
 
-    /// Where in its group's log each group's shards come to.
-    /// - Throws: `usage` for a point that the backup and its log do not reach, `damage` where the log is not what was saved.
+    /// The last entry to apply for each group.
+    /// - Throws: `usage` if the saved log does not reach the point, `damage` if it is corrupt.
     func lastEntries(_ end: WALReplay.ReplayEnd?) throws(BackupError) -> [UInt32: TruncationPoint] {
         var lastEntries: [UInt32: TruncationPoint] = [:]
         for group in groups { lastEntries[group.group] = TruncationPoint(index: group.index, term: group.term) }
@@ -36,7 +35,7 @@ struct RestorePoint {
         return lastEntries
     }
 
-    /// Whether the backup itself is at this point; refuses one that is before it.
+    /// Whether the backup is already at this point; throws for a point before the backup.
     private func isReached(_ end: WALReplay.ReplayEnd) throws(BackupError) -> Bool {
         switch end {
         case .index where groups.count > 1:
@@ -116,7 +115,7 @@ struct RestorePoint {
             }
             target = TruncationPoint(index: entry.index, term: entry.term)
             targetTime = max(targetTime, entry.time)
-            // What comes behind the index that was asked for is nobody's business, a gap there neither.
+            // Stops at the requested index, so that a later gap causes no error.
             return end != .index(entry.index)
         }
         if case .index(let index) = end, target.index < index, moves.isEmpty {

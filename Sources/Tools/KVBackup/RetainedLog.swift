@@ -4,15 +4,14 @@ import KVLog
 import KVRaft
 import KVReplication
 
-/// The entries behind a backup that were fetched later: what brings it to another point in time.
+/// The log entries saved after a backup, for point-in-time restores.
 ///
-/// Each fetch is a record log of its own, named by the first index that it holds; they follow each other without a gap. `log.json` says
-/// which files there are, so that one that is missing, damaged or another backup's is told.
+/// Each fetch becomes one record log, named after its first index, and the files follow each other without gaps.
+/// `log.json` lists them, so that a missing, damaged or foreign file is detected.
 package struct RetainedLog {
     private let folder: BackupFolder
     private let group: GroupID
 
-    /// The log of a group in a backup.
     package init(_ folder: BackupFolder, _ group: UInt32) {
         self.folder = folder
         self.group = GroupID(group)
@@ -20,13 +19,13 @@ package struct RetainedLog {
 
     private var directory: String { folder.path + "/log" }
 
-    /// Adds entries, as a node hands them out, and writes them down in `log.json`; durable when this returns.
+    /// Durably appends entries that were fetched from a node, and lists them in `log.json`.
     ///
     /// - Parameters:
-    ///   - first: The index after the last that is there; `start` plus one where nothing is.
+    ///   - first: The index after the last saved entry, or `start + 1` if none is saved.
     ///   - start: The index of the backup.
     ///   - pages: The payloads of records with entries, in order.
-    /// - Throws: `file`; `usage` where somebody else adds to it; `damage` for pages that do not fit.
+    /// - Throws: `file`; `usage` if another process is appending; `damage` for corrupt pages or a gap.
     package func append(from first: LogIndex, behind start: LogIndex, _ pages: [[UInt8]]) throws(BackupError) {
         guard !pages.isEmpty else { return }
         var (last, time) = (first - 1, UInt64(0))
@@ -62,13 +61,13 @@ package struct RetainedLog {
         }
     }
 
-    /// Writes down that the log has every write that was answered by `timeMs`, in milliseconds since 1970; durable when this returns.
-    /// - Throws: `file`; `usage` where somebody else adds to it.
+    /// Durably records that the log has every write acknowledged by `timeMs`, in milliseconds since 1970.
+    /// - Throws: `file`, or `usage` if another process is appending.
     package func reaches(_ timeMs: UInt64) throws(BackupError) {
         try update { index throws(BackupError) in index.note(group.rawValue, reaches: timeMs) }
     }
 
-    /// Changes `log.json`, and nobody else does meanwhile.
+    /// Changes `log.json` under a lock.
     private func update(_ body: (inout BackupLogIndex) throws(BackupError) -> Void) throws(BackupError) {
         let lock: any FileLock
         do throws(FileError) {
@@ -97,7 +96,7 @@ package struct RetainedLog {
             for page in pages { _ = try writer.append(.raftEntries, page) }
             try writer.sync()
             try writer.close()
-            // One of this name that is not written down was left by a crash.
+            // This may replace an unlisted file that a crash left behind.
             try folder.fileSystem.rename(partial, to: path)
             try folder.fileSystem.synchronizeDirectory(directory)
             try folder.fileSystem.synchronizeDirectory(folder.path)
@@ -106,7 +105,7 @@ package struct RetainedLog {
         }
     }
 
-    /// Checks a page of entries: that they follow `last` without a gap and each has its checksum; the last index of it.
+    /// Verifies that a page's entries directly follow `last` and match their checksums; returns the last index.
     package static func check(_ page: [UInt8], group: UInt32, after last: LogIndex) throws(BackupError) -> LogIndex {
         try follow(entries(page, GroupID(group)), GroupID(group), after: last)
     }
@@ -119,7 +118,7 @@ package struct RetainedLog {
         }
     }
 
-    /// The last index and the latest time that the log reaches from `index` on; `index` itself where nothing was fetched.
+    /// The last index and latest time in the log after `index`; returns `index` if nothing was saved.
     package func extent(after index: LogIndex) throws(BackupError) -> (last: LogIndex, time: UInt64) {
         var (last, time): (LogIndex, UInt64) = (index, 0)
         try forEachEntry(after: index) { entry throws(BackupError) in
@@ -129,7 +128,7 @@ package struct RetainedLog {
         return (last, time)
     }
 
-    /// Hands over the entries behind `index`, in order and whole; `body` returns whether to go on.
+    /// Passes the verified entries after `index` to `body` in order, until it returns false.
     package func forEachEntry(
         after index: LogIndex,
         _ body: (Entry) throws(BackupError) -> Bool
@@ -165,7 +164,7 @@ package struct RetainedLog {
                 throw BackupError(.damage, "\(path): \(error)")
             }
             if let failure { throw failure }
-            // It was closed when it was made: an end that is torn is damage as any other.
+            // The file was closed cleanly when it was saved, so a torn tail is damage.
             guard case .cleanEnd(_, isClosed: true) = contents.verdict else {
                 throw BackupError(.damage, "\(path): \(contents.verdict)")
             }

@@ -4,21 +4,23 @@ package import KVStorage
 
 /// Group commit for a standalone tablet: many threads write, and one sync covers all batches that are waiting.
 ///
-/// 1. A thread queues its batch. If there is no leader, it becomes the leader. Otherwise it sleeps on its own condition.
-/// 2. The leader takes a bounded group of batches and releases the lock. It logs them, writes once, syncs once, and then applies
-///    them. So a batch is acknowledged only after a sync that began after it was written.
+/// 1. A thread queues its batch. If there is no leader, it becomes the leader. Otherwise it sleeps on its own
+///    condition.
+/// 2. The leader takes a bounded group of batches and releases the lock. It logs them, writes once, syncs once, and
+///    then applies them. So a batch is acknowledged only after a sync that began after it was written.
 /// 3. Batches that arrive meanwhile form the next group, and the first of their threads leads it.
-/// 4. If the memtables or level 0 are full, the leader sleeps until the workers have made room. If the disk is full or the tablet is
-///    read-only, the batch is refused with that reason.
+/// 4. If the memtables or level 0 are full, the leader sleeps until the workers have made room. If the disk is full or
+///    the tablet is read-only, the batch is refused with that reason.
 ///
-/// Each batch gets the next applied index. While a queue is in use, calls for the tablet's home scheduler must go through `asWriter`.
+/// Each batch gets the next applied index. While a queue is in use, calls for the tablet's home scheduler must go
+/// through `asWriter`.
 ///
 /// Lock order: `gate`, then the tablet's. `gate` is not held across I/O.
-// SENDABLE: `gate` guards what changes; the requests of a group are the leader's until it says that they are done.
+// SENDABLE: `gate` guards all mutable state. The leader owns a group's requests until it marks them as done.
 package final class CommitQueue: @unchecked Sendable {
     /// How many batches share one sync at most.
     package static let groupCountMax = 256
-    /// How many bytes a group's batches have at most, its first aside.
+    /// The size limit for a group, which its first batch may exceed.
     package static let groupBytesMax = 1 << 20
 
     private let tablet: Tablet
@@ -31,7 +33,7 @@ package final class CommitQueue: @unchecked Sendable {
     private var isLed = false
     private var lastGroupCount = 0
     private var stalled: UInt64 = 0
-    // Kept for their memory.
+    // Reused to avoid allocations.
     private var idle: [CommitRequest] = []
     private var idleGroups: [[CommitRequest]] = []
 
@@ -56,11 +58,10 @@ package final class CommitQueue: @unchecked Sendable {
         return stalled
     }
 
-    /// Writes a batch and returns the applied index that it took, after it is as durable as the tablet was set up for.
+    /// Writes a batch with the configured durability, and returns its applied index.
     ///
-    /// Any thread; may sleep.
-    /// - Throws: `batchTooLong`, `readOnly`, `closed`, `memtablesFull` if flushes fail, `file`, also if the disk is
-    ///   full.
+    /// Thread-safe, and may block.
+    /// - Throws: `batchTooLong`, `readOnly`, `closed`, `memtablesFull` (flushes fail) or `file` (such as a full disk).
     @discardableResult
     package func write(_ batch: borrowing WriteBatch) throws(StorageError) -> LogIndex {
         try tablet.checkLength(batch.byteCount)
@@ -75,10 +76,9 @@ package final class CommitQueue: @unchecked Sendable {
         }
     }
 
-    /// Runs `body` when it is its turn among the writers: for flushes, checkpoints and whatever else belongs to the
-    /// tablet's home scheduler.
+    /// Runs `body` as the only writer, for calls such as flushes that need the tablet's home scheduler.
     ///
-    /// Any thread; may sleep.
+    /// Thread-safe, and may block.
     package func asWriter<R>(_ body: (Tablet) throws(StorageError) -> R) throws(StorageError) -> R {
         let request = enter(nil)
         defer {
@@ -99,7 +99,7 @@ package final class CommitQueue: @unchecked Sendable {
         tablet.maintain()
     }
 
-    // MARK: In and out
+    // MARK: Entering and leaving the queue
 
     /// Puts a request into the queue; returns when it leads or is done.
     private func enter(_ batch: StagedBatch?) -> CommitRequest {
@@ -142,7 +142,7 @@ package final class CommitQueue: @unchecked Sendable {
         next?.condition.signal()
     }
 
-    /// Makes the first in the queue the leader; gate held.
+    /// Makes the first waiting request the leader; the caller holds `gate`.
     private func passOn() -> CommitRequest? {
         guard let next = waiting.first else {
             isLed = false
@@ -184,7 +184,7 @@ package final class CommitQueue: @unchecked Sendable {
         error == .memtablesFull && tablet.isDiskFull ? tablet.noSpaceError : error
     }
 
-    // MARK: Alone
+    // MARK: Writing without a group
 
     /// Becomes the leader without queueing, if there is no leader.
     private func leadsAlone() -> Bool {
@@ -224,7 +224,7 @@ package final class CommitQueue: @unchecked Sendable {
         gate.lock()
         defer { gate.unlock() }
         if sharesSyncs, lastGroupCount > waiting.count {
-            // The writers that were just acknowledged come back within microseconds; a sync takes a hundred.
+            // Writers that were just acknowledged return within a few microseconds, while a sync takes about 100 µs.
             for _ in 0..<8 where waiting.count < lastGroupCount {
                 gate.unlock()
                 BlockingGate.yield()
@@ -281,7 +281,7 @@ package final class CommitQueue: @unchecked Sendable {
         let next = passOn()
         gate.unlock()
         next?.condition.signal()
-        // A request goes back into use only under the gate, so a signal too many wakes somebody who looks again.
+        // If a request has already been reused, the extra signal is harmless, because its thread rechecks under `gate`.
         for request in group.dropFirst() { request.condition.signal() }
         group.removeAll(keepingCapacity: true)
         gate.lock()
@@ -319,7 +319,7 @@ package final class CommitQueue: @unchecked Sendable {
 /// One thread's entry in the queue.
 ///
 /// Entries are reused.
-// SENDABLE: guarded by the queue's gate; the leader alone touches the requests of its group meanwhile.
+// SENDABLE: guarded by the queue's gate, except while the leader owns it as part of a group.
 final class CommitRequest: @unchecked Sendable {
     enum Phase {
         case waiting

@@ -3,16 +3,13 @@ package import KVStorage
 
 /// One operation of a batch.
 package struct InspectedOperation: Equatable, Sendable {
-    /// What it does.
     package enum Kind: Equatable, Sendable {
         case put
         case delete
         /// The key is the start, the value the end.
         case deleteRange
     }
-    /// What it does.
     package var kind: Kind
-    /// Its sequence.
     package var sequence: UInt64
     /// The stored key.
     package var key: [UInt8]
@@ -26,11 +23,10 @@ package struct InspectedBatch: Equatable, Sendable {
     package var firstSequence: UInt64
     /// The tablet's mark after this batch.
     package var mark: TabletMark
-    /// Its operations.
     package var operations: [InspectedOperation]
 
-    /// The batch that a record of kind `batch` holds.
-    /// - Throws: what is wrong with the bytes.
+    /// Decodes a record of kind `batch`.
+    /// - Throws: if the record is malformed.
     package init(decoding payload: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(payload)
         firstSequence = try reader.readVarint()

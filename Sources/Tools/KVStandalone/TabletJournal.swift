@@ -7,7 +7,8 @@ package import KVStorage
 ///
 /// 1. Every batch is appended before it is applied. A record holds its first sequence, its mark and its operations.
 /// 2. Sealing a memtable starts a new segment. Once that memtable is flushed, the older segments are removed.
-/// 3. Opening the tablet replays the records that are not in tables. A torn tail is cut off; damage to durable bytes is an error.
+/// 3. Opening the tablet replays the records that are not in tables. A torn tail is cut off; damage to durable bytes is
+///    an error.
 ///
 /// After a failed write or sync, the tablet is read-only until it is reopened.
 ///
@@ -56,10 +57,10 @@ final class TabletJournal: TabletLog {
 
     static func directory(_ options: TabletOptions) -> String { options.directory + "/" + directoryName }
 
-    /// Checks that the log holds segment `logNumber`, the oldest that the MANIFEST needs; 0 for none.
+    /// Checks that segment `logNumber` exists, which is the oldest that the MANIFEST needs; 0 means none.
     ///
-    /// That segment was durable before the MANIFEST named it, and goes only after the MANIFEST names a later one.
-    /// - Throws: `corruption` if it is missing; `file`.
+    /// A segment is durable before the MANIFEST names it, and is deleted only after the MANIFEST names a later one.
+    /// - Throws: `corruption` if it is missing, or `file`.
     static func checkStart(
         _ fileSystem: any FileSystem,
         tablet: String,
@@ -96,7 +97,7 @@ final class TabletJournal: TabletLog {
         scratch.removeAll(keepingCapacity: true)
         scratch.append(varint: firstSequence)
         scratch.append(varint: UInt64(batch.count))
-        // A mark takes less than 128 bytes, so its length takes one.
+        // A mark is shorter than 128 bytes, so its length fits in one byte.
         let lengthAt = scratch.count
         scratch.append(0)
         mark.encode(into: &scratch)
@@ -109,7 +110,7 @@ final class TabletJournal: TabletLog {
         } catch { throw StorageError(error, directory) }
     }
 
-    /// Writes the buffer; returns after it is synced if the tablet was set up so.
+    /// Writes the buffer, and syncs it if the options say so.
     func commit() throws(StorageError) {
         do throws(LogError) {
             if synchronizes { try writer.sync() } else { try writer.flush() }
@@ -125,7 +126,7 @@ final class TabletJournal: TabletLog {
     /// Whether a write or sync failed.
     var isPoisoned: Bool { writer.failure != nil }
 
-    /// Names the durable position in the log, unless a chunk does already.
+    /// Records the synced position in the log, unless it is already recorded.
     func prove() throws(StorageError) {
         do throws(LogError) { try writer.markSynced() } catch { throw StorageError(error, directory) }
     }
@@ -154,9 +155,9 @@ final class TabletJournal: TabletLog {
 }
 
 extension Tablet {
-    /// Records in the journal that its last batch is durable, so that damage to that batch is never mistaken for a torn tail.
+    /// Marks the journal's last batch as durable, so that damage to it is never mistaken for a torn tail.
     ///
-    /// Call it when the tablet is idle. Writer only.
+    /// Only the writer may call this, when the tablet is idle.
     package func proveLog() throws(StorageError) {
         do throws(StorageError) { try (log as? TabletJournal)?.prove() } catch { throw logFailed(error) }
     }

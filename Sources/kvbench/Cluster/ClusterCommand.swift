@@ -137,7 +137,7 @@ struct ClusterCommand: ParsableCommand {
             endpoints: try endpoints.split(separator: ",").map { try LoadEndpoint(String($0)) },
             threads: threads,
             connections: connections,
-            // An open loop needs room for what a stall holds up; without pipelining each connection waits for its reply.
+            // An open loop needs a deep pipeline to keep sending during a stall.
             pipeline: pipeline ?? (rate == nil ? 1 : 1_024),
             rate: rate,
             seconds: duration,

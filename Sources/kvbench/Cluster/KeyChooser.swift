@@ -2,9 +2,8 @@ import Glibc
 
 /// Draws the numbers of keys.
 struct KeyChooser {
-    /// How keys are drawn.
     enum Order: String, CaseIterable, Sendable {
-        /// Each as often as any other.
+        /// All keys are equally likely.
         case uniform
         /// Few keys take most requests (Zipf's law with exponent 0.99, as YCSB has it), spread over the whole range.
         case zipfian
@@ -16,7 +15,7 @@ struct KeyChooser {
         var order: Order
         /// How many different keys there are.
         var count: UInt64
-        /// How long a key is; short ones become longer where their number needs it.
+        /// The key length; a key is longer if its number does not fit.
         var bytes: Int
     }
 
@@ -25,7 +24,7 @@ struct KeyChooser {
     private let step: UInt64
     private let zipf: Zipf?
 
-    /// A chooser; those of `step` threads with starts 0 ..< `step` go through a sequence together.
+    /// For sequential order, `step` is the number of threads and `start` is this thread's number.
     init(_ settings: Settings, start: UInt64, step: UInt64) {
         self.settings = settings
         next = start
@@ -42,12 +41,12 @@ struct KeyChooser {
             defer { next += step }
             return next % settings.count
         case .zipfian:
-            // The ranks are scattered, or the hot keys would all stand in one place.
+            // Hashes the rank, so that the hot keys are not adjacent.
             return mixed(zipf?.rank(random: random) ?? 0) % settings.count
         }
     }
 
-    /// Writes the key's word: `key:` and the number with zeros in front.
+    /// Writes `key:` and the zero-padded number as a bulk string.
     func append(_ number: UInt64, to queue: ByteQueue) {
         let width = max(1, settings.bytes - 4)
         let digits = max(width, decimalDigits(number))
@@ -59,7 +58,6 @@ struct KeyChooser {
     }
 }
 
-/// How many digits a number has.
 @inline(__always)
 func decimalDigits(_ number: UInt64) -> Int {
     var (rest, digits) = (number / 10, 1)
@@ -70,7 +68,9 @@ func decimalDigits(_ number: UInt64) -> Int {
     return digits
 }
 
-/// Ranks that follow Zipf's law, by the method of Gray et al., "Quickly generating billion-record synthetic databases" (1994).
+/// Draws Zipf-distributed ranks.
+///
+/// The method is from Gray et al., "Quickly generating billion-record synthetic databases" (1994).
 struct Zipf {
     private static let theta = 0.99
     private var count: UInt64
@@ -115,7 +115,7 @@ struct Zipf {
     }
 }
 
-/// Numbers that look random, by a fixed sequence (SplitMix64).
+/// The SplitMix64 pseudorandom generator.
 struct SplitMix {
     private var state: UInt64
 
@@ -128,7 +128,7 @@ struct SplitMix {
     }
 }
 
-/// A number of which each bit depends on all bits of the given one.
+/// A hash in which every output bit depends on every input bit.
 @inline(__always)
 func mixed(_ number: UInt64) -> UInt64 {
     var result = number

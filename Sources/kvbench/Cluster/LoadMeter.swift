@@ -21,7 +21,7 @@ struct LoadMeter {
         giveUpAt = end == .max ? .max : end + UInt64(settings.timeoutSeconds * 1e9)
         issuedMax = settings.requests.map { $0 / count + (own < $0 % count ? 1 : 0) } ?? .max
         interval = settings.rate.map { 1e9 * Double(count) / $0 }
-        // The threads take turns.
+        // Staggers the threads' schedules.
         self.begin = begin + UInt64((interval ?? 0) * Double(own) / Double(count))
     }
 

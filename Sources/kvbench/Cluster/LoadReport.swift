@@ -1,6 +1,6 @@
 import Histogram
 
-/// What a load came to.
+/// The results of a load run.
 struct LoadReport: Codable {
     /// Latencies in microseconds, from when a request was due.
     struct Latency: Codable {
@@ -47,18 +47,18 @@ struct LoadReport: Codable {
     var threads: Int
     var connections: Int
     var pipeline: Int
-    /// What an open loop was asked for.
+    /// The target rate of an open loop.
     var rateAsked: Double?
     var seconds: Double
     var operations: UInt64
     var opsPerSecond: Double
     var failed: UInt64
     var failures: [String: UInt64]
-    /// Due and not sent by the end: the cluster did not keep up with the rate.
+    /// Requests that were due but never sent, because the cluster did not keep up.
     var unsent: UInt64
     var kinds: [Kind]
     var timeline: [Second]
-    /// How much of its threads' time the generator itself worked; near 1, it is the bottleneck.
+    /// The generator's own CPU utilization; near 1, the generator is the bottleneck.
     var clientBusy: Double
     /// The letter of the YCSB workload, if one ran.
     var workload: String?

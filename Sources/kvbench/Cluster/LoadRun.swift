@@ -53,14 +53,13 @@ enum LoadRun {
         return (total, after.0.cpuSeconds - before.0.cpuSeconds, Double(after.1 - before.1) / 1e9)
     }
 
-    /// A loop on its way to its thread.
-    // SENDABLE: made by one thread, then used by another only.
+    // SENDABLE: created on one thread, and then used only by the thread that runs the loop.
     private struct Running<Source: RequestSource>: @unchecked Sendable {
         let loop: RequestLoop<Source>
     }
 }
 
-/// Runs each on a thread of its own and waits for all.
+/// Runs each closure on its own thread, and waits for all of them.
 func runThreads(_ bodies: [@Sendable () -> Void]) {
     let pool = ThreadWorkerPool(name: "load", count: bodies.count)
     for body in bodies { pool.submit(body) }

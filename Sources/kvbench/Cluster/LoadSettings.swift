@@ -1,17 +1,16 @@
-/// What load is put on a cluster.
 struct LoadSettings: Sendable {
     var endpoints: [LoadEndpoint]
     var threads: Int
     var connections: Int
-    /// Requests under way on one connection.
+    /// The most requests in flight on one connection.
     var pipeline: Int
-    /// Requests a second, all threads together; nil: each connection sends when it has room (closed loop).
+    /// Requests per second over all threads; nil for a closed loop, which sends whenever a connection has room.
     var rate: Double?
-    /// How long it is measured, where no number of requests is given.
+    /// The duration of the measurement, unless `requests` is set.
     var seconds: Double
-    /// How many requests there are, all threads together.
+    /// The total number of requests over all threads.
     var requests: UInt64?
-    /// What is sent before the measuring begins.
+    /// The duration of the unmeasured load before the measurement.
     var warmupSeconds: Double
     var mix: OperationMix
     var keys: KeyChooser.Settings
@@ -29,9 +28,8 @@ struct LoadSettings: Sendable {
     func random(thread: Int) -> SplitMix { SplitMix(seed: seed &+ UInt64(thread) &* 0x5851_f42d_4c95_7f2d) }
 }
 
-/// How often each kind of request is drawn, in parts of the sum.
+/// The relative weight of each kind of request.
 struct OperationMix: Sendable, Equatable {
-    /// A kind of request.
     enum Kind: UInt8, CaseIterable, Sendable {
         case put
         case get
@@ -45,7 +43,7 @@ struct OperationMix: Sendable, Equatable {
     var delete: UInt64
 
     /// Parses `put=50,get=45,delete=5`.
-    /// - Throws: what is wrong with the text.
+    /// - Throws: if the text is malformed.
     init(_ text: String) throws {
         (put, get, delete) = (0, 0, 0)
         for part in text.split(separator: ",") {
@@ -65,7 +63,7 @@ struct OperationMix: Sendable, Equatable {
         }
     }
 
-    /// The kind that a random number stands for.
+    /// Picks a kind by weight from a random number.
     @inline(__always)
     func kind(_ random: UInt64) -> Kind {
         let drawn = random % (put + get + delete)

@@ -1,8 +1,7 @@
 import Histogram
 
-/// What one thread of a load counts.
+/// The counters of one load thread.
 struct LoadTally {
-    /// Of one kind of request.
     struct PerKind {
         var operations: UInt64 = 0
         /// Gets that found nothing and deletes of keys that were not there.
@@ -13,7 +12,6 @@ struct LoadTally {
         )
     }
 
-    /// Of one second.
     struct PerSecond {
         var operations: UInt64 = 0
         var failures: UInt64 = 0
@@ -25,11 +23,11 @@ struct LoadTally {
 
     /// In the order of the settings' `kindNames`.
     var kinds: [PerKind]
-    /// By the second in which the request was due.
+    /// Indexed by the second in which the request was due.
     var seconds: [PerSecond] = []
-    /// Answered with an error, by its code; or not answered.
+    /// Failed and unanswered requests, by error code.
     var failures: [String: UInt64] = [:]
-    /// Due and never sent: the cluster did not keep up.
+    /// Requests that were due but never sent, because the cluster did not keep up.
     var unsent: UInt64 = 0
     var firstDue: UInt64 = .max
     var lastDone: UInt64 = 0
@@ -60,7 +58,6 @@ struct LoadTally {
         change(&seconds[index])
     }
 
-    /// Adds another thread's.
     mutating func add(_ other: LoadTally) {
         for index in kinds.indices {
             kinds[index].operations += other.kinds[index].operations

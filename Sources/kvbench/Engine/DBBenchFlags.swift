@@ -1,10 +1,10 @@
 import ArgumentParser
 
-/// Flags as RocksDB's `db_bench` has them, put into the words of `kvbench engine`: `--write_buffer_size=1048576` becomes
-/// `--memtable-size 1048576`, so that one command line measures both.
+/// Translates the flags of RocksDB's `db_bench`, so that one command line works for both programs.
 ///
-/// Only names with an underscore, `--benchmarks`, and `--sync=…` are looked at; everything else stays as it is.
-/// - Throws: `ValidationError` for a flag that `kvbench` lacks, or a value that it cannot have.
+/// For example, `--write_buffer_size=1048576` becomes `--memtable-size 1048576`. Only `--benchmarks`, `--sync=…` and
+/// names with an underscore are translated.
+/// - Throws: `ValidationError` for an unsupported flag or value.
 func translatedDBBenchFlags(_ words: [String]) throws -> [String] {
     guard words.first == "engine" else { return words }
     return try words.flatMap { word -> [String] in
@@ -40,7 +40,7 @@ private func translated(_ name: String, value: String?) throws -> [String] {
     }
 }
 
-/// What takes a value.
+/// The flags that take a value.
 private let dbBenchOptions = [
     "--benchmarks": "--workloads", "--key_size": "--key-size", "--value_size": "--value-size",
     "--cache_size": "--cache-size", "--block_size": "--block-size", "--write_buffer_size": "--memtable-size",
@@ -49,7 +49,7 @@ private let dbBenchOptions = [
     "--compression_level": "--compression",
 ]
 
-/// What is on or off.
+/// The Boolean flags.
 private let dbBenchSwitches = [
     "--sync": "--sync", "--disable_wal": "--disable-log", "--use_existing_db": "--use-existing",
 ]

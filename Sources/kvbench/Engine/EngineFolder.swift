@@ -1,10 +1,12 @@
 import FoundationEssentials
 
-/// The directory that fill workloads empty: only one that a benchmark made, so that a wrong `--db` costs nobody his data.
+/// The benchmark's directory.
+///
+/// Fill workloads empty it only if kvbench created it, so a wrong `--db` destroys no data.
 struct EngineFolder {
     let path: String
 
-    /// An empty file that says whose the directory is.
+    /// An empty file that marks the directory as kvbench's.
     private static let mark = ".kvbench"
 
     /// Notes that a benchmark made the directory.
@@ -14,9 +16,9 @@ struct EngineFolder {
         }
     }
 
-    /// Removes the directory with all that is in it.
+    /// Removes the directory and its contents.
     ///
-    /// - Throws: where something is in it and no benchmark made it.
+    /// - Throws: if it is not empty and kvbench did not create it.
     func removeOwn() throws {
         guard FileManager.default.fileExists(atPath: path) else { return }
         let names = try FileManager.default.contentsOfDirectory(atPath: path)

@@ -1,15 +1,15 @@
 import Glibc
 import KVStorage
 
-// Space that deletions free: nine of ten keys are deleted, and then nothing is done but what a node does once a second.
+// Measures how much space deletions free: 90 % of the keys are deleted, and then only routine maintenance runs.
 
 extension EngineSession {
-    /// Of how many keys one is left.
+    /// One key in this many is kept.
     static let keptShare: UInt64 = 10
-    /// How long space may take to come back.
+    /// The longest wait for space to be reclaimed.
     private static let secondsMax = 60
 
-    /// Deletes all keys but each tenth.
+    /// Deletes all keys except every tenth.
     func deleteMost(_ tally: ThreadTally) {
         let key = KeyBuffer(count: settings.keyBytes)
         guard let writer = makeWriter() else { return }
@@ -24,7 +24,7 @@ extension EngineSession {
         }
     }
 
-    /// Waits until disk and memory come to rest, a minute at most, and says what they are against the data that is left.
+    /// Waits up to a minute for disk and memory use to settle, and reports both relative to the remaining data.
     func reclaim(_ tablet: Tablet) throws -> (ThreadTally, [String: Double]) {
         let tally = ThreadTally()
         tally.start()
@@ -52,7 +52,7 @@ extension EngineSession {
         )
     }
 
-    /// By how much the process's memory is larger than before the first tablet was opened.
+    /// The growth of resident memory since before the first tablet was opened.
     private var residentGrowth: UInt64 {
         let now = ProcessUsage.residentBytes
         return now > residentAtStart ? now - residentAtStart : 0

@@ -11,16 +11,16 @@ struct BenchmarkError: Error, CustomStringConvertible {
     init(_ description: String) { self.description = description }
 }
 
-/// The tablet that workloads run against, one after the other, and the thread numbers they take.
+/// Runs workloads one after another against a tablet.
 ///
-/// One thread drives it; the threads of a workload only use its writers, the tablet and the settings.
-// SENDABLE: `tablet` and `threadNumber` change only between workloads, when no thread of one runs.
+/// One thread drives the session. A workload's threads use only its writers, tablet and settings.
+// SENDABLE: `tablet` and `threadNumber` change only between workloads, when no workload thread runs.
 final class EngineSession: @unchecked Sendable {
     let settings: EngineSettings
-    /// db_bench numbers its threads from 1 on through all its workloads; the number is added to the seed.
+    /// As in db_bench, threads are numbered from 1 across all workloads, and the number is added to the seed.
     private var threadNumber: UInt64 = 0
     private let workers: ThreadWorkerPool
-    /// Flushes have a thread of their own, as in the server; nil where there is only one for everything.
+    /// A separate thread for flushes, as in the server; nil if there is only one background thread.
     private let flushers: ThreadWorkerPool?
     private var opened: Opened?
 
@@ -41,7 +41,6 @@ final class EngineSession: @unchecked Sendable {
         flushers = compactors > 0 ? ThreadWorkerPool(name: "flush", count: 1) : nil
     }
 
-    /// Runs one workload and says what it came to.
     func run(_ workload: Workload) throws -> WorkloadReport {
         if workload.isMicro { return try MemtableFigures.run(workload, settings) }
         if workload == .reopen { close() }
@@ -71,7 +70,7 @@ final class EngineSession: @unchecked Sendable {
         return report
     }
 
-    /// Closes the tablet; what is not in tables stays in its log.
+    /// Closes the tablet; unflushed data stays in its log.
     func close() {
         guard let tablet = opened?.tablet else { return }
         opened = nil
@@ -80,12 +79,12 @@ final class EngineSession: @unchecked Sendable {
         done.wait()
     }
 
-    /// What a thread writes through while a workload runs.
+    /// Creates the writer for one workload thread.
     func makeWriter() -> EngineWriter? {
         opened.map { EngineWriter(tablet: $0.tablet, queue: $0.queue, turns: turns) }
     }
 
-    /// What a node does once a second.
+    /// Runs the maintenance that a node runs once a second.
     func maintain() throws {
         guard let opened else { return }
         guard let queue = opened.queue else {
@@ -95,7 +94,7 @@ final class EngineSession: @unchecked Sendable {
         try queue.maintain()
     }
 
-    /// Starts to bring all that was written into tables.
+    /// Starts flushing all memtables.
     func forceFlush(_ completion: @escaping @Sendable (Result<Void, StorageError>) -> Void) throws {
         guard let opened else { return }
         if let queue = opened.queue {
@@ -145,7 +144,7 @@ final class EngineSession: @unchecked Sendable {
 }
 
 extension WorkloadReport {
-    /// The figures of a tally; what the process used is filled in by the caller.
+    /// Takes the figures from a tally; the caller adds the process's resource use.
     init(workload: Workload, threads: Int, seconds: Double, tally: ThreadTally, looksFor: Bool) {
         let operations = max(tally.operations, 1)
         self.init(
@@ -171,7 +170,7 @@ extension WorkloadReport {
 }
 
 extension Workload {
-    /// Whether keys are looked for, so that how many were found says something.
+    /// Whether the workload looks up keys, so that the report shows how many were found.
     var looksForKeys: Bool {
         switch self {
         case .readrandom, .readmissing, .seekrandom, .readwhilewriting: true

@@ -2,7 +2,7 @@ import KVPosix
 import KVStandalone
 import KVStorage
 
-/// How the engine is set up for a run; the defaults are the parity flags of db_bench (docs/operations/performance.md).
+/// The engine's settings for a run; the defaults match the flags used for the comparison with db_bench.
 struct EngineSettings {
     var directory: String
     var count: UInt64
@@ -22,7 +22,7 @@ struct EngineSettings {
     var tableBytes: UInt64
     var baseLevelBytes: UInt64
     var logSegmentBytes: UInt64
-    /// Zstandard's level; nil: blocks are stored as they are.
+    /// The zstd level; nil turns compression off.
     var compressionLevel: Int?
     var usesExistingTablet: Bool
     var backgroundThreads: Int

@@ -4,10 +4,10 @@ import KVPosix
 import KVStorage
 import Synchronization
 
-// What each workload does with the tablet, operation by operation as db_bench does it.
+// The workloads, which perform the same operations as db_bench's.
 
 extension EngineSession {
-    /// Runs the workload's threads, or what it is instead, to their end.
+    /// Runs the workload to completion.
     func perform(_ workload: Workload, _ tablet: Tablet) throws -> (ThreadTally, [String: Double]) {
         switch workload {
         case .fillseq, .fillrandom, .overwrite, .fillsync:
@@ -32,7 +32,7 @@ extension EngineSession {
             kill(getpid(), SIGKILL)
             throw BenchmarkError("the process outlived SIGKILL")
         case .reopen, .memtableappend, .memtableinsert, .dictionaryinsert:
-            // These do what they do before or without a tablet.
+            // These workloads are handled earlier, or need no tablet.
             return (ThreadTally(), [:])
         }
     }
@@ -61,7 +61,7 @@ extension EngineSession {
     // MARK: Writing
 
     private func fill(_ workload: Workload, _ tablet: Tablet, seed: UInt64, _ tally: ThreadTally) {
-        // db_bench draws the keys of fillsync from a thousandth of them, and yet does --num operations.
+        // As in db_bench, fillsync does --num operations on a thousandth of the key range.
         let range = workload == .fillsync ? settings.count / 1000 : settings.count
         var draw = KeyDraw(seed: seed, range: range)
         let key = KeyBuffer(count: settings.keyBytes)
@@ -177,7 +177,7 @@ extension EngineSession {
         }
     }
 
-    // MARK: The rest
+    // MARK: Other workloads
 
     private func background(_ workload: Workload, _ tablet: Tablet) throws -> ThreadTally {
         let tally = ThreadTally()
@@ -191,7 +191,7 @@ extension EngineSession {
             try wait { done in tablet.compactAll(done) }
         default:
             while !tablet.isIdle { usleep(2000) }
-            // Tables that somebody still held when their compaction ended.
+            // Deletes tables that were still in use when their compaction ended.
             try maintain()
             while !tablet.isIdle { usleep(2000) }
         }
@@ -248,7 +248,7 @@ private final class Done: Sendable {
     let flag = Atomic<Bool>(false)
 }
 
-/// Counts threads that leave.
+/// Counts down as threads finish.
 private final class Countdown: Sendable {
     private let left: Atomic<Int>
 

@@ -3,12 +3,12 @@ import KVStandalone
 import KVStorage
 import Synchronization
 
-/// Puts a workload's batches into the tablet.
+/// Writes a workload's batches to the tablet.
 ///
-/// Each thread takes one before its loop: a put then counts no references for the benchmark's sake.
+/// Each thread creates its writer before its loop, which keeps reference counting out of the measurement.
 struct EngineWriter: Sendable {
     let tablet: Tablet
-    /// Nil where the tablet has no log of its own: then its threads write one at a time.
+    /// Nil if the tablet has no journal; the threads then write one at a time.
     let queue: CommitQueue?
     let turns: Turns
 
@@ -17,9 +17,9 @@ struct EngineWriter: Sendable {
         let writing = Mutex<Void>(())
     }
 
-    /// Writes a batch; waits where flushing does not keep up.
+    /// Writes a batch, and waits if flushing is behind.
     ///
-    /// False where it failed: the tally says why.
+    /// On failure, it records the error in `tally` and returns false.
     func write(_ batch: borrowing WriteBatch, _ tally: ThreadTally) -> Bool {
         while true {
             do throws(StorageError) {

@@ -1,6 +1,6 @@
 // The keys, values and random draws of RocksDB's db_bench, so that both programs do the same work on the same data.
 
-/// The 64-bit Mersenne Twister (Matsumoto and Nishimura, 2004 parameters), which is what `std::mt19937_64` is.
+/// The 64-bit Mersenne Twister (Matsumoto and Nishimura, 2004), identical to `std::mt19937_64`.
 struct MersenneTwister64 {
     private static let count = 312
     private static let shift = 156
@@ -38,7 +38,7 @@ struct MersenneTwister64 {
     }
 }
 
-/// Draws keys as a db_bench thread does: a put or get first draws which database it goes to (there is one), then the key.
+/// Draws the same keys as a db_bench thread, whose puts and gets first use a random number to pick a database.
 struct KeyDraw {
     private var random: MersenneTwister64
     private let range: UInt64
@@ -77,7 +77,7 @@ final class KeyBuffer {
 
     deinit { memory.deallocate() }
 
-    /// Makes it the key of `number`.
+    /// Overwrites the buffer with the key for `number`.
     @inline(__always)
     func set(_ number: UInt64) {
         if numberBytes == 8 {
@@ -91,8 +91,9 @@ final class KeyBuffer {
     }
 }
 
-/// Values of db_bench: slices of one megabyte that is made of 100-byte pieces, each 50 printable bytes drawn at random and then
-/// the same again (compressible by half).
+/// Produces db_bench's values, which compress by half.
+///
+/// They are slices of a 1 MB buffer, in which each run of 50 random printable bytes appears twice.
 final class ValueSource {
     private var bytes: [UInt8] = []
     private var position = 0

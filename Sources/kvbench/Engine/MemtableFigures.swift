@@ -1,11 +1,11 @@
 import KVStorage
 
-/// The figures of the memtable by itself, each over `--num` inserts.
+/// Microbenchmarks of the memtable, each with `--num` inserts.
 ///
-/// Keys and values lie ready before the clock starts; the clock is read at the ends only, since a look at it takes as long as an
+/// Keys and values are prepared in advance. Only the whole run is timed, because reading the clock costs as much as an
 /// append.
 enum MemtableFigures {
-    /// How many keys are there before the inserts of `memtableinsert`.
+    /// The number of keys in the memtable before `memtableinsert` starts.
     static let resident: UInt64 = 200_000
 
     static func run(_ workload: Workload, _ settings: EngineSettings) throws -> WorkloadReport {
@@ -48,9 +48,9 @@ enum MemtableFigures {
         return report
     }
 
-    /// Random inserts into memtables that hold `resident` keys.
+    /// Measures random inserts into memtables that hold `resident` keys.
     ///
-    /// The list must not outgrow what the figure is for: each is given a tenth as many, and then another is taken.
+    /// To keep the size representative, each memtable is replaced after it has grown by a tenth.
     private static func insertIntoResident(
         _ keys: Keys,
         _ count: Int,
@@ -83,7 +83,7 @@ enum MemtableFigures {
     }
 }
 
-/// Keys that lie ready in one piece of memory, in order and drawn at random (each once).
+/// Distinct keys, prepared in one contiguous buffer.
 private final class Keys {
     private let memory: UnsafeMutableRawBufferPointer
     let keyBytes: Int
@@ -98,7 +98,7 @@ private final class Keys {
         for number in 0..<count { set(number, at: number) }
     }
 
-    /// The same, in an order drawn at random: who takes them one after the other finds each key in the cache, as a request's is.
+    /// A shuffled copy, so that reading it in sequence hits the CPU cache, as reading a request's key does.
     func shuffled() -> Keys {
         var random = MersenneTwister64(seed: seed)
         var order = (0..<count).map { $0 }
@@ -111,7 +111,7 @@ private final class Keys {
 
     private func set(_ number: Int, at index: Int) {
         let key = KeyBuffer(count: keyBytes)
-        // Seeds apart, so that residents and newcomers interleave.
+        // Adding the seed interleaves the new keys with the resident ones.
         key.set(UInt64(number) &* 1000 &+ seed)
         UnsafeMutableRawBufferPointer(rebasing: memory[(index * keyBytes)..<((index + 1) * keyBytes)])
             .copyMemory(from: key.bytes)

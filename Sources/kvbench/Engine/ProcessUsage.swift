@@ -1,11 +1,11 @@
 import Glibc
 import KVPosix
 
-/// What this process has used so far, by the kernel's account.
+/// The process's resource use so far, as the kernel reports it.
 struct ProcessUsage {
     /// Processor time of all threads, user and system.
     let cpuSeconds: Double
-    /// Bytes that were to go to the disk.
+    /// The bytes submitted for writing to disk.
     let bytesWritten: UInt64
 
     init() {
@@ -16,9 +16,9 @@ struct ProcessUsage {
         bytesWritten = Self.field("write_bytes:", of: "/proc/self/io") ?? 0
     }
 
-    /// Lets the peak of resident memory begin anew.
+    /// Resets the peak of resident memory.
     static func restartPeak() {
-        // Where the kernel refuses, the peak is the process's: an upper bound.
+        // If this fails, the peak covers the whole life of the process, which is still an upper bound.
         let descriptor = open("/proc/self/clear_refs", O_WRONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return }
         _ = write(descriptor, "5", 1)
@@ -32,12 +32,12 @@ struct ProcessUsage {
     static var residentBytes: UInt64 { (field("VmRSS:", of: "/proc/self/status") ?? 0) * 1024 }
 
     private static func field(_ name: String, of path: String) -> UInt64? {
-        // Zero where the kernel does not tell: a figure that is missing, not a wrong one.
+        // Callers report 0 if the kernel does not provide the field.
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return nil }
         defer { close(descriptor) }
         let text = withUnsafeTemporaryAllocation(byteCount: 8192, alignment: 1) { buffer in
-            // The kernel gives such a file whole.
+            // One read returns the whole /proc file.
             String(decoding: buffer.prefix(max(0, read(descriptor, buffer.baseAddress, buffer.count))), as: UTF8.self)
         }
         for line in text.split(separator: "\n") where line.hasPrefix(name) {
@@ -49,7 +49,7 @@ struct ProcessUsage {
     }
 }
 
-/// What a directory takes on the disk, its files together; files that go meanwhile are not counted.
+/// The disk space of a directory's files; files deleted during the scan are skipped.
 func allocatedBytes(below directory: String) -> UInt64 {
     guard let names = try? PosixFileSystem().list(directory) else { return 0 }
     var sum: UInt64 = 0

@@ -1,7 +1,7 @@
 import Glibc
 import Histogram
 
-/// What one thread of a workload counts.
+/// The counters of one workload thread.
 // SENDABLE: one thread fills it; it is read after that thread has ended.
 final class ThreadTally: @unchecked Sendable {
     var operations: UInt64 = 0
@@ -15,10 +15,10 @@ final class ThreadTally: @unchecked Sendable {
     )
     private var last: UInt64 = 0
 
-    /// The clock starts for the first operation.
+    /// Starts timing the first operation.
     func start() { last = nowNanoseconds() }
 
-    /// An operation is done: the time since the last one is its latency.
+    /// Records an operation, whose latency is the time since the previous one finished.
     @inline(__always)
     func finished() {
         let now = nowNanoseconds()
@@ -27,7 +27,6 @@ final class ThreadTally: @unchecked Sendable {
         operations &+= 1
     }
 
-    /// Adds another thread's numbers.
     func add(_ other: ThreadTally) {
         operations += other.operations
         found += other.found
@@ -37,7 +36,7 @@ final class ThreadTally: @unchecked Sendable {
         failure = failure ?? other.failure
     }
 
-    /// The latency that `percentile` of all operations are at or below, in microseconds.
+    /// The latency at `percentile`, in microseconds.
     func microseconds(_ percentile: Double) -> Double {
         operations == 0 ? 0 : Double(latencies.valueAtPercentile(percentile)) / 1000
     }

@@ -1,18 +1,18 @@
 import ArgumentParser
 
-/// What `kvbench engine` can run, by the names of db_bench; `wait`, `filters` and the memtable figures are its own.
+/// The workloads of `kvbench engine`; those that db_bench also has keep its names.
 enum Workload: String, CaseIterable, ExpressibleByArgument {
     /// Keys in order into an empty tablet.
     case fillseq
     /// Keys drawn at random, with replacement, into an empty tablet.
     case fillrandom
-    /// As `fillrandom` into what is there.
+    /// Like `fillrandom`, but into the existing tablet.
     case overwrite
     /// As `fillrandom` with a sync for each put, over a thousandth of the keys.
     case fillsync
     /// Reads of keys drawn at random.
     case readrandom
-    /// Reads of keys one byte longer than any there is.
+    /// Reads of absent keys, which are one byte longer than the stored ones.
     case readmissing
     /// One cursor from the first key on.
     case readseq
@@ -22,30 +22,30 @@ enum Workload: String, CaseIterable, ExpressibleByArgument {
     case seekrandom
     /// `readrandom` while one more thread writes.
     case readwhilewriting
-    /// Brings everything into the last level.
+    /// Compacts everything into the last level.
     case compact
-    /// Brings the memtables into tables.
+    /// Flushes the memtables.
     case flush
     /// Waits until no background work is due.
     case waitforcompaction
-    /// Ends the process at once, as `kill -9` does: nothing is closed.
+    /// Exits immediately without closing anything, like `kill -9`.
     case crash
-    /// Closes the tablet where it is open, and opens it again: what is in its log only is read from there.
+    /// Closes and reopens the tablet, which replays its log.
     case reopen
     /// Deletes nine of ten keys, in order.
     case deletemost
-    /// Waits until space that deletions freed is back, and says how much is taken.
+    /// Waits until the space of deleted keys is reclaimed, and reports the remaining size.
     case reclaim
-    /// How often the filters are wrong, and how many table look-ups they save.
+    /// Measures the filters' false-positive rate, and the table lookups that they save.
     case filters
     /// Inserts into a memtable in the order of the keys: appends to its arena.
     case memtableappend
     /// Inserts of random keys into a memtable that holds 200,000.
     case memtableinsert
-    /// The measure of `memtableappend`: inserts into a standard dictionary.
+    /// The baseline for `memtableappend`: inserts into a Swift dictionary.
     case dictionaryinsert
 
-    /// Whether it begins with an empty tablet.
+    /// Whether the workload starts with an empty tablet.
     var isFresh: Bool {
         switch self {
         case .fillseq, .fillrandom, .fillsync: true
@@ -53,7 +53,7 @@ enum Workload: String, CaseIterable, ExpressibleByArgument {
         }
     }
 
-    /// Whether it needs no tablet.
+    /// Whether the workload needs no tablet.
     var isMicro: Bool {
         switch self {
         case .memtableappend, .memtableinsert, .dictionaryinsert: true
@@ -61,7 +61,7 @@ enum Workload: String, CaseIterable, ExpressibleByArgument {
         }
     }
 
-    /// Whether db_bench gives it threads, which take a number each (the number is part of the seed).
+    /// Whether db_bench uses up thread numbers for this workload, which affects the later seeds.
     var takesThreadNumbers: Bool {
         switch self {
         case .fillseq, .fillrandom, .overwrite, .fillsync, .readrandom, .readmissing, .readseq, .readreverse,

@@ -1,4 +1,4 @@
-/// What one workload came to.
+/// The results of one workload.
 struct WorkloadReport: Codable, BenchmarkReport {
     var workload: String
     var threads: Int
@@ -7,14 +7,14 @@ struct WorkloadReport: Codable, BenchmarkReport {
     var opsPerSecond: Double
     var microsecondsPerOp: Double
     var megabytesPerSecond: Double
-    /// Keys that were there; nil where nothing is looked for.
+    /// The number of keys found; nil if the workload looks up none.
     var found: UInt64?
-    /// Of all threads, background work included.
+    /// Includes background threads.
     var cpuSeconds: Double
     var peakRSSBytes: UInt64
-    /// What the process had the kernel write to the disk.
+    /// The bytes that the process wrote to disk.
     var bytesWritten: UInt64
-    /// What the tablet's directory takes on the disk after it.
+    /// The tablet's size on disk after the workload.
     var finalBytes: UInt64
     var p50Microseconds: Double
     var p99Microseconds: Double
@@ -25,7 +25,7 @@ struct WorkloadReport: Codable, BenchmarkReport {
     /// Figures of this workload only.
     var more: [String: Double] = [:]
 
-    /// One line, as db_bench has it, and one with the rest.
+    /// One line in db_bench's format, and one with the additional figures.
     var text: String {
         var first = "\(filled(workload, 18)): "
         first += "\(fixed(microsecondsPerOp, 3, 11)) micros/op \(fixed(opsPerSecond, 0, 9)) ops/sec "

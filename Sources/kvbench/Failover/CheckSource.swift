@@ -1,6 +1,6 @@
-/// Reads every key that probes wrote, again and again until each is answered, then removes it where asked.
+/// Reads back every key that the probes wrote, retrying until it gets an answer, and optionally deletes it.
 final class CheckSource: RequestSource {
-    /// What a key holds; nil: nothing.
+    /// Each key's value; nil if the key is absent.
     private(set) var values: [Int64?]
     private var answered: [Bool]
     private var open: [Int]
@@ -8,7 +8,7 @@ final class CheckSource: RequestSource {
     private let removes: Bool
     private let deadline: UInt64
 
-    /// A source for keys `name` 0 ..< `count`; what is not answered by `deadline` stays so.
+    /// Checks `count` keys with the prefix `name`, and gives up at `deadline`.
     init(name: String, count: Int, removes: Bool, deadline: UInt64) {
         self.name = name
         self.removes = removes

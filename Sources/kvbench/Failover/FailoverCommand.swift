@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// `kvbench failover`: how long a cluster does not serve when something happens to it, and what gets lost.
+/// `kvbench failover` measures a cluster's downtime and data loss during failures.
 struct FailoverCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "failover",

@@ -1,8 +1,8 @@
-/// What failures of a cluster came to.
+/// The results of a failover run.
 struct FailoverReport: Codable, BenchmarkReport {
     struct Round: Codable {
         var round: Int
-        /// The longest time without service; nil where it did not come back in time.
+        /// The longest outage; nil if service did not resume in time.
         var gapMilliseconds: Double?
         var commandExit: Int32
         var failedRequests: Int
@@ -15,13 +15,13 @@ struct FailoverReport: Codable, BenchmarkReport {
     var acknowledged: Int
     var refused: Int
     var unknown: Int
-    /// Acknowledged and not there.
+    /// Acknowledged writes that are missing.
     var lost: Int
-    /// Sent once and there twice.
+    /// Writes that were sent once but applied twice.
     var duplicated: Int
-    /// Refused and there all the same.
+    /// Writes that were refused but applied.
     var refusedButThere: Int
-    /// Not readable at the end.
+    /// Keys that could not be read at the end.
     var unread: Int
     var failures: [String: UInt64]
 

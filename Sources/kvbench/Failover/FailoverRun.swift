@@ -1,11 +1,14 @@
 import Glibc
 import KVPosix
 
-/// Breaks a cluster again and again while it is written to.
+/// Repeatedly breaks a cluster while writing to it.
 ///
-/// A round: 1. writes succeed for the settling time without a failure; 2. the command runs; 3. it is waited for ten successes in a row
-/// behind the command's end, and on for the time of observation; 4. the command that repairs runs. The gap of the round is
-/// `GapMeasurement.longest` of all events between 1 and 4.
+/// Each round has four steps, and its result is `GapMeasurement.longest` over all of them.
+///
+/// 1. Waits until writes have succeeded for the settling time.
+/// 2. Runs the command that causes the failure.
+/// 3. Waits for ten consecutive successes, and then for the observation time.
+/// 4. Runs the repair command.
 struct FailoverRun {
     var endpoints: [LoadEndpoint]
     var connections: Int
@@ -44,8 +47,7 @@ struct FailoverRun {
         return FailoverReport(results, probes, check)
     }
 
-    /// A loop on its way to its thread.
-    // SENDABLE: made by one thread, then used by another only.
+    // SENDABLE: created on one thread, and then used only by the thread that runs the loop.
     private struct Running: @unchecked Sendable {
         let loop: RequestLoop<ProbeSource>
     }
@@ -59,7 +61,7 @@ struct FailoverRun {
         if isBack {
             let until = nowNanoseconds() + UInt64(observeSeconds * 1e9)
             _ = wait(observeSeconds * 2) { nowNanoseconds() >= until }
-            // Service may have broken off again; it has to be there at the end.
+            // Service may have failed again, and the round must end with a working cluster.
             isBack = wait(recoverySecondsMax) { Self.serves(probes.events(from: after)) }
         }
         let events = probes.events(from: start)
@@ -81,7 +83,7 @@ struct FailoverRun {
         events.count >= GapMeasurement.rowLength && events.suffix(GapMeasurement.rowLength).allSatisfy(\.succeeded)
     }
 
-    /// Waits until everything succeeded for the settling time; the first event of that time.
+    /// Waits for a settling time without failures, and returns the index of its first event.
     private func settle(_ probes: ProbeSource, _ number: Int) throws -> Int {
         var start = probes.eventCount
         var since = nowNanoseconds()
@@ -101,7 +103,7 @@ struct FailoverRun {
     }
 
     private func shell(_ text: String, round: Int) throws -> Int32 {
-        // The report alone goes to the standard output.
+        // Standard output is reserved for the report.
         let status = system("export KVBENCH_ROUND=\(round); exec </dev/null >&2\n\(text)")
         guard status == 0 else {
             let code = status & 0x7f == 0 ? status >> 8 : status & 0x7f
@@ -125,7 +127,7 @@ struct FailoverRun {
         return source
     }
 
-    /// Asks again and again; false where `condition` did not hold in time.
+    /// Polls `condition`, and returns false on timeout.
     private func wait(_ seconds: Double, _ condition: () -> Bool) -> Bool {
         let deadline = nowNanoseconds() + UInt64(seconds * 1e9)
         while true {

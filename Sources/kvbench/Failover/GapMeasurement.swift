@@ -1,4 +1,4 @@
-/// An answer, or the news that none will come, and when it came.
+/// The success or failure of one probe, with its time.
 struct ProbeEvent: Equatable {
     var nanoseconds: UInt64
     var succeeded: Bool
@@ -6,13 +6,13 @@ struct ProbeEvent: Equatable {
 
 /// How long a cluster did not serve.
 enum GapMeasurement {
-    /// So many successes in a row mean that it serves.
+    /// This many consecutive successes mean that the cluster is available.
     static let rowLength = 10
 
-    /// The longest time without service, in nanoseconds; nil where the events do not begin and end with service.
+    /// The longest outage in nanoseconds; nil unless the cluster is available at both ends of `events`.
     ///
-    /// A cluster serves while successes come in rows of ten or more without a failure between them; a success here and there is
-    /// none. A gap goes from the last success of one row to the first of the next.
+    /// Only runs of at least `rowLength` successes count as available. An outage lasts from the end of one run to the
+    /// start of the next.
     static func longest(_ events: [ProbeEvent]) -> UInt64? {
         var longest: UInt64?
         var lastOfRow: UInt64?
@@ -27,7 +27,7 @@ enum GapMeasurement {
         return longest
     }
 
-    /// The place behind the tenth success of the first row that begins at `start` or later; nil where there is none yet.
+    /// The index after the first `rowLength` consecutive successes from `start` on; nil if there are none yet.
     static func recovered(_ events: [ProbeEvent], from start: Int) -> Int? {
         var inRow = 0
         for index in start..<max(start, events.count) {

@@ -1,14 +1,13 @@
 import Synchronization
 
-/// Adds one to key after key, each once, at equal distances: what was acknowledged must be there, and nothing may be there twice.
+/// Increments each of a series of keys once, at a fixed rate, so that lost and duplicated writes can be detected.
 final class ProbeSource: RequestSource {
-    /// What a request came to.
     enum Outcome: UInt8 {
         case underWay
         case acknowledged
-        /// Refused with an error that says that nothing was done.
+        /// Refused with an error that guarantees that nothing was written.
         case refused
-        /// It may have been done or not, or be done yet.
+        /// The write may have been applied, or may still be.
         case unknown
     }
 
@@ -16,7 +15,7 @@ final class ProbeSource: RequestSource {
         var events: [ProbeEvent] = []
         var outcomes: [Outcome] = []
         var failures: [String: UInt64] = [:]
-        /// Keys whose first increment was answered with more than one.
+        /// The number of keys whose only increment returned more than 1.
         var answeredTwice: UInt64 = 0
         var isStopped = false
     }
@@ -26,23 +25,23 @@ final class ProbeSource: RequestSource {
     private let begin: UInt64
     private let interval: Double
 
-    /// A source with so many requests a second from `begin` on, on keys that start with `name`.
+    /// Sends `rate` requests per second from `begin` on, to keys with the prefix `name`.
     init(name: String, rate: Double, begin: UInt64) {
         self.name = name
         self.begin = begin
         interval = 1e9 / rate
     }
 
-    /// No more requests after this; any thread.
+    /// Stops issuing requests; thread-safe.
     func stop() { state.withLock { $0.isStopped = true } }
 
-    /// How many events there are; any thread.
+    /// Thread-safe.
     var eventCount: Int { state.withLock { $0.events.count } }
 
-    /// The events from the one numbered `start` on; any thread.
+    /// The events from index `start` on; thread-safe.
     func events(from start: Int) -> [ProbeEvent] { state.withLock { Array($0.events[start...]) } }
 
-    /// What became of all requests; any thread.
+    /// The outcome of each request; thread-safe.
     var outcomes: [Outcome] { state.withLock { $0.outcomes } }
 
     var failures: [String: UInt64] { state.withLock { $0.failures } }

@@ -1,10 +1,10 @@
 import CEpoll
 import Glibc
 
-/// A connection of the load generator that speaks HTTP/2 and gRPC, as much of it as a load needs.
+/// A minimal HTTP/2 and gRPC client connection for generating load.
 ///
-/// Headers are indexed after the first call, as libraries do. An answer went well where a message came: a server that refuses a call sends
-/// headers alone, so headers need not be decoded.
+/// Like real clients, it indexes its headers after the first call. It never decodes response headers: a call succeeded
+/// if a message arrived, because a refusal has only headers.
 final class CallConnection {
     private enum Frame {
         static let data: UInt8 = 0
@@ -19,7 +19,7 @@ final class CallConnection {
     private static let endStream: UInt8 = 1
     private static let endHeaders: UInt8 = 4
     private static let acknowledged: UInt8 = 1
-    /// After how many bytes the other side is given room again.
+    /// A WINDOW_UPDATE is sent after this many received bytes.
     private static let roomEvery = 1 << 20
 
     let descriptor: Int32
@@ -39,7 +39,6 @@ final class CallConnection {
     private var scanner = AnswerScanner()
     private var nextID: UInt32 = 1
 
-    /// A connection that is being opened.
     init(_ endpoint: LoadEndpoint, _ kind: CallKind) throws {
         guard let descriptor = endpoint.connect() else {
             throw BenchmarkError("cannot connect to \(endpoint.name): \(String(cString: strerror(errno)))")
@@ -48,7 +47,7 @@ final class CallConnection {
         self.kind = kind
         host = endpoint.name
         output.append("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
-        // Windows so large that the other side never waits; no table for its headers, which are not read.
+        // Large windows keep the server from waiting. Its headers are never decoded, so they need no HPACK table.
         append(
             Frame.settings,
             0,
@@ -62,7 +61,7 @@ final class CallConnection {
 
     var inFlight: Int { sent.count }
 
-    /// Sends requests until `depth` are under way, as far as the other side has room.
+    /// Sends requests until `depth` are in flight, as far as flow control allows.
     func fill(depth: Int, now: UInt64, _ next: (inout [UInt8]) -> Void) {
         if kind == .pipeline { return fillPipeline(depth: depth, now: now, next) }
         var message: [UInt8] = []
@@ -107,8 +106,8 @@ final class CallConnection {
         for index in 0..<4 { message[start + 1 + index] = UInt8(truncatingIfNeeded: length >> (24 - 8 * index)) }
     }
 
-    /// Reads what came and hands over each call that ended: its time, and whether it went well.
-    /// - Throws: where the connection ended or is no HTTP/2.
+    /// Reads the available input, and reports the latency and success of each finished call.
+    /// - Throws: if the connection has closed or does not speak HTTP/2.
     func receive(now: UInt64, _ completed: (_ nanoseconds: UInt64, _ isGood: Bool) -> Void) throws {
         switch input.read(descriptor) {
         case .wouldBlock: return
@@ -195,7 +194,7 @@ final class CallConnection {
     // MARK: Frames
 
     private func appendHeaders(_ stream: UInt32) {
-        // :method POST, :scheme http, then four that the table takes at the first call.
+        // :method POST and :scheme http, then four headers that the first call adds to the HPACK table.
         var block: [UInt8] = [0x83, 0x86]
         if hasIndexed {
             block += [0x80 | 65, 0x80 | 64, 0x80 | 63, 0x80 | 62]

@@ -1,4 +1,4 @@
-/// What a load of gRPC calls asks for: of this store, or the same of etcd, whose messages happen to look alike.
+/// The gRPC call to benchmark, on kv or on etcd, whose messages have the same layout.
 enum CallKind: String, CaseIterable, Sendable {
     case put
     case get
@@ -7,7 +7,7 @@ enum CallKind: String, CaseIterable, Sendable {
     /// The health service: a call that does next to nothing.
     case health
     case etcdPut = "etcd-put"
-    /// Linearizable, as etcd's are unless asked for otherwise.
+    /// A linearizable read, which is etcd's default.
     case etcdGet = "etcd-get"
 
     var path: String {
@@ -21,7 +21,7 @@ enum CallKind: String, CaseIterable, Sendable {
         }
     }
 
-    /// How many bytes of a request its message has at most, beside key and value.
+    /// The most bytes that a request message needs besides its key and value.
     static let overheadBytesMax = 64
 
     /// Appends a request's message: the key is field 1, the value field 2.
@@ -77,9 +77,9 @@ enum CallKind: String, CaseIterable, Sendable {
 struct AnswerScanner {
     private var bytes: [UInt8] = []
 
-    /// Takes bytes of the stream and hands over the answers that are whole: their ids, and whether they are errors.
+    /// Consumes stream bytes, and passes each complete answer's id and error flag to `body`.
     ///
-    /// - Returns: false where the bytes are no answers.
+    /// - Returns: false if the bytes are malformed.
     mutating func take(_ more: UnsafeRawBufferPointer, _ body: (_ id: UInt64, _ isError: Bool) -> Void) -> Bool {
         bytes += more
         var start = 0

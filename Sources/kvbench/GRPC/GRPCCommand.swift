@@ -62,7 +62,7 @@ struct GRPCCommand: ParsableCommand {
     }
 }
 
-/// What a load of calls came to.
+/// The results of a gRPC load run.
 struct GRPCReport: BenchmarkReport {
     var call: String
     var connections: Int
@@ -72,7 +72,7 @@ struct GRPCReport: BenchmarkReport {
     var failed: UInt64
     var opsPerSecond: Double
     var latencyMicroseconds: LoadReport.Latency
-    /// How much of its time the generator itself worked.
+    /// The generator's own CPU utilization.
     var clientBusy: Double
 
     var text: String {

@@ -2,7 +2,7 @@ import CEpoll
 import Glibc
 import Histogram
 
-/// One thread that keeps calls under way.
+/// Generates gRPC load on one thread.
 final class GRPCLoad {
     private let settings: GRPCCommand
     private let kind: CallKind
@@ -15,7 +15,6 @@ final class GRPCLoad {
     private var operations: UInt64 = 0
     private var failed: UInt64 = 0
 
-    /// A load whose connections are being opened.
     init(_ settings: GRPCCommand, _ kind: CallKind) throws {
         self.settings = settings
         self.kind = kind
@@ -35,7 +34,7 @@ final class GRPCLoad {
 
     deinit { close(set) }
 
-    /// Runs for its time.
+    /// Runs the warm-up and the measurement.
     func run() throws -> GRPCReport {
         let begin = nowNanoseconds() + UInt64(settings.warmup * 1e9)
         let end = begin + UInt64(settings.duration * 1e9)
@@ -101,7 +100,7 @@ final class GRPCLoad {
         }
     }
 
-    /// xorshift64: which key is next.
+    /// Draws the next key with xorshift64.
     private func draw() -> UInt64 {
         random ^= random << 13
         random ^= random >> 7

@@ -1,9 +1,9 @@
 import Glibc
 
-/// Bytes on their way to or from a socket: what is there is contiguous, and memory grows as needed.
+/// A growable, contiguous buffer for a socket's input or output.
 ///
-/// SAFETY: `memory` has `capacity` bytes, of which `start ..< end` are filled; pointers into it are only handed to closures and to
-/// calls that end before the next change.
+/// SAFETY: `memory` has `capacity` bytes, of which `start ..< end` are filled. Pointers into it are never used after
+/// the next mutation.
 final class ByteQueue {
     private var memory: UnsafeMutableRawPointer
     private var capacity: Int
@@ -19,11 +19,10 @@ final class ByteQueue {
 
     var count: Int { end - start }
 
-    /// What is there; valid until the next call of anything else.
+    /// The queued bytes; valid until the next mutation.
     @inline(__always)
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: memory + start, count: end - start) }
 
-    /// Forgets everything.
     func clear() {
         start = 0
         end = 0
@@ -50,7 +49,7 @@ final class ByteQueue {
         append(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
-    /// A number in decimal, with zeros in front up to `width`.
+    /// Appends a decimal number, zero-padded to `width`.
     func append(decimal number: UInt64, width: Int = 1) {
         var rest = number
         var digits = 1
@@ -68,7 +67,7 @@ final class ByteQueue {
         end += count
     }
 
-    /// What became of a call on a socket.
+    /// The result of a read or write on a socket.
     enum Transfer {
         case moved(Int)
         case wouldBlock

@@ -4,7 +4,7 @@ import Glibc
 /// A connection of the load generator: requests that wait for their replies, in order.
 final class LoadConnection {
     enum State {
-        /// Not before this time is the next attempt.
+        /// The next attempt to connect waits until `retryAt`.
         case closed(retryAt: UInt64)
         case connecting
         case open
@@ -23,7 +23,7 @@ final class LoadConnection {
     private var first = 0
     private(set) var pendingCount = 0
 
-    /// A closed connection that begins with the endpoint of this number and has at most `depth` requests under way.
+    /// Starts closed; it will try `endpoint` first, and keep at most `depth` requests in flight.
     init(_ endpoints: [LoadEndpoint], startingAt endpoint: Int, depth: Int) {
         self.endpoints = endpoints
         self.endpoint = endpoint % endpoints.count
@@ -57,7 +57,7 @@ final class LoadConnection {
         return request
     }
 
-    /// Begins to connect where it is time to.
+    /// Starts connecting if the retry time has come.
     func connect(_ set: Int32, tag: UInt64, now: UInt64) {
         guard case .closed(let retryAt) = state, now >= retryAt else { return }
         guard let fresh = endpoints[endpoint].connect(), kv_epoll_watch(set, fresh, tag, 1, 1) == 0 else {
@@ -68,7 +68,7 @@ final class LoadConnection {
         state = .connecting
     }
 
-    /// The socket became writable for the first time: whether it is connected now.
+    /// Returns whether the connection succeeded; call this when the socket first becomes writable.
     func finishConnecting() -> Bool {
         var code: Int32 = 0
         var size = socklen_t(MemoryLayout<Int32>.size)
@@ -78,7 +78,7 @@ final class LoadConnection {
         return true
     }
 
-    /// Sends what waits; false where the connection is gone.
+    /// Sends the buffered output; returns false if the connection is lost.
     func flush(_ set: Int32, tag: UInt64) -> Bool {
         var isBlocked = false
         while output.count > 0, !isBlocked {
@@ -107,7 +107,7 @@ final class LoadConnection {
     private func moveOn(_ now: UInt64) {
         endpoint = (endpoint + 1) % endpoints.count
         attempts += 1
-        // The first round through all endpoints goes at once; after it 10 ms, 20 ms … at most 200 ms lie between attempts.
+        // Tries each endpoint once without delay, then backs off by another 10 ms per round, up to 200 ms.
         let rounds = attempts / UInt64(endpoints.count)
         state = .closed(retryAt: now + min(rounds * 10, 200) * 1_000_000)
     }

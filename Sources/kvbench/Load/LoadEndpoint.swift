@@ -1,14 +1,14 @@
 import Glibc
 
-/// A place that serves the Redis protocol, resolved.
+/// A resolved server address.
 struct LoadEndpoint: Sendable {
     let name: String
-    /// A socket address as the kernel takes it.
+    /// The bytes of a `sockaddr`.
     let address: [UInt8]
     let family: Int32
 
-    /// Resolves `host:port`, or `[v6]:port`.
-    /// - Throws: what is wrong with the text, or that the name is unknown.
+    /// Resolves `host:port` or `[v6]:port`.
+    /// - Throws: if the text is malformed or the host is unknown.
     init(_ text: String) throws {
         guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[text.index(after: colon)...]), port > 0 else {
             throw BenchmarkError("invalid endpoint '\(text)'; expected HOST:PORT")
@@ -28,7 +28,7 @@ struct LoadEndpoint: Sendable {
         self.address = [UInt8](UnsafeRawBufferPointer(start: address, count: Int(first.ai_addrlen)))
     }
 
-    /// A socket that begins to connect; nil where the system refuses at once.
+    /// Starts a non-blocking connect, and returns the socket; nil if it fails immediately.
     func connect() -> Int32? {
         let kind = Int32(SOCK_STREAM.rawValue) | Int32(SOCK_NONBLOCK.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
         let descriptor = socket(family, kind, 0)

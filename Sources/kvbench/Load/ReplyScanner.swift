@@ -10,7 +10,7 @@ struct ScannedReply {
     }
 
     let kind: Kind
-    /// The text or the bytes, where the reply has some; valid as long as the buffer's content.
+    /// The reply's content, if any; it points into the scanned buffer.
     let body: UnsafeRawBufferPointer
 
     /// The first word of an error.
@@ -19,14 +19,12 @@ struct ScannedReply {
     }
 }
 
-/// Finds the replies in what came over a connection.
+/// Finds the boundaries of RESP2 replies in place.
 ///
-/// It knows RESP2, which is what a connection speaks until it says HELLO.
+/// `RESPReader` copies every value, which would take processor time from the server under test.
 enum ReplyScanner {
     enum Outcome {
-        /// More bytes are needed.
         case incomplete
-        /// These bytes are no reply.
         case malformed
         /// A reply and how many bytes it takes.
         case reply(ScannedReply, Int)
@@ -36,7 +34,7 @@ enum ReplyScanner {
     private static let bulkBytesMax: Int64 = 1 << 30
     private static let depthMax = 8
 
-    /// Looks at the reply that `bytes` begin with.
+    /// Scans the reply at the start of `bytes`.
     @inline(__always)
     static func scan(_ bytes: UnsafeRawBufferPointer) -> Outcome { scan(bytes, depth: 0) }
 

@@ -1,14 +1,13 @@
 import CEpoll
 import Glibc
 
-/// One thread of the load generator: some connections, one source of requests.
+/// One thread of the load generator, which sends one source's requests over several connections.
 ///
-/// 1. Each turn sends what is due on the connections that have room, in turn, one `send` for each connection.
-/// 2. It waits until a reply or the next due time comes; the kernel wakes it within a few microseconds of that.
-/// 3. Replies are found in place and handed to the source with the time at which they were read.
+/// Each turn spreads the due requests over the connections that have room, with one `send` each. It then waits for a
+/// reply or the next due time, to within microseconds, and passes the replies to the source without copying.
 ///
-/// A request that is due while no connection has room waits, and its latency still counts from when it was due: a server
-/// that stalls cannot keep the generator from noticing (no coordinated omission). A request is sent once, never again.
+/// Latency counts from a request's due time, even if it had to wait for room, which avoids coordinated omission.
+/// Requests are never retried.
 final class RequestLoop<Source: RequestSource> {
     private let source: Source
     private let connections: [LoadConnection]
@@ -22,7 +21,7 @@ final class RequestLoop<Source: RequestSource> {
     private(set) var failure: BenchmarkError?
     private static var checkInterval: UInt64 { 5_000_000 }
 
-    /// A loop over so many connections, spread over the endpoints from the one numbered `offset` on.
+    /// Spreads the connections over the endpoints, starting at index `offset`.
     init(
         _ source: Source,
         endpoints: [LoadEndpoint],
@@ -71,7 +70,7 @@ final class RequestLoop<Source: RequestSource> {
 
     private var hasRoom: Bool { connections.contains { $0.hasRoom } }
 
-    /// Sends what is due; returns when the next request is.
+    /// Sends the due requests, and returns the next due time.
     private func issue(_ now: UInt64) -> UInt64? {
         var fullInARow = 0
         while let due = source.nextDue(now) {
@@ -98,7 +97,7 @@ final class RequestLoop<Source: RequestSource> {
         }
     }
 
-    /// What time alone brings about: attempts to connect, and requests that took too long.
+    /// Handles reconnects and request timeouts.
     private func check(_ now: UInt64) {
         guard now >= lastCheck + Self.checkInterval else { return }
         lastCheck = now

@@ -1,8 +1,8 @@
-/// A request on its way.
+/// A request in flight.
 struct IssuedRequest {
-    /// What the source knows it by.
+    /// The source's id for the request.
     var tag: UInt64
-    /// When it was to be sent: latency counts from here, however late the connection had room for it.
+    /// The scheduled send time, from which latency counts even if the request was sent later.
     var due: UInt64
     /// When it was handed to the connection.
     var sent: UInt64
@@ -10,11 +10,10 @@ struct IssuedRequest {
 
 /// Why a request got no reply; it may have been carried out.
 enum RequestFailure {
-    /// The connection ended before.
+    /// The connection closed before the reply.
     case connectionLost
-    /// Nothing came for as long as a request may take.
     case timedOut
-    /// What came is no reply.
+    /// The server sent an invalid reply.
     case malformed
 
     /// The name under which reports count it.
@@ -38,19 +37,19 @@ enum RequestProgress {
     case continued
 }
 
-/// Where a loop's requests come from and its replies go; used on the loop's thread only.
+/// Supplies a loop's requests and receives their replies; used only on the loop's thread.
 protocol RequestSource: AnyObject {
-    /// When the next request is to be sent, in the past where it is late; nil where no more follow.
+    /// The due time of the next request, which may be in the past; nil if there are no more.
     ///
-    /// A source that is always ready (a closed loop) says `now`.
+    /// A closed-loop source returns `now`.
     func nextDue(_ now: UInt64) -> UInt64?
-    /// Writes that request.
+    /// Writes the next request, and returns its tag.
     func issue(into queue: ByteQueue, due: UInt64) -> UInt64
     /// Takes each reply, and may write further commands of the same request.
     func advance(_ request: IssuedRequest, _ reply: ScannedReply, into queue: ByteQueue) -> RequestProgress
-    /// The last reply came.
+    /// Called with a request's last reply.
     func completed(_ request: IssuedRequest, _ reply: ScannedReply, now: UInt64)
-    /// No reply will come.
+    /// Called if a request will get no reply.
     func failed(_ request: IssuedRequest, _ failure: RequestFailure, now: UInt64)
 }
 

@@ -37,8 +37,7 @@ struct RaftCommand: ParsableCommand {
         }
     }
 
-    /// Runs it.
-    /// - Throws: `BenchmarkError` where nothing is committed any more, or the replicas differ.
+    /// - Throws: `BenchmarkError` if commits stall or the replicas diverge.
     func measure() throws -> RaftReport {
         var trio = try RaftTrio()
         var proposed: UInt64 = 0
@@ -70,7 +69,7 @@ struct RaftCommand: ParsableCommand {
     }
 }
 
-/// What the core by itself came to.
+/// The results of the Raft benchmark.
 struct RaftReport: BenchmarkReport {
     var requests: UInt64
     var inFlight: Int

@@ -1,33 +1,33 @@
 import KVBase
 import KVRaft
 
-/// Three replicas of one group in one thread: the consensus core as nodes run it, with memory for its disks and a queue for its network.
+/// Three Raft replicas on one thread, with in-memory logs and a queue as their network.
 ///
-/// What is measured is the deciding alone: no socket, no system call, no other thread.
+/// This measures only the consensus logic, without sockets, system calls or other threads.
 struct RaftTrio {
     private struct Host {
         var core: RaftCore
         var effects = Effects()
-        /// The log that a disk would hold, above the cut.
+        /// The entries after the truncation point.
         var log: [Entry] = []
         var truncatedIndex: LogIndex
-        /// How many commands were applied, and what they were, as a number.
+        /// The count and a hash of the applied commands.
         var appliedCommands: UInt64 = 0
         var digest: UInt64 = 0
         var outbox: [Message] = []
     }
 
-    /// Entries that the log keeps behind what is applied.
+    /// The number of applied entries that a truncation keeps.
     private static let kept: LogIndex = 4_096
-    /// The log is cut when this many more are applied.
+    /// The number of applied entries between truncations.
     private static let truncateEvery: LogIndex = 16_384
     private static let rounds = 1_000
 
     private let group = GroupID(1)
     private var hosts: [Host] = []
 
-    /// Three replicas, of which the first leads.
-    /// - Throws: `BenchmarkError` where it is not elected; the core's own errors.
+    /// Creates three replicas, and elects the first.
+    /// - Throws: `BenchmarkError` if the election fails, or an error of the Raft core.
     init() throws {
         let replicas = (1...3).map { ReplicaID($0) }
         let configuration = Configuration(voters: replicas)
@@ -58,7 +58,7 @@ struct RaftTrio {
         _ = try hosts[0].core.propose(entries)
     }
 
-    /// Each replica does what it decided, then hears what the others sent.
+    /// Carries out each replica's effects, and then delivers the messages.
     mutating func turn() throws {
         for index in hosts.indices { try work(index) }
         for index in hosts.indices {
@@ -68,8 +68,8 @@ struct RaftTrio {
         }
     }
 
-    /// Ticks and turns until all replicas applied as much as the leader.
-    /// - Throws: `BenchmarkError` where they do not, or applied something else.
+    /// Runs until all replicas have caught up with the leader.
+    /// - Throws: `BenchmarkError` if they do not catch up, or diverge.
     mutating func settle() throws {
         for _ in 0..<Self.rounds where !isLevel {
             for index in hosts.indices { hosts[index].core.tick() }

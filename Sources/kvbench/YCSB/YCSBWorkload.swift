@@ -33,7 +33,7 @@ enum YCSBWorkload: String, CaseIterable, Sendable {
     /// Otherwise the popular records are scattered.
     var prefersLatest: Bool { self == .d }
 
-    /// The operation that a random number stands for.
+    /// Picks an operation by weight from a random number.
     @inline(__always)
     func operation(_ random: UInt64) -> Operation {
         let percent = random % 100

@@ -3,26 +3,26 @@ import KVEnvironment
 import KVLog
 import KVStorage
 
-/// What a command of `walreplay` was pointed at.
+/// A log named on `walreplay`'s command line.
 struct LogTarget {
     /// The files, oldest first.
     let files: [LogFileReport]
-    /// The directory of segments; nil for files by themselves.
+    /// The directory of segments; nil if single files were named.
     let directory: String?
 }
 
 extension Paths {
-    /// Where the segments are that `path` stands for: itself, or `log` in it.
+    /// The directory that holds the segments: `path` or `path/log`.
     func logDirectory(_ path: String) -> String? {
         for directory in [path, path + "/log"] {
-            // What cannot be listed is none.
+            // A path that cannot be listed is not a log directory.
             let names = (try? fileSystem.list(directory)) ?? []
             if names.contains(where: { LogFormat.segmentNumber($0) != nil }) { return directory }
         }
         return nil
     }
 
-    /// The paths, and in place of a directory above nodes' data directories these.
+    /// Returns the paths, replacing each parent of data directories with those data directories.
     func nodes(_ names: [String]) throws(ToolFailure) -> [String] {
         var found: [String] = []
         for path in names.map(Self.trimmed) {
@@ -30,7 +30,7 @@ extension Paths {
             let isOther =
                 !isDirectory(path) || isDataDirectory(path) || logDirectory(path) != nil
                 || ManifestInspection.isTablet(fileSystem, path)
-            // What cannot be listed was refused above.
+            // Unreadable paths were already refused above.
             let below = isOther ? [] : ((try? fileSystem.list(path)) ?? []).ordered().map { path + "/" + $0 }
             let nodes = below.filter(isDataDirectory)
             found += nodes.isEmpty ? [path] : nodes
@@ -43,7 +43,7 @@ extension Paths {
         fileSystem.exists(path + "/node.yaml") || fileSystem.exists(path + "/groups")
     }
 
-    /// Reads the logs that the paths name; `body` gets each record that reads, with its file.
+    /// Reads the named logs, and passes each readable record and its file to `body`.
     func logs(
         _ names: [String],
         _ body: (String, LogRecord) -> Void = { _, _ in }
@@ -56,7 +56,7 @@ extension Paths {
             try check(path)
             if isDirectory(path) {
                 guard let directory = logDirectory(path) else {
-                    // What is there and may not be read is not absent.
+                    // Reports an unreadable log as unreadable, not as missing.
                     if fileSystem.exists(path + "/log") { try check(path + "/log") }
                     throw ToolFailure(
                         .inputOutput,
@@ -78,7 +78,7 @@ extension Paths {
         return targets
     }
 
-    /// - Throws: `usage` for files that another tool reads, or this one with their directory.
+    /// - Throws: `usage` for a file that needs another tool, or that must be named by its directory.
     private func refuseOthers(_ path: String) throws(ToolFailure) {
         let name = fileName(of: path)
         if name.hasSuffix(".sst") {
@@ -90,7 +90,7 @@ extension Paths {
 }
 
 extension LogTarget {
-    /// Where the log ends in a write that was never acknowledged.
+    /// Describes the log's torn tail, which holds only unacknowledged writes.
     var tornTails: [String] {
         guard let last = files.last, case .tornTail(let location) = last.verdict else { return [] }
         return ["\(location)"]

@@ -4,7 +4,7 @@ import KVRaft
 import KVRequests
 import KVShard
 
-/// A command of a log entry as people read it.
+/// A command from a log entry, decoded for display.
 struct LoggedCommand {
     /// No node logs deeper nesting than a transaction in a session.
     private static let depthMax = 2
@@ -13,9 +13,8 @@ struct LoggedCommand {
     let epoch: Epoch
     private(set) var operation: String
     private(set) var key: [UInt8]
-    /// The bytes that the command carries, where it carries any.
     var value: [UInt8]?
-    /// Condition, expiry and the like, where they are not the usual ones.
+    /// Options such as the condition and the expiry, unless they have their defaults.
     var details: [(name: String, value: JSONValue)] = []
     /// The arguments of a command on collections, as they follow the name of the Redis command.
     private var arguments: [[UInt8]]?
@@ -24,13 +23,13 @@ struct LoggedCommand {
     /// The requests of a transaction, or the request that a session or a token protects.
     private var requests: [LoggedCommand] = []
 
-    /// The commands of an entry; none where it is not an entry of shards, and those before the first that does not read.
+    /// The entry's commands, up to the first malformed one; empty unless it is a data group's command entry.
     static func commands(of entry: Entry, group: GroupID) -> [LoggedCommand] {
         guard entry.kind == .commands, group != .controller else { return [] }
         return entry.payload.withUnsafeBytes { payload in
             var reader = EntryReader(payload)
             var commands: [LoggedCommand] = []
-            // What does not read is told where the entry's checksum is looked at.
+            // Damage is reported separately, by the check of the entry's checksum.
             while let command = try? reader.next(),
                 let request = try? Request(command.request(in: payload), from: .logged)
             {

@@ -4,7 +4,7 @@ import KVReplication
 import KVStandalone
 import KVStorage
 
-/// What a record of any log of this project holds.
+/// The decoded content of a record from any of kv's logs.
 enum RecordContent {
     case node(NodeLogRecord)
     case batch(InspectedBatch)

@@ -9,7 +9,7 @@ import KVStorage
 extension WALReplay {
     /// Which records are shown.
     package struct RecordSelection: Sendable {
-        /// Only this group's.
+        /// Shows only this group's records.
         package var group: UInt32?
         /// From this index on.
         package var from: UInt64?
@@ -22,10 +22,9 @@ extension WALReplay {
         /// Whether values are shown, not only their lengths.
         package var showsValues = false
 
-        /// Everything.
         package init() {}
 
-        /// The names of kinds.
+        /// The valid values of `type`.
         package static let types = [
             "batch", "raft-entries", "raft-state", "version-edit", "segment-state", "group-edit", "raft-reset",
         ]
@@ -42,11 +41,11 @@ extension WALReplay {
             entry.index >= from ?? 0 && entry.index <= to ?? .max && (term == nil || term == entry.term)
         }
 
-        /// Whether anything is asked for that only entries have.
+        /// Whether a filter is set that applies only to Raft entries.
         var isAboutEntries: Bool { from != nil || to != nil || term != nil }
     }
 
-    /// The records as they stand in the files.
+    /// Prints the records in file order.
     package func records(_ names: [String], _ selection: RecordSelection) throws(ToolFailure) -> ToolExit {
         if let type = selection.type, !RecordSelection.types.contains(type) {
             throw ToolFailure(
@@ -219,7 +218,7 @@ extension WALReplay {
 
     // MARK: Export
 
-    /// Every command of every entry in force, or every operation of a lone tablet's log, as lines of JSON.
+    /// Prints the commands of all entries that were not overwritten, or a standalone tablet's operations.
     ///
     /// - Precondition: the output is JSON.
     package func export(_ names: [String], group: UInt32? = nil) throws(ToolFailure) -> ToolExit {

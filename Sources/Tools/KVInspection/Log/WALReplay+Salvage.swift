@@ -6,10 +6,10 @@ import KVReplication
 import KVStorage
 
 extension WALReplay {
-    /// Writes every record that reads, those behind damage too, into a new log in `directory`.
+    /// Copies every readable record, including those after damage, into a new log in `directory`.
     ///
-    /// Each file becomes a segment, and the first keeps its number: a tablet that stands alone takes them back as its log. The log of a
-    /// node is saved for reading, exporting and replaying: a node must not vote with it.
+    /// Each file becomes a segment, and the first keeps its number, so a standalone tablet can use the result as its
+    /// log. A node's salvaged log is only for reading, exporting and replaying. The node must not vote with it.
     package func salvage(_ name: String, into directory: String) throws(ToolFailure) -> ToolExit {
         let path = Paths.trimmed(name)
         let targets = try paths.logs([path])
@@ -28,7 +28,7 @@ extension WALReplay {
                 after: LogContents(emptyIn: directory),
                 firstNumber: max(1, files.first?.number ?? 1)
             )
-            // However long a file is: a tablet drops the segments below the number that it needs, and all that was put into them.
+            // Keeps one segment per file, because a tablet uses segment numbers to decide which records to drop.
             writer.rollsByItself = false
             for (index, file) in files.enumerated() {
                 if index > 0 { try writer.roll() }
@@ -66,10 +66,10 @@ extension WALReplay {
         return exit
     }
 
-    /// Which indexes of each group the salvaged log does not hold between its first and its last.
+    /// Prints the gaps in each group's salvaged log.
     private func showMissing(_ directory: String) {
         var seen: [GroupID: (first: LogIndex, last: LogIndex, missing: [ClosedRange<LogIndex>])] = [:]
-        // The log was just written; if it does not read now, the command that reads it next says so.
+        // The log was just written. If it is unreadable, the next command that reads it will report that.
         _ = try? LogInspection.segments(fileSystem, directory: directory) { record in
             guard case .success(.node(.entries(let group, let entries))) = decode(record, directory),
                 let first = entries.first?.index, let last = entries.last?.index

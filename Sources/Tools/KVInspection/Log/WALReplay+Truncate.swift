@@ -2,11 +2,13 @@ import KVEnvironment
 import KVLog
 
 extension WALReplay {
-    /// Cuts one file of a log behind a record, and takes the segments behind it out of the log; a backup of everything stays.
+    /// Truncates a log file after a record and removes the later segments, keeping a backup of everything.
     ///
-    /// 1. `at` must be where a record ends (or the header): in a file its offset, in a directory the position over the whole log.
-    /// 2. Without `writes` it only says what would go. 3. The file is copied beside itself and synced, later segments are renamed,
-    /// newest first, and then the file is cut. Where a node has the directory open, nothing is done.
+    /// `at` must be the end of a record or of the header. It is an offset for a file, and a position in the whole log
+    /// for a directory. Without `writes`, this is a dry run.
+    ///
+    /// The file is copied and synced, later segments are renamed newest first, and then the file is truncated. Nothing
+    /// changes if a node has the directory open.
     package func truncate(_ name: String, at: UInt64, writes: Bool) throws(ToolFailure) -> ToolExit {
         let path = Paths.trimmed(name)
         try paths.check(path)
@@ -42,7 +44,7 @@ extension WALReplay {
 
     private struct TruncationPlan {
         let file: LogFileReport
-        /// Where the file will end.
+        /// The file's new length.
         let offset: UInt64
         let recordsBehind: UInt64
         let later: [LogFileReport]
@@ -65,7 +67,7 @@ extension WALReplay {
         let file = files[chosen]
         let offset = isDirectory ? at - header.start : at
         let records = starts[file.path] ?? []
-        // A record ends where the next begins, or at the end of what reads; the first begins where the header ends.
+        // The valid offsets are the start of each record and the end of the readable part.
         let ends = Set(records + [file.length])
         guard ends.contains(offset) else {
             let before = ends.filter { $0 < offset }.max().map { "\($0)" } ?? "none"

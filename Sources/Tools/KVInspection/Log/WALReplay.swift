@@ -17,7 +17,6 @@ package struct WALReplay {
     let fileSystem: any FileSystem
     let output: Output
 
-    /// The commands over these files.
     package init(_ fileSystem: any FileSystem, _ output: Output) {
         self.fileSystem = fileSystem
         self.output = output
@@ -25,14 +24,14 @@ package struct WALReplay {
 
     var paths: Paths { Paths(fileSystem: fileSystem) }
 
-    /// What is wrong with the logs' files, and with records that their owner never writes.
+    /// Damage in the log files, and records with invalid content.
     func findings(_ targets: [LogTarget], _ records: [InspectionFinding] = []) -> [InspectionFinding] {
         var findings = targets.flatMap(\.files).flatMap { LogFindings.findings(of: $0, fileSystem) } + records
         for target in targets { tellLosses(target, &findings) }
         return findings
     }
 
-    /// Each segment's header says how many records came before it: what lies between and does not read is lost.
+    /// Computes how many records a damaged segment lost, from the record count in the next segment's header.
     private func tellLosses(_ target: LogTarget, _ findings: inout [InspectionFinding]) {
         for (file, next) in zip(target.files, target.files.dropFirst()) where file.isDamaged {
             guard let before = file.header?.lastSequence, let after = next.header?.lastSequence,
@@ -56,7 +55,7 @@ package struct WALReplay {
         return verdict.exit
     }
 
-    /// What a record holds, or why it is not what its owner writes.
+    /// Decodes a record, or returns a finding if it is malformed.
     func decode(_ record: LogRecord, _ path: String) -> Result<RecordContent, InspectionFinding> {
         do throws(DecodingError) {
             return .success(try RecordContent(record))
@@ -73,7 +72,7 @@ package struct WALReplay {
         }
     }
 
-    /// Checks that each entry carries the checksum of its parts.
+    /// Verifies the checksum of each Raft entry in the record.
     func wrongEntry(_ content: RecordContent, _ record: LogRecord, _ path: String) -> InspectionFinding? {
         guard case .node(.entries(let group, let entries)) = content,
             let wrong = entries.first(where: { !$0.holdsChecksum(group: group) })
@@ -143,7 +142,7 @@ package struct WALReplay {
 
     private func showGroups(_ targets: [LogTarget]) {
         for directory in targets.compactMap(\.directory) {
-            // A log whose records do not read has no state to show; the findings say so.
+            // An unreadable log has no state to show, and already appears in the findings.
             guard let log = try? OfflineNodeLog(fileSystem, directory: directory), !log.groups.isEmpty else { continue }
             output.heading("")
             output.table(

@@ -1,6 +1,6 @@
 import KVEnvironment
 
-/// The directory of a file and those above it, nearest first; also where the path is relative and begins below them.
+/// The ancestors of a path, nearest first, including those above the start of a relative path.
 func directories(above path: String, countMax: Int) -> [String] {
     var found = [parentDirectory(of: path)]
     while found.count < countMax, let last = found.last, last != "/" {
@@ -11,9 +11,8 @@ func directories(above path: String, countMax: Int) -> [String] {
 }
 
 extension FileSystem {
-    /// Makes `directory` for a tool to write into.
-    /// - Throws: where something is in it already: what is there is never written to; and inside a node's data directory, where the next
-    ///   start would take it away.
+    /// Creates a tool's output directory.
+    /// - Throws: if it is not empty, or lies in a data directory, where a starting node would delete it.
     func makeNewDirectory(_ directory: String) throws(ToolFailure) {
         for above in directories(above: directory, countMax: 8) where exists(above + "/node.yaml") {
             throw ToolFailure(

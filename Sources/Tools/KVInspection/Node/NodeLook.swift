@@ -5,7 +5,7 @@ import KVReplication
 import KVStandalone
 import KVStorage
 
-/// A node's data directory as a tool sees it: what each file says, and what is wrong.
+/// Inspects a node's data directory, and collects the findings.
 struct NodeLook {
     let directory: String
     let logDirectory: String
@@ -17,7 +17,7 @@ struct NodeLook {
     var notes: [String] = []
     var fileCount = 0
     var byteCount: UInt64 = 0
-    /// How much the tablets have; their findings are among the node's.
+    /// The tablets' totals; their findings are added to the node's.
     var tables = InspectionReport()
     /// The directories of the tablets that were read.
     var tabletsRead: Set<String> = []
@@ -28,7 +28,7 @@ struct NodeLook {
     private static let identityBytesMax: UInt64 = 1 << 20
 
     private let fileSystem: any FileSystem
-    /// Whether a log that is not in the directory is taken to be elsewhere (`log.dir`), not to be lost.
+    /// Whether a missing log is assumed to be in a separate `log.dir` instead of lost.
     private let mayLackLog: Bool
 
     init(_ fileSystem: any FileSystem, _ directory: String, logDirectory: String?, mayLackLog: Bool = false) {
@@ -38,7 +38,7 @@ struct NodeLook {
         self.mayLackLog = mayLackLog && logDirectory == nil
     }
 
-    /// Reads every byte of every file that counts.
+    /// Reads and checks every file that the node uses.
     mutating func verify() {
         noteHolder()
         readIdentity()
@@ -48,9 +48,9 @@ struct NodeLook {
         for (group, manifest) in groups { verifyTablets(group, manifest, offline) }
     }
 
-    /// Reads everything, again where a node that runs may have changed files between one look and the next.
+    /// Verifies repeatedly if a running node may be changing the files.
     ///
-    /// What is damaged stays so: only what each look found counts.
+    /// Real damage persists, so only findings that appear in every pass are reported.
     mutating func verifyPatiently() {
         verify()
         for _ in 0..<Self.looksMax where isHeld && !findings.isEmpty {
@@ -67,10 +67,10 @@ struct NodeLook {
         }
     }
 
-    /// How often a running node's files are read at most, beside the first time.
+    /// The most extra passes over a running node's files.
     private static let looksMax = 4
 
-    /// A node that runs holds the lock; nothing is changed, but what is read may be changing.
+    /// Checks whether a running node holds the lock, in which case the files may change during the inspection.
     private mutating func noteHolder() {
         let path = directory + "/LOCK"
         guard fileSystem.exists(path) else { return }
@@ -167,7 +167,7 @@ struct NodeLook {
 
     // MARK: Log
 
-    /// Reads the log; returns what the groups' logs hold, nil where that cannot be told.
+    /// Reads the groups' logs; nil if their contents cannot be determined.
     private mutating func readLog() -> OfflineNodeLog? {
         if mayLackLog, !fileSystem.exists(logDirectory) {
             notes.append("the log is not in \(directory) and was not read; specify its directory with --log-dir")
@@ -250,7 +250,7 @@ struct NodeLook {
     // MARK: Tablets
 
     private func hasTables(_ tablet: String) -> Bool {
-        // What cannot be listed is told of where it is read.
+        // A listing error is reported when the tablet is read.
         ((try? fileSystem.list(tablet)) ?? []).contains { $0.hasSuffix(".sst") }
     }
 
@@ -267,7 +267,7 @@ struct NodeLook {
         let groupDirectory = parentDirectory(of: manifest.path)
         for name in state.tablets {
             let path = groupDirectory + "/" + name.directory
-            // A tablet is there once it has a CURRENT; a first start may have been killed before.
+            // A tablet exists once it has a CURRENT file. The node may have been killed before it created one.
             let isMade = ManifestInspection.isTablet(fileSystem, path)
             guard isMade && fileSystem.exists(path + "/CURRENT") || state.truncatedIndex > 0 || hasTables(path) else {
                 notes.append("\(path) has not been created yet; all its data is in the log")
@@ -282,7 +282,7 @@ struct NodeLook {
             fileCount += report.tableCount + 2
             byteCount += report.byteCount
             let end = max(logEnd ?? 0, state.truncatedIndex)
-            // A running node writes on between the look at its log and that at its tablets.
+            // A running node's tablets may have advanced since its log was read.
             if logEnd != nil, !isHeld, report.findings.isEmpty, report.mark.appliedIndex > end {
                 findings.append(
                     lostLog(

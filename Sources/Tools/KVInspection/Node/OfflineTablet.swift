@@ -2,16 +2,14 @@ package import KVEnvironment
 import KVShard
 package import KVStorage
 
-/// What a tool that makes a tablet takes from its host.
+/// The file system, clock and randomness for a tool that creates a tablet.
 package struct ToolEnvironment {
-    /// The files.
     package let fileSystem: any FileSystem
-    /// Time: for the creation time in tables.
+    /// Supplies the creation time of tables.
     package let clock: any Clock
-    /// Where uids come from.
+    /// Supplies unique ids.
     package let randomness: any Randomness
 
-    /// An environment of these.
     package init(fileSystem: any FileSystem, clock: any Clock, randomness: any Randomness) {
         self.fileSystem = fileSystem
         self.clock = clock
@@ -19,9 +17,9 @@ package struct ToolEnvironment {
     }
 }
 
-/// A pool that runs jobs when told, in the order given: a tool is one thread.
+/// A pool for single-threaded tools, which queues its jobs until `runAll`.
 ///
-/// SENDABLE: one thread uses it.
+/// SENDABLE: only one thread uses it.
 package final class StepPool: WorkerPool, @unchecked Sendable {
     private var jobs: [@Sendable () -> Void] = []
 
@@ -39,9 +37,8 @@ package final class StepPool: WorkerPool, @unchecked Sendable {
 
 /// A tablet that a tool writes: everything happens in the tool's one thread.
 package struct OfflineTablet {
-    /// The tablet.
     package let tablet: Tablet
-    /// Where its background work waits to be run.
+    /// Queues the tablet's background work.
     package let pool = StepPool()
 
     /// A batch is written at this size.
@@ -64,7 +61,7 @@ package struct OfflineTablet {
         )
         options.memtableBytes = 8 << 20
         options.expiry = TabletRows.expiry
-        // What was in tables stays as it was; what comes is flushed beside it.
+        // Keeps the existing tables unchanged. New data is flushed into additional tables.
         options.compactsAutomatically = false
         options.levelZeroStopAt = .max
         tablet = creates ? try Tablet.create(options, mark: mark) : try Tablet.open(options)
@@ -80,7 +77,7 @@ package struct OfflineTablet {
         }
     }
 
-    /// Brings everything into tables and ends the tablet.
+    /// Flushes and closes the tablet.
     package func finish() throws(StorageError) {
         let result = FlushResult()
         tablet.forceFlush { result.value = $0 }

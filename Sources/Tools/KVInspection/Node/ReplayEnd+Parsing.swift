@@ -1,6 +1,7 @@
 extension WALReplay.ReplayEnd {
-    /// An index (`1234`), a time in milliseconds since 1970 (`time:1772366400000`) or one in UTC (`2026-03-01T12:00:00Z`, with or
-    /// without a fraction of the second); nil where `text` is none of these.
+    /// Parses an index (`1234`), milliseconds since 1970 (`time:1772366400000`) or a UTC time.
+    ///
+    /// A UTC time looks like `2026-03-01T12:00:00Z`, and may have fractional seconds.
     package init?(_ text: String) {
         if let index = UInt64(text) {
             self = .index(index)
@@ -20,7 +21,7 @@ extension WALReplay.ReplayEnd {
             let hour = Int64(match.output.4), let minute = Int64(match.output.5), let second = Int64(match.output.6),
             (1...12).contains(month), (1...31).contains(day), hour < 24, minute < 60, second <= 60, year >= 1970
         else { return nil }
-        // Days from civil: March begins the year, so that the leap day ends it (Hinnant's well-known sums).
+        // Howard Hinnant's `days_from_civil`. Its year starts in March, so that the leap day comes last.
         let shifted = month <= 2 ? year - 1 : year
         let era = shifted / 400
         let yearOfEra = shifted - era * 400

@@ -10,7 +10,7 @@ import KVStorage
 extension WALReplay {
     /// How far a replay goes.
     package enum ReplayEnd: Equatable, Sendable {
-        /// As far as the log says that entries are committed.
+        /// Through the commit index in the log.
         case committed
         /// Through this index.
         case index(UInt64)
@@ -18,25 +18,21 @@ extension WALReplay {
         case time(UInt64)
     }
 
-    /// What is replayed.
     package struct ReplayOptions: Sendable {
-        /// The group; 1 unless given.
         package var group: UInt32 = 1
-        /// The shard; all of the group's where nil.
+        /// Nil selects all shards of the group.
         package var shard: UInt32?
-        /// How far.
         package var until = ReplayEnd.committed
         /// Where the log is, if not in the data directory.
         package var logDirectory: String?
 
-        /// Everything of group 1.
         package init() {}
     }
 
-    /// Builds tablets from a copy of a node's tablets and log: each is copied and the log's entries behind it are applied, by the
-    /// node's own state machine.
+    /// Copies a node's tablets, and applies the newer log entries with the node's own state machine.
     ///
-    /// With a shard, `directory` becomes its tablet; without, it holds a tablet for each shard under the name that it has in the node.
+    /// If a shard is selected, `directory` becomes its tablet. Otherwise it gets one tablet per shard, named as in the
+    /// node.
     package func replay(
         _ name: String,
         into directory: String,
@@ -52,7 +48,7 @@ extension WALReplay {
             let target = options.shard == nil ? directory + "/" + tablet.name.directory : directory
             let result: ReplaySource.Replayed
             do throws(ToolFailure) { result = try source.replay(tablet, into: target, through: index, host) } catch {
-                // Half of it would be taken for the whole, and be in the way of the next attempt.
+                // A partial result would look complete, and would block the next attempt.
                 try? fileSystem.removeTree(directory)
                 throw error
             }
@@ -81,9 +77,9 @@ extension WALReplay {
         return verdict.exit
     }
 
-    /// The node's groups that have tablets, but for one.
+    /// The node's groups that have tablets, except `chosen`.
     private func otherGroups(_ data: String, than chosen: UInt32) -> [UInt32] {
-        // Where the groups cannot be listed, the replay has failed.
+        // If the groups could not be listed, the replay has already failed.
         let names = (try? fileSystem.list(data + "/groups")) ?? []
         return names.compactMap { UInt32($0) }.ordered().filter { group in
             let state = GroupManifestInspection.read(fileSystem, "\(data)/groups/\(group)").state
@@ -162,7 +158,7 @@ private struct ReplaySource {
         if case .tornTail(let location) = log.contents.verdict { ["\(location)"] } else { [] }
     }
 
-    /// The tablets that are asked for, each checked to its last byte.
+    /// The selected tablets, fully verified.
     func tablets(_ shard: UInt32?) throws(ToolFailure) -> [Tablet] {
         let names = (manifest.state?.tablets ?? []).filter { shard == nil || $0.shard.rawValue == shard }
             .ordered { $0.shard < $1.shard }
@@ -187,7 +183,7 @@ private struct ReplaySource {
         return tablets
     }
 
-    /// Through which index to go, and what to know about that.
+    /// The index at which the replay ends, with any note for the user.
     func lastIndex(
         _ end: WALReplay.ReplayEnd,
         _ tablets: [Tablet]
@@ -234,7 +230,7 @@ private struct ReplaySource {
         return (index, notes)
     }
 
-    /// A damaged log may end before what the youngest tablet holds: then the others cannot be brought as far.
+    /// Fails if a damaged log is too short to bring all tablets up to the most advanced one.
     private func checkReach(_ tablets: [Tablet], _ held: LogIndex, _ logEnd: LogIndex) throws(ToolFailure) {
         let truncatedIndex = manifest.state?.truncatedIndex ?? 0
         let older = tablets.filter { max($0.report.mark.appliedIndex, truncatedIndex) < held }
@@ -261,7 +257,7 @@ private struct ReplaySource {
             guard held < logEnd else { return held }
             throw ToolFailure(.damage, "cannot read the log of group \(group) from index \(held + 1): \(error)")
         }
-        // Nothing behind the tablets is that old: then they may be younger themselves.
+        // No later entry is old enough, so the tablets themselves may already be past the requested time.
         if !isBefore, let mark = manifestTime, mark > time {
             throw ToolFailure(
                 .usage,
@@ -295,7 +291,7 @@ private struct ReplaySource {
             }
             var entries: UInt64 = 0
             var failure: ApplyError?
-            // Through the group's cut every tablet has what concerns it, though its mark may be older.
+            // Every tablet is complete up to the group's truncation point, even if its mark is older.
             let held = max(mark.appliedIndex, manifest.state?.truncatedIndex ?? 0)
             if held < index {
                 try log.forEachEntry(group, from: held + 1, through: index) { entry throws(LogReadError) in
@@ -338,7 +334,7 @@ private struct ReplaySource {
         try fileSystem.synchronizeDirectory(directory)
     }
 
-    /// How many users' keys a reader of the new tablet sees.
+    /// The number of user keys visible in the new tablet.
     private func countKeys(_ directory: String) -> UInt64 {
         var keys: UInt64 = 0
         let tablet = Paths(fileSystem: fileSystem).tablet(directory)

@@ -1,6 +1,6 @@
-/// Lines of cells with the columns below each other, two spaces apart, nothing at the ends; all lines have as many cells.
+/// Aligns rows of equal length in columns two spaces apart, without trailing spaces.
 ///
-/// `isRight` says which cells stand at the right of their column, as numbers do: by line and column, from 0.
+/// `isRight` selects the right-aligned cells by zero-based line and column.
 package func columnLines(_ cells: [[String]], isRight: (_ line: Int, _ column: Int) -> Bool) -> [String] {
     let widths = (cells.first ?? []).indices.map { column in cells.map { $0[column].count }.max() ?? 0 }
     return cells.enumerated().map { number, line in

@@ -1,7 +1,7 @@
 import KVBase
 import KVJSON
 
-/// A value in a line of JSON; the fields of an object keep their order.
+/// A value in a tool's output, shown as JSON or as a table cell; an object's fields keep their order.
 package enum JSONValue: Sendable {
     case null
     case flag(Bool)
@@ -10,15 +10,13 @@ package enum JSONValue: Sendable {
     /// A score as `kvctl export` writes it: no fraction if it is whole, and as text if it is infinite.
     case score(Double)
     case text(String)
-    /// Any bytes: an object of their base64 and, where they are UTF-8, their text.
+    /// Written as an object with the base64 form and, if the bytes are UTF-8, the text.
     case bytes([UInt8])
     case list([JSONValue])
     case object([(String, JSONValue)])
 
-    /// A number, or null.
     package static func optional(_ number: UInt64?) -> JSONValue { number.map { .number($0) } ?? .null }
 
-    /// A count.
     package static func count(_ number: Int) -> JSONValue { .number(UInt64(max(0, number))) }
 
     func write(to json: inout JSONText) {

@@ -6,8 +6,8 @@ package enum KeyFormat: String, CaseIterable, Sendable {
     case hex
     case base64
 
-    /// The bytes that a typed key stands for; in `utf8`, `\xNN` stands for a byte and `\\` for a backslash, as `show` writes them.
-    /// - Throws: `usage` where `text` is not of this format.
+    /// Parses a key; `utf8` accepts the escapes `\xNN` and `\\` that `show` writes.
+    /// - Throws: `usage` if `text` is not in this format.
     package func parse(_ text: String) throws(ToolFailure) -> [UInt8] {
         let bytes: [UInt8]?
         switch self {
@@ -21,7 +21,7 @@ package enum KeyFormat: String, CaseIterable, Sendable {
         return bytes
     }
 
-    /// Bytes as this format shows them; in `utf8`, what is not printable is escaped.
+    /// Formats bytes; `utf8` escapes unprintable ones.
     package func show(_ bytes: [UInt8]) -> String {
         switch self {
         case .utf8: ByteText.escaped(bytes)
@@ -40,7 +40,7 @@ package enum ByteText {
         String(decoding: bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }, as: UTF8.self)
     }
 
-    /// Text as it is where it is UTF-8 without control characters; a backslash doubled; other bytes as `\xNN`.
+    /// Keeps printable UTF-8, doubles backslashes, and writes other bytes as `\xNN`.
     package static func escaped(_ bytes: [UInt8]) -> String {
         if let text = String(validating: bytes, as: UTF8.self), text.unicodeScalars.allSatisfy(isPrintable) {
             return text.contains("\\")
@@ -61,7 +61,7 @@ package enum ByteText {
 
     private static func isPrintable(_ scalar: Unicode.Scalar) -> Bool {
         switch scalar.properties.generalCategory {
-        // Format characters turn text round on a terminal; unassigned and private ones show nothing certain.
+        // Format characters can reverse a terminal's text, and unassigned or private ones have no reliable glyph.
         case .control, .format, .surrogate, .privateUse, .unassigned, .lineSeparator, .paragraphSeparator: false
         default: true
         }

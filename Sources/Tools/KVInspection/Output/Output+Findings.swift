@@ -1,7 +1,7 @@
 package import KVStorage
 
 extension Output {
-    /// Everything that was found, each with what a person needs on a bad night.
+    /// Prints each finding with its details and the advice for repair.
     package func findings(_ findings: [InspectionFinding]) {
         for (number, finding) in findings.enumerated() {
             if format == .json { json(finding) } else { text(finding, "\(number + 1) of \(findings.count)") }

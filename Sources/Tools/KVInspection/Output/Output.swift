@@ -5,22 +5,19 @@ import KVRequests
 import KVShard
 import KVStorage
 
-/// Where a tool's results go: text for a person or lines of JSON, the verdict always first.
+/// Writes a tool's results as text or as JSON lines, starting with the verdict.
 ///
 /// Not thread-safe.
 package final class Output {
-    /// How results are shown.
     package enum Format: String, CaseIterable, Sendable {
         case table
         /// One object a line.
         case json
     }
 
-    /// How results are shown.
     package let format: Format
-    /// How keys are shown.
     package let keyFormat: KeyFormat
-    /// Whether keys are shown as they are stored, without a look at their first byte.
+    /// Whether keys are shown as stored, without interpreting their prefix byte.
     package let showsRawKeys: Bool
     private let sink: ([UInt8]) -> Void
     private var buffer: [UInt8] = []
@@ -29,7 +26,6 @@ package final class Output {
 
     private static let bufferBytes = 64 * 1024
 
-    /// An output whose bytes go to `sink`.
     package init(
         _ format: Format,
         keyFormat: KeyFormat = .utf8,
@@ -42,7 +38,7 @@ package final class Output {
         self.sink = sink
     }
 
-    /// Hands over what is buffered.
+    /// Passes the buffered bytes to the sink.
     package func flush() {
         guard !buffer.isEmpty else { return }
         sink(buffer)
@@ -66,7 +62,7 @@ package final class Output {
         }
     }
 
-    /// A line of `type` with these fields; a person sees `text`.
+    /// Writes `fields` in JSON format, or `text` in table format.
     package func row(_ type: String, _ fields: [(String, JSONValue)], _ text: @autoclosure () -> String) {
         switch format {
         case .table: put(text())
@@ -74,7 +70,7 @@ package final class Output {
         }
     }
 
-    /// A line that only a person is shown.
+    /// Writes a line in table format only.
     package func heading(_ text: String) {
         if format == .table { put(text) }
     }
@@ -101,7 +97,7 @@ package final class Output {
         )
     }
 
-    /// Something worth knowing that is no damage.
+    /// Writes a remark that does not indicate damage.
     package func note(_ text: String) { row("note", [("note", .text(text))], "note: \(text)") }
 
     /// Rows under the names of their columns.
@@ -112,7 +108,7 @@ package final class Output {
         }
         guard !rows.isEmpty else { return }
         let cells = [columns] + rows.map { $0.map(cell) }
-        // A title stands as the first of its column does.
+        // A heading is aligned like the first cell of its column.
         for line in columnLines(cells, isRight: { isNumber(rows[max(0, $0 - 1)][$1]) }) { put(line) }
     }
 
@@ -136,7 +132,7 @@ package final class Output {
         }
     }
 
-    /// A number with two places.
+    /// Formats a number with two decimal places.
     package static func shown(_ number: Double) -> String {
         guard number.isFinite, abs(number) < 1e15 else { return "-" }
         let hundredths = Int64((abs(number) * 100).rounded())
@@ -161,7 +157,7 @@ package final class Output {
 
     // MARK: Keys
 
-    /// A stored key for a person: a user's key as it is, one of the system's own marked.
+    /// Formats a stored key for the table format, and marks internal keys.
     package func shownKey(_ stored: [UInt8]) -> String {
         switch StoredKey(stored, isRaw: showsRawKeys) {
         case .user(let key), .raw(let key): keyFormat.show(key)
@@ -173,7 +169,7 @@ package final class Output {
         }
     }
 
-    /// A stored key for a program.
+    /// A stored key as JSON fields.
     package func keyFields(_ stored: [UInt8], _ name: String = "key") -> [(String, JSONValue)] {
         switch StoredKey(stored, isRaw: showsRawKeys) {
         case .user(let key), .raw(let key): [(name, .bytes(key))]
@@ -199,20 +195,19 @@ package final class Output {
     }
 }
 
-/// Whose row a stored key names.
+/// A stored key, classified by its prefix byte.
 package enum StoredKey: Equatable, Sendable {
-    /// A user's, without the byte that says so.
+    /// A user's key, without the prefix byte.
     case user([UInt8])
-    /// The system's own.
+    /// An internal key.
     case system([UInt8])
     /// The head or a page of a spread collection.
     case collection(PageKey)
     /// A row of the history of changes, with its last revision.
     case history(UInt64)
-    /// A key of a tablet that does not stand in a node.
+    /// An uninterpreted key, as in a standalone tablet.
     case raw([UInt8])
 
-    /// The key that is stored as these bytes.
     package init(_ stored: [UInt8], isRaw: Bool = false) {
         switch stored.first {
         case TabletRows.userPrefix where !isRaw: self = .user(Array(stored.dropFirst()))

@@ -3,7 +3,7 @@ enum UTCTime {
     /// Milliseconds since 1970 as `2026-03-01T12:00:00.000Z`.
     static func text(_ milliseconds: UInt64) -> String {
         let (days, rest) = milliseconds.quotientAndRemainder(dividingBy: 86_400_000)
-        // Civil from days: March begins the year, so that the leap day ends it (Hinnant's well-known sums).
+        // Howard Hinnant's `civil_from_days`. Its year starts in March, so that the leap day comes last.
         let shifted = days + 719_468
         let (era, dayOfEra) = shifted.quotientAndRemainder(dividingBy: 146_097)
         let yearOfEra = (dayOfEra - dayOfEra / 1_460 + dayOfEra / 36_524 - dayOfEra / 146_096) / 365

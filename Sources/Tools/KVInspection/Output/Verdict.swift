@@ -1,56 +1,51 @@
 package import KVStorage
 
-/// What a tool's process ends with.
+/// A tool's exit code.
 package enum ToolExit: Int32, Sendable {
-    /// All that was asked for was read, and it is whole.
+    /// Everything requested was read and is intact.
     case ok = 0
     /// A file could not be read or written.
     case inputOutput = 1
-    /// The command line makes no sense.
+    /// The command line is invalid.
     case usage = 2
-    /// Stored bytes are not what was written.
+    /// Stored data is corrupt.
     case damage = 9
 }
 
-/// Why a command ends before its verdict: what was attempted, on what, and what to do.
+/// An error that ends a command before its verdict.
 package struct ToolFailure: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The exit code.
     package let exit: ToolExit
-    /// One line for a person.
+    /// One line that names the failed operation and the remedy.
     package let description: String
 
-    /// A failure.
     package init(_ exit: ToolExit, _ description: String) {
         self.exit = exit
         self.description = description
     }
 }
 
-/// What a look at files came to: the first line of every tool's output, and its exit code.
+/// The overall result of an inspection, which gives a tool's first line and its exit code.
 package struct Verdict: Equatable, Sendable {
-    /// The verdicts there are.
     package enum Kind: String, Sendable {
-        /// Everything that was read is whole.
+        /// Everything that was read is intact.
         case ok
-        /// Whole, and it ends in a write that nobody was told was durable.
+        /// Intact, except for an incomplete last write that was never acknowledged.
         case torn
-        /// Stored bytes are not what was written.
+        /// Stored data is corrupt.
         case damaged
         /// A file could not be read, which says nothing about its bytes.
         case unreadable
     }
-    /// Which one.
     package let kind: Kind
-    /// What it is about, one line.
+    /// A one-line summary.
     package let message: String
 
-    /// A verdict of this kind.
     package init(_ kind: Kind, _ message: String) {
         self.kind = kind
         self.message = message
     }
 
-    /// The verdict over these findings; `message` says what was looked at where there are none.
+    /// Summarizes the findings; if there are none, `message` describes the inspected files.
     package init(_ findings: [InspectionFinding], tornTails: [String] = [], _ message: String) {
         if let first = findings.first(where: { !$0.isInputOutput }) {
             let others = findings.count == 1 ? "" : " (and \(findings.count - 1) more)"
@@ -65,7 +60,6 @@ package struct Verdict: Equatable, Sendable {
         }
     }
 
-    /// The exit code that agrees with it.
     package var exit: ToolExit {
         switch kind {
         case .ok, .torn: .ok
@@ -74,7 +68,7 @@ package struct Verdict: Equatable, Sendable {
         }
     }
 
-    /// The first line for a person.
+    /// The verdict in table format.
     package var line: String {
         switch kind {
         case .ok, .torn: "OK: \(message)"

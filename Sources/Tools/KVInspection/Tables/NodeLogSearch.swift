@@ -5,9 +5,9 @@ import KVRaft
 import KVReplication
 import KVStorage
 
-/// What the log of a node has about one key.
+/// The commands for one key in a node's log.
 struct NodeLogSearch {
-    /// A command about the key, and where it stands.
+    /// A command on the key, with its location in the log.
     struct Command {
         let location: String
         let group: GroupID
@@ -20,7 +20,7 @@ struct NodeLogSearch {
     let directory: String
     /// Oldest first.
     var commands: [Command] = []
-    /// What is wrong with the log: commands that do not read may be about the key, too.
+    /// Damage in the log, which may hide further commands on the key.
     var findings: [InspectionFinding] = []
     /// Why commands may be missing.
     var note: String?
@@ -32,7 +32,7 @@ struct NodeLogSearch {
 extension SSTDump {
     typealias FoundCommand = NodeLogSearch.Command
 
-    /// Where the logs are of the nodes whose tablets these are, or whose data directories.
+    /// The log directories of the nodes to which the named tablets or data directories belong.
     func nodeLogs(_ names: [String], _ targets: [SSTableTarget], _ given: String?) -> [String] {
         if let given { return [Paths.trimmed(given)] }
         var logs: Set<String> = []
@@ -46,7 +46,7 @@ extension SSTDump {
         return logs.ordered()
     }
 
-    /// Reads all of a node's log for what it has about a stored key.
+    /// Searches a node's whole log for a stored key.
     func read(_ directory: String, for key: [UInt8]) -> NodeLogSearch {
         var search = NodeLogSearch(directory: directory)
         guard case .user(let wanted) = StoredKey(key, isRaw: output.showsRawKeys) else { return search }
@@ -102,7 +102,7 @@ extension NodeLogSearch {
         }
     }
 
-    /// How many commands for the key came to a tablet behind what its tables hold.
+    /// The number of commands on the key that are newer than the tablet's tables.
     func newerCount(_ target: SSTableTarget) -> Int {
         guard let directory = target.directory, let applied = target.manifest?.mark.appliedIndex else { return 0 }
         let group = fileName(of: parentDirectory(of: directory))

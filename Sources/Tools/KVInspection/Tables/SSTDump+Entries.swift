@@ -9,18 +9,17 @@ import KVStorage
 extension SSTDump {
     /// Which entries are shown.
     package struct EntrySelection: Sendable {
-        /// The first key, as it is typed; nil for all from the first.
+        /// The first key, as the user typed it; nil starts at the beginning.
         package var from: String?
-        /// The end, not shown.
+        /// The exclusive end key.
         package var to: String?
         /// How many lines at most.
         package var limit: UInt64?
         /// Whether values are shown, not only their lengths.
         package var showsValues = false
-        /// Whether only what a reader sees is shown: of each key the newest entry, and neither a deletion nor what has expired.
+        /// Shows only each key's newest entry, and omits deleted and expired keys.
         package var onlyVisible = false
 
-        /// Everything.
         package init() {}
     }
 
@@ -120,7 +119,7 @@ extension SSTDump {
 
     // MARK: One key
 
-    /// What a reader gets for a key, from tables and the tablet's own log; and how much a node's log has that is newer.
+    /// Prints a key's value from the tables and the journal, and counts newer commands in the node's log.
     package func get(
         _ names: [String],
         key text: String,
@@ -183,7 +182,7 @@ extension SSTDump {
         return exit
     }
 
-    /// What a tablet's own log does to a key, oldest first.
+    /// The operations on a key in a tablet's journal, oldest first.
     func ownLogOperations(_ target: SSTableTarget, _ key: [UInt8]) -> [(InspectedOperation, String)] {
         guard let directory = target.directory, let manifest = target.manifest else { return [] }
         var found: [(InspectedOperation, String)] = []

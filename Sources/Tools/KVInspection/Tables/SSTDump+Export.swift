@@ -12,9 +12,10 @@ extension SSTDump {
     /// A line holds at most this many bytes of elements, or one element, so that an import can send it in one request.
     private static let partBytesMax = 1 << 20
 
-    /// The current contents of the tables, as the lines that `kvctl export` writes and `kvctl import` reads.
+    /// Prints the tables' current contents in the format of `kvctl export`.
     ///
-    /// The verdict is returned, not written, since the lines are all that the output may hold. It says where a node's log has more.
+    /// The verdict is returned instead of printed, so that the output can be imported. It warns if a node's log has
+    /// newer entries.
     package func export(_ names: [String], _ host: ToolEnvironment) throws(ToolFailure) -> Verdict {
         let targets = newestOfEachShard(try paths.targets(names))
         var merge = TargetMerge(targets, from: [TabletRows.userPrefix], to: [TabletRows.userEnd])
@@ -55,7 +56,7 @@ extension SSTDump {
         )
     }
 
-    /// Writes the readable elements, and returns what is wrong with the collection.
+    /// Writes the readable elements, and returns a description of any damage.
     private func export(_ collection: TableCollection, at time: UInt64) -> String? {
         var part = 0
         return collection.forEachPage(at: time) { elements in
@@ -74,9 +75,9 @@ extension SSTDump {
         }
     }
 
-    /// Without the tablets whose shard another group of the same node has taken over since: what they hold is out of date.
+    /// Drops outdated tablets, whose shard has since moved to another group of the same node.
     private func newestOfEachShard(_ targets: [SSTableTarget]) -> [SSTableTarget] {
-        /// The shard within its node, and at which epoch of it: `GroupManifestState.TabletName` in a group's directory.
+        /// Parses a tablet's directory name (`GroupManifestState.TabletName`) into its node's shard and its epoch.
         func shardAndEpoch(_ target: SSTableTarget) -> (shard: String, epoch: UInt64)? {
             guard let directory = target.directory else { return nil }
             let parts = fileName(of: directory).split(separator: "-")
@@ -99,7 +100,7 @@ extension SSTDump {
             let group = parentDirectory(of: directory)
             let data = parentDirectory(of: parentDirectory(of: group))
             guard fileSystem.exists(data + "/node.yaml"), let number = UInt32(fileName(of: group)) else { continue }
-            // Without a log that reads there is nothing to compare with; `walreplay verify` says why.
+            // An unreadable log is skipped here; `walreplay verify` explains the problem.
             if logs[data] == nil { logs[data] = try? OfflineNodeLog(fileSystem, directory: data + "/log") }
             let last = logs[data]?.groups[GroupID(number)]?.lastIndex ?? 0
             if last > manifest.mark.appliedIndex { behind.insert("\(data) --group \(number)") }

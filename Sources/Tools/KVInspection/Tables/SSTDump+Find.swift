@@ -6,8 +6,7 @@ import KVReplication
 import KVStorage
 
 extension SSTDump {
-    /// The life of a key: which tables came and went that may have held it, what each live table and each log says of it, and what a
-    /// reader gets.
+    /// Traces a key through past tables, live tables and logs, and prints its current value.
     package func find(
         _ names: [String],
         key text: String,
@@ -44,7 +43,7 @@ extension SSTDump {
     struct Trace {
         var fields: [(String, JSONValue)]
         var text: String
-        /// Whether it is about the key itself, not about what may hold it.
+        /// Whether the key itself was found, and not just a table that may hold it.
         var isHit: Bool
     }
 

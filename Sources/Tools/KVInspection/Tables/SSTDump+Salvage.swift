@@ -4,9 +4,9 @@ import KVStandalone
 import KVStorage
 
 extension SSTDump {
-    /// Writes what a reader would see of everything that still reads into a new tablet.
+    /// Copies the current value of every readable key into a new tablet.
     ///
-    /// A block that does not read may have held a newer value, or a deletion, of any key between its bounds: these keys are told.
+    /// An unreadable block may have held newer values or deletions, so the affected keys are reported.
     package func salvage(
         _ names: [String],
         into directory: String,

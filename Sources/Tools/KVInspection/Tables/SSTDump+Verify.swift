@@ -3,7 +3,7 @@ import KVStandalone
 import KVStorage
 
 extension SSTDump {
-    /// Reads every byte and checks it: of a node's data directory that is every file of the node, not its tables alone.
+    /// Verifies every byte; for a data directory, that includes all the node's files and not only its tables.
     package func verify(_ names: [String], logDirectory: String? = nil) throws(ToolFailure) -> ToolExit {
         let nodes = names.isEmpty ? [] : try paths.nodes(names).filter(paths.isDataDirectory)
         var findings: [InspectionFinding] = []
@@ -55,7 +55,8 @@ extension SSTDump {
 
     /// The tables and tablets that the paths name.
     ///
-    /// Of a node's directory these are also tablets that a damaged MANIFEST no longer names; what is missing there, the look at the node tells.
+    /// For a data directory, this includes tablets that a damaged MANIFEST no longer lists. `NodeLook` reports missing
+    /// tablets.
     private func targets(_ names: [String], below nodes: [String]) throws(ToolFailure) -> [SSTableTarget] {
         guard !nodes.isEmpty else { return try paths.targets(names) }
         var targets: [SSTableTarget] = []
@@ -72,10 +73,10 @@ extension SSTDump {
         return targets
     }
 
-    /// What the groups' own files say whose directories were named, or stand right below one that was.
+    /// The group manifests in these directories and in their immediate subdirectories.
     private func groupManifests(_ directories: [String]) -> [GroupManifestReport] {
         directories.flatMap { directory in
-            // A file has nothing below it.
+            // Listing fails if the path is a file.
             [directory] + ((try? fileSystem.list(directory)) ?? []).map { "\(directory)/\($0)" }
         }
         .filter { fileSystem.exists("\($0)/MANIFEST") && !ManifestInspection.isTablet(fileSystem, $0) }
@@ -84,7 +85,6 @@ extension SSTDump {
 }
 
 extension InspectionReport {
-    /// Adds what another counted.
     mutating func add(_ other: InspectionReport) {
         tableCount += other.tableCount
         blockCount += other.blockCount

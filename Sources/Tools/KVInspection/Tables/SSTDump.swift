@@ -15,7 +15,6 @@ package struct SSTDump {
     let fileSystem: any FileSystem
     let output: Output
 
-    /// The commands over these files.
     package init(_ fileSystem: any FileSystem, _ output: Output) {
         self.fileSystem = fileSystem
         self.output = output
@@ -52,7 +51,7 @@ package struct SSTDump {
 
     // MARK: Summary
 
-    /// What the tablets and tables are, without reading their data blocks.
+    /// Summarizes tablets and tables without reading their data blocks.
     package func summary(_ names: [String]) throws(ToolFailure) -> ToolExit {
         let targets = try paths.targets(names)
         let tables = targets.reduce(0) { $0 + $1.tables.count }
@@ -110,7 +109,7 @@ package struct SSTDump {
 
     // MARK: Properties and blocks
 
-    /// What each table says of itself.
+    /// Prints each table's properties.
     package func properties(_ names: [String]) throws(ToolFailure) -> ToolExit {
         let targets = try paths.targets(names)
         let exit = conclude(targets, Self.count(targets.reduce(0) { $0 + $1.tables.count }, "table"))
@@ -146,12 +145,12 @@ package struct SSTDump {
         return exit
     }
 
-    /// Numbers and names in one column stand on the left.
+    /// Converts a number to text, so that a mixed column is left-aligned.
     private func asText(_ value: JSONValue) -> JSONValue {
         if case .number(let number) = value { .text("\(number)") } else { value }
     }
 
-    /// Every block, and whether it reads.
+    /// Lists every block, and whether it is readable.
     package func blocks(_ names: [String]) throws(ToolFailure) -> ToolExit {
         let targets = try paths.targets(names)
         var rows: [[JSONValue]] = []

@@ -4,20 +4,20 @@ import KVLog
 import KVReplication
 import KVStorage
 
-/// A table as a command looks at it.
+/// A table under inspection.
 struct SSTableLook {
     let path: String
-    /// Nil where it cannot be opened.
+    /// Nil if the table cannot be opened.
     let inspector: SSTableInspector?
-    /// What the manifest says of it; nil where no manifest names it.
+    /// The manifest's entry for the table, if there is one.
     let expected: InspectedSSTable?
-    /// Whether the manifest names it; nil where there is no manifest, or a damaged one that does not name it as far as it reads.
+    /// Whether the manifest lists the table; nil if a missing or damaged manifest leaves that unknown.
     let isLive: Bool?
     var failure: InspectionFinding?
 
     var level: Int? { expected?.level }
 
-    /// What is wrong with it so far.
+    /// The problems found so far.
     var findings: [InspectionFinding] {
         var findings = inspector?.findings ?? []
         if let failure { findings.append(failure) }
@@ -30,7 +30,7 @@ struct SSTableLook {
     }
 }
 
-/// What a command was pointed at: tables by themselves, or whole tablets.
+/// A table or a tablet named on the command line.
 struct SSTableTarget {
     /// The tablet's directory; nil for a table by itself.
     let directory: String?
@@ -42,24 +42,23 @@ struct SSTableTarget {
     var tornTails: [String] { manifest?.tornTail.map { ["\($0)"] } ?? [] }
     var inspectors: [SSTableInspector] { tables.compactMap(\.inspector) }
 
-    /// Whether readers take the entry for absent: it expired by the last time that the tablet's tables know of.
+    /// Whether the entry had expired by the tablet's logged time.
     ///
-    /// A table by itself knows of none.
+    /// Always false for a single table, which has no logged time.
     func hasExpired(_ entry: InspectedEntry, isRaw: Bool = false) -> Bool {
         guard let time = manifest?.mark.loggedTime else { return false }
         return StoredRow(key: entry.key, value: entry.value, isRaw: isRaw).keyRow?.isExpired(at: time) ?? false
     }
 }
 
-/// Finds out what paths on a command line stand for.
+/// Resolves command-line paths to tables, tablets and logs.
 struct Paths {
     let fileSystem: any FileSystem
 
-    /// How deep tablets are looked for below a directory: data/groups/1/0-1-1 is three.
+    /// The depth of the search for tablets; data/groups/1/0-1-1 is at depth three.
     private static let depthMax = 4
 
     func isDirectory(_ path: String) -> Bool {
-        // What can be listed is one.
         (try? fileSystem.list(path)) != nil
     }
 
@@ -90,9 +89,9 @@ struct Paths {
         return targets
     }
 
-    /// The tablet that a file tells about which is no table: people name all files of a directory.
+    /// The tablet of a non-table file, which a shell wildcard may have included.
     ///
-    /// - Throws: `usage` for what another tool reads.
+    /// - Throws: `usage` for a file that needs another tool.
     private func tablet(ofFile path: String) throws(ToolFailure) -> String? {
         let name = fileName(of: path)
         if LogFormat.segmentNumber(name) != nil {
@@ -107,7 +106,7 @@ struct Paths {
         return name == "CURRENT" || name.hasPrefix("MANIFEST-") ? parentDirectory(of: path) : nil
     }
 
-    /// Fails where there is nothing at `path`, or it may not be read.
+    /// Throws if `path` is missing or unreadable.
     func check(_ path: String) throws(ToolFailure) {
         do throws(FileError) {
             _ = try fileSystem.list(path)
@@ -123,7 +122,7 @@ struct Paths {
         return path
     }
 
-    /// The tablets in `directory` or below it, and what kept others from being found.
+    /// The tablets in or below `directory`, and the errors that the search met.
     func search(_ directory: String) -> (tablets: [String], failures: [SSTableLook]) {
         var failures: [SSTableLook] = []
         let found = tablets(in: directory, depth: 0, &failures)
@@ -135,7 +134,7 @@ struct Paths {
         guard depth < Self.depthMax, !GroupDirectory(fileSystem, directory).isGone else { return [] }
         let names: [String]
         do throws(FileError) { names = try fileSystem.list(directory) } catch {
-            // A file cannot be listed either; nobody knows what is in a directory that may not be.
+            // Listing a plain file fails harmlessly, but an unreadable directory may hide tablets.
             if error.reason == .permission || error.reason == .inputOutput {
                 let failure = InspectionFinding(
                     unreadable: directory,
@@ -150,13 +149,13 @@ struct Paths {
         return names.flatMap { tablets(in: directory + "/" + $0, depth: depth + 1, &failures) }
     }
 
-    /// The tablets that the groups of a node name and that are not there.
+    /// The tablets that a node's group manifests list but that do not exist.
     private func missingTablets(in data: String) -> [SSTableLook] {
         guard isDataDirectory(data) else { return [] }
-        // What cannot be listed was told above.
+        // The search has already reported listing errors.
         let groups = ((try? fileSystem.list(data + "/groups")) ?? []).map { data + "/groups/" + $0 }
         return groups.flatMap { group -> [SSTableLook] in
-            // Before the first cut the log holds all of a tablet, which may not be made yet.
+            // Until the log is first truncated, it holds all the data, and the tablet need not exist yet.
             guard fileSystem.exists(group + "/MANIFEST"),
                 let state = GroupManifestInspection.read(fileSystem, group).state, state.truncatedIndex > 0
             else { return [] }
@@ -171,7 +170,7 @@ struct Paths {
         let manifest = ManifestInspection.read(fileSystem, directory)
         var tables = manifest.tables.map { look($0.path, $0, isLive: true, manifest) }
         if !manifest.findings.isEmpty {
-            // What does not read of the manifest may have named any other table.
+            // The unreadable part of the manifest may have listed any of the other tables.
             let named = Set(manifest.tables.map(\.name))
             for name in (try? fileSystem.list(directory)) ?? [] where name.hasSuffix(".sst") && !named.contains(name) {
                 tables.append(look(directory + "/" + name, nil, isLive: nil, manifest))
@@ -213,7 +212,7 @@ struct Paths {
 }
 
 extension [InspectionFinding] {
-    /// The findings with what to do next, where nothing better is known.
+    /// Adds default advice to the findings that have none.
     func advised() -> [InspectionFinding] {
         map { finding in
             var finding = finding

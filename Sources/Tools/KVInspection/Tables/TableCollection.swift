@@ -4,7 +4,7 @@ import KVRequests
 
 /// A collection in a tablet's tables, read by the node's own engine.
 struct TableCollection: CollectionRows {
-    /// Well below the 5,000 elements that `kvctl import` accepts on a line, because a page can be longer than requested.
+    /// Well below the 5,000 elements that `kvctl import` accepts on a line, because a page can exceed its limit.
     private static let pageElements = 1_000
 
     let key: [UInt8]
@@ -15,9 +15,9 @@ struct TableCollection: CollectionRows {
 
     func page(_ key: PageKey) -> [UInt8]? { tables.value(of: key.rowKey) }
 
-    /// Hands over the elements that have not expired at `time`, about 1 MiB at most in each call.
+    /// Passes the elements that are unexpired at `time` to `body`, up to about 1 MiB per call.
     ///
-    /// - Returns: what is wrong with the collection; nil if all its elements were read.
+    /// - Returns: a description of the damage, or nil if all elements were read.
     func forEachPage(at time: UInt64, _ body: ([CollectionElement]) -> Void) -> String? {
         var (cursor, count): (UInt64, UInt64) = (0, 0)
         while true {

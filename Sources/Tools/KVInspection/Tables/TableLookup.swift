@@ -6,7 +6,7 @@ import KVStorage
 final class TableLookup {
     private struct Table {
         let inspector: SSTableInspector
-        /// The data blocks, each with a key that is not before any of its own.
+        /// The data blocks, each with an upper bound for its keys.
         let blocks: [(block: InspectedBlock, bound: [UInt8])]
     }
 

@@ -1,6 +1,6 @@
 import KVStorage
 
-/// The keys of several tablets in one order; each tablet has the word over its own.
+/// Merges the keys of several tablets in order; entries of one tablet never hide those of another.
 struct TargetMerge {
     private var sources: [(target: SSTableTarget, merge: SSTableMerge, next: MergedKey)] = []
 
@@ -11,7 +11,7 @@ struct TargetMerge {
         }
     }
 
-    /// The next key, and whose it is; nil at the end.
+    /// The next key with its tablet; nil at the end.
     mutating func next() -> (SSTableTarget, MergedKey)? {
         let least = sources.indices.min { sources[$0].next.key.lexicographicallyPrecedes(sources[$1].next.key) }
         guard let least else { return nil }
