@@ -197,7 +197,7 @@ let tree: [[Module]] = [
         Module("KVRedisFormat", .library, ["KVBase"]),
         Module("KVScript", .library, ["CLua"]),
         Module(
-            "KVRESP",
+            "KVRedisCommands",
             .library,
             [
                 "KVAccess", "KVAdminModel", "KVBase", "KVDigest", "KVListening", "KVRESPReader", "KVRedisFormat",
@@ -258,9 +258,9 @@ let tree: [[Module]] = [
             .executable,
             [
                 "CMalloc", "KVAccess", "KVAdminModel", "KVBase", "KVConfiguration", "KVEnvironment", "KVGRPC", "KVHTTP",
-                "KVJSON", "KVListening", "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVReplication", "KVRequests",
-                "KVService", "KVTLS", "KVTelemetry", "KVTransport", "ArgumentParser", "Logging", "NIOCore", "NIOPosix",
-                "ServiceLifecycle", "UnixSignals",
+                "KVJSON", "KVListening", "KVNode", "KVPeer", "KVPosix", "KVRedisCommands", "KVReplication",
+                "KVRequests", "KVService", "KVTLS", "KVTelemetry", "KVTransport", "ArgumentParser", "Logging",
+                "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
             ]
         ),
         Module("sstdump", .executable, ["KVBase", "KVInspection", "KVOfflineTool", "KVPosix", "ArgumentParser"]),
@@ -281,7 +281,7 @@ let tree: [[Module]] = [
             "kvguard",
             .executable,
             [
-                "CCallgrind", "KVBase", "KVEnvironment", "KVNode", "KVRESP", "KVReplication", "KVRequests",
+                "CCallgrind", "KVBase", "KVEnvironment", "KVNode", "KVRedisCommands", "KVReplication", "KVRequests",
                 "KVSimulation", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
             ]
         )
@@ -354,7 +354,7 @@ let tree: [[Module]] = [
             "KVRESPTests",
             .test,
             [
-                "KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVRESP", "KVRedisFormat", "KVRequests",
+                "KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVRedisCommands", "KVRedisFormat", "KVRequests",
                 "KVService", "KVTelemetry", "KVTestSupport", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix",
             ]
         ),
@@ -445,8 +445,8 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVAdminModel", "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment",
-                "KVFakeService", "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader",
-                "KVRaft", "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService", "KVShard",
+                "KVFakeService", "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESPReader", "KVRaft",
+                "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService", "KVShard",
                 "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
                 "NIOEmbedded",
             ]

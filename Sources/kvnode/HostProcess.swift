@@ -1,7 +1,7 @@
 import Glibc
 import KVNode
 import KVPosix
-import KVRESP
+import KVRedisCommands
 
 /// Reads the environment; call this before other threads start.
 func environmentVariables() -> [String: String] {

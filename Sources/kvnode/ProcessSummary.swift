@@ -1,6 +1,6 @@
 import KVNode
 import KVPosix
-import KVRESP
+import KVRedisCommands
 import KVService
 import KVTelemetry
 

@@ -8,7 +8,7 @@ import KVListening
 import KVNode
 import KVPeer
 import KVPosix
-import KVRESP
+import KVRedisCommands
 import KVRequests
 import KVTelemetry
 import Logging

@@ -5,7 +5,7 @@ import KVHTTP
 import KVNode
 import KVPeer
 import KVPosix
-import KVRESP
+import KVRedisCommands
 import KVReplication
 import KVRequests
 import KVService

@@ -5,7 +5,7 @@ import KVTransport
 import NIOCore
 
 @testable import KVPeer
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// Network input and the configuration file.
 enum NetworkTargets {

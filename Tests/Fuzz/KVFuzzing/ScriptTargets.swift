@@ -1,7 +1,7 @@
 import KVRedisFormat
 import KVScript
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// Untrusted scripts, which are compiled and run within limits, and the data that scripts decode.
 enum ScriptTargets {

@@ -2,7 +2,7 @@ import KVBase
 import KVRequests
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 @Suite struct `commands on several keys` {
     private let harness: RESPHarness

@@ -5,7 +5,7 @@ import NIOCore
 import Synchronization
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// Passwords are their own hashes, and are checked only when the test says so.
 private final class HeldHasher: PasswordHashing {

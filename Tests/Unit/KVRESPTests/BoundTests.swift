@@ -2,7 +2,7 @@ import KVFakeService
 import KVRequests
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// Commands of few bytes that ask for much: each is bounded by what it takes, and not by what it says.
 @Suite struct BoundTests {

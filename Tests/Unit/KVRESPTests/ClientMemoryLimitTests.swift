@@ -2,7 +2,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 struct ClientMemoryLimitTests {
     private let harness: RESPHarness

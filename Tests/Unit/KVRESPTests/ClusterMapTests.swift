@@ -3,7 +3,7 @@ import KVBase
 import KVService
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 @Suite struct `the cluster map with groups on some of the nodes` {
     /// The map at node `own` of six; each group has an equal share of the slots, and its first node leads it.

@@ -3,7 +3,7 @@ import KVFakeService
 import KVRequests
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// What clients of Redis Cluster are told where several nodes lead.
 @Suite struct `several masters` {

@@ -2,7 +2,7 @@ import KVFakeService
 import KVRequests
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// The Redis listener's part in commands on collections; the replies are tested in Tests/Fixtures/redis-examples.txt.
 @Suite struct CollectionTests {

@@ -3,7 +3,7 @@ import KVRequests
 import NIOCore
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 @Suite struct CommandTests {
     @Test(arguments: [

@@ -2,7 +2,7 @@ import Foundation
 import KVTestSupport
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// A row of a table of docs/use/redis-compatibility.md.
 struct CompatibilityRow: Sendable, CustomTestStringConvertible {

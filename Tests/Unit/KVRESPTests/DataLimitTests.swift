@@ -3,7 +3,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// The store holds more than the limit of 10 bytes.
 final class DataLimitTests {

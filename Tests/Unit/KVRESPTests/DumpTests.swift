@@ -3,7 +3,7 @@ import KVRequests
 import NIOCore
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 struct DumpTests {
     /// The DUMP payload of Redis 7.4 for the string "hello".

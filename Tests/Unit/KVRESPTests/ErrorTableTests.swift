@@ -1,7 +1,7 @@
 import KVRequests
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// The one table from the service's errors to RESP, row by row.
 @Suite struct ErrorTableTests {

@@ -1,7 +1,7 @@
 import KVTelemetry
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// A web page can make a browser send HTTP to any port: no line of it may become a command.
 @Suite struct ForeignProtocolTests {

@@ -6,7 +6,7 @@ import NIOEmbedded
 import Synchronization
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 @Suite struct `libraries of functions` {
     private static let counters = """

@@ -1,7 +1,7 @@
 import NIOCore
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 @Suite struct IdleTests {
     private let limits: PatienceLimits = {

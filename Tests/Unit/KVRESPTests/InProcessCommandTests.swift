@@ -9,7 +9,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 private struct NoHasher: PasswordHashing {
     func hash(_ password: [UInt8]) -> String? { nil }

@@ -3,7 +3,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 @Suite struct `CLIENT PAUSE and REPLY` {
     private let harness: RESPHarness

@@ -1,7 +1,7 @@
 import NIOEmbedded
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 struct OversizedCommandTests {
     private let command = encode(["MSET", "a", String(repeating: "PING\r\n", count: 30), "b", ""])

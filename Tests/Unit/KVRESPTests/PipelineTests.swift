@@ -4,7 +4,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 @Suite struct PipelineTests {
     @Test func `a stream cut at any byte is answered the same`() throws {

@@ -3,7 +3,7 @@ import KVFakeService
 import NIOCore
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 @Suite struct RefusalTests {
     @Test(arguments: ["SAVE", "SHUTDOWN"])

@@ -5,7 +5,7 @@ import KVService
 import Synchronization
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// The node reaches two others, and three are demanded.
 final class ReplicaMinimumTests {

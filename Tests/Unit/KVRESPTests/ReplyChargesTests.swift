@@ -2,7 +2,7 @@ import KVFakeService
 import KVRequests
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 struct ReplyChargesTests {
     @Test func `with little memory, a connection wants only its next reply, and only if its client reads`() {

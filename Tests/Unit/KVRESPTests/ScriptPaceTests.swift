@@ -2,7 +2,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 struct ScriptPaceTests {
     private static func spin(_ nanoseconds: UInt64) {

@@ -5,7 +5,7 @@ import NIOEmbedded
 import Synchronization
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// Runs a script with keys and arguments and returns the answer.
 func eval(

@@ -2,7 +2,7 @@ import KVFakeService
 import KVRequests
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 struct SharedMemoryTests {
     @Test func `pipelines share their places, and a narrow one is still answered in full`() throws {

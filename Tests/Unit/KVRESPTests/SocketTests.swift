@@ -7,7 +7,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 @Suite struct SocketTests {
     /// A server on a loop of its own, so that replies come from other threads, and one client.

@@ -1,7 +1,7 @@
 import KVFakeService
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// The parts of stream commands that the edge decides: shapes of replies, error prefixes and subcommands.
 struct StreamCommandTests {

@@ -3,7 +3,7 @@ import KVRequests
 import NIOCore
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 /// Sends command lines one after the other and returns the last answer.
 private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {

@@ -2,7 +2,7 @@ import KVFakeService
 import NIOEmbedded
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 @Suite struct ScriptTrackingTests {
     private static let read = "EVAL return(redis.call('GET',ARGV[1]))"

@@ -4,7 +4,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 @Suite struct `loaded scripts` {
     private let digest = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"

@@ -1,4 +1,4 @@
-import KVRESP
+import KVRedisCommands
 import Testing
 
 @Suite struct `the settings of scripts` {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import KVRESP
+@testable import KVRedisCommands
 
 struct ScriptStatisticsTests {
     private let harness: RESPHarness
