@@ -201,7 +201,15 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVAccess", "KVAdminModel", "KVBase", "KVDigest", "KVListening", "KVRESPReader", "KVRedisFormat",
-                "KVRequests", "KVScript", "KVService", "KVTelemetry", "Logging", "NIOCore", "NIOPosix",
+                "KVRequests", "KVScript", "KVService", "KVTelemetry", "Logging", "NIOCore",
+            ]
+        ),
+        Module(
+            "KVRESP",
+            .library,
+            [
+                "KVAccess", "KVListening", "KVRedisCommands", "KVRequests", "KVService", "KVTelemetry", "Logging",
+                "NIOCore", "NIOPosix",
             ]
         ),
         Module("KVTLS", .library, ["KVListening", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS"])
@@ -258,7 +266,7 @@ let tree: [[Module]] = [
             .executable,
             [
                 "CMalloc", "KVAccess", "KVAdminModel", "KVBase", "KVConfiguration", "KVEnvironment", "KVGRPC", "KVHTTP",
-                "KVJSON", "KVListening", "KVNode", "KVPeer", "KVPosix", "KVRedisCommands", "KVReplication",
+                "KVJSON", "KVListening", "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVRedisCommands", "KVReplication",
                 "KVRequests", "KVService", "KVTLS", "KVTelemetry", "KVTransport", "ArgumentParser", "Logging",
                 "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
             ]
@@ -281,8 +289,8 @@ let tree: [[Module]] = [
             "kvguard",
             .executable,
             [
-                "CCallgrind", "KVBase", "KVEnvironment", "KVNode", "KVRedisCommands", "KVReplication", "KVRequests",
-                "KVSimulation", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
+                "CCallgrind", "KVBase", "KVEnvironment", "KVNode", "KVRESP", "KVRedisCommands", "KVReplication",
+                "KVRequests", "KVSimulation", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
             ]
         )
     ),
@@ -354,11 +362,20 @@ let tree: [[Module]] = [
             "KVRESPTests",
             .test,
             [
-                "KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVRedisCommands", "KVRedisFormat", "KVRequests",
-                "KVService", "KVTelemetry", "KVTestSupport", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix",
+                "KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVRESP", "KVRedisCommands", "KVRedisFormat",
+                "KVRequests", "KVService", "KVTelemetry", "KVTestSupport", "Logging", "NIOCore", "NIOEmbedded",
+                "NIOPosix",
             ]
         ),
         Module("KVRaftTests", .test, ["KVBase", "KVRaft", "KVTestSupport"]),
+        Module(
+            "KVRedisCommandsTests",
+            .test,
+            [
+                "KVBase", "KVFakeService", "KVRedisCommands", "KVRequests", "KVTelemetry", "Logging", "NIOCore",
+                "NIOEmbedded",
+            ]
+        ),
         Module("KVRedisFormatTests", .test, ["KVBase", "KVRedisFormat", "KVTestSupport"]),
         Module(
             "KVReplicationTests",
@@ -445,10 +462,10 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVAdminModel", "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment",
-                "KVFakeService", "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESPReader", "KVRaft",
-                "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService", "KVShard",
-                "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
-                "NIOEmbedded",
+                "KVFakeService", "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader",
+                "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService",
+                "KVShard", "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging",
+                "NIOCore", "NIOEmbedded",
             ]
         ),
         Module("FuzzTests", .test, ["KVFuzzing", "KVTestSupport"])

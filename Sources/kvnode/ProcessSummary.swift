@@ -8,7 +8,7 @@ extension Node {
     /// Adds this process's traffic and resource use to the node summary.
     func reportProcess(_ metrics: MetricRegistry, _ clock: PosixClock) {
         let startedAt = clock.monotonicNanoseconds
-        let untimed = RESPServer.waitingCommandNames
+        let untimed = RESPShared.waitingCommandNames
         setProcessReader {
             let totals = metrics.operationTotals(untimed: untimed)
             var process = NodeSummary.Process()

@@ -8,6 +8,7 @@ import KVListening
 import KVNode
 import KVPeer
 import KVPosix
+import KVRESP
 import KVRedisCommands
 import KVRequests
 import KVTelemetry
@@ -164,13 +165,16 @@ private func makeRESPServices(
     _ log: Logger
 ) -> [RESPService] {
     let clock = node.steadyClock
-    var settings = configuration.respSettings(security, buffers) { clock.wallMilliseconds }
+    var settings = configuration.respSettings(buffers) { clock.wallMilliseconds }
     settings.replies = node.replyBudget
+    var secure: RESPServer.Securing?
+    if configuration.tls.isOnRESP, let contexts = security.contexts { secure = { try contexts.secureClients($0) } }
     let makeServer = { settings in
         RESPServer(
             service: node,
             authenticator: security.authenticator,
             settings: settings,
+            secure: secure,
             metrics: metrics,
             logger: log
         )

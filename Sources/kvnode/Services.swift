@@ -3,7 +3,7 @@ import KVGRPC
 import KVHTTP
 import KVNode
 import KVPeer
-import KVRedisCommands
+import KVRESP
 import KVRequests
 import KVService
 import KVTelemetry

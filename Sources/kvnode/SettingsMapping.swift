@@ -122,12 +122,11 @@ extension NodeConfiguration {
     }
 
     func respSettings(
-        _ security: Security,
         _ buffers: ByteBudget,
         now: @escaping @Sendable () -> UInt64
     ) -> RESPSettings {
         var settings = RESPSettings(node: node.id, softwareVersion: ProductVersion.text, now: now)
-        if tls.isOnRESP, let contexts = security.contexts { settings.secure = { try contexts.secureClients($0) } }
+
         settings.buffers = buffers
         settings.outputBytesMax = min(settings.outputBytesMax, buffers.bytesMax)
         settings.unreadBytesMax = min(settings.unreadBytesMax, buffers.bytesMax / 4)

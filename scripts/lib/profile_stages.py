@@ -29,7 +29,7 @@ USER = [
     ("peer transport", r"^KVPeer |^KVReplication .*Outbox"),
     ("routing and forwarding", r"^KVNode |^KVReplication .*Prox(y|ied)"),
     ("Raft", r"^KVRaft |^KVReplication .*(GroupReplica|Proposals|PendingReads)"),
-    ("parsing and replying", r"^(KVRESP|KVAccess) "),
+    ("parsing and replying", r"^(KVRESP|KVRedisCommands|KVAccess) "),
     ("event loop", r"^NIOPosix |^NIOCore .*(Channel|EventLoop)|^KVPosix .*Thread"),
     ("generating load", r"^kvbench "),
 ]

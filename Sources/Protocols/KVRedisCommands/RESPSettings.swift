@@ -1,7 +1,6 @@
 package import KVBase
 import KVListening
 package import KVRequests
-package import NIOCore
 
 /// What a process takes of its machine.
 package struct ProcessUsage: Sendable {
@@ -57,7 +56,7 @@ package struct RESPSettings: Sendable {
     /// How many bytes one command may take: two greatest values and some.
     package var commandBytesMax = 2 * Limits.valueBytesMax + (1 << 20)
     /// How many bytes of a command may wait from a client who has not said who it is, where that is asked.
-    package var strangerBytesMax = 64 * 1024
+    package var unauthenticatedBytesMax = 64 * 1024
     /// How long a client may take to say who it is, where that is asked.
     package var authenticationTimeout: Duration = .seconds(10)
     /// How long a client may be without a command; zero for as long as it likes.
@@ -103,8 +102,7 @@ package struct RESPSettings: Sendable {
     package var lingerBytesMax = 32 << 20
     /// How long `stop` lets replies finish.
     package var stopDeadline: Duration = .seconds(5)
-    /// Puts TLS on a new connection; nil where clients speak in the clear.
-    package var secure: (@Sendable (any Channel) throws -> Void)?
+
     /// What the process takes, for INFO, which leaves out what it is not told.
     package var processUsage: (@Sendable () -> ProcessUsage)?
     /// The wall clock, in milliseconds since 1970.

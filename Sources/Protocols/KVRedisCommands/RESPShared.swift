@@ -1,11 +1,11 @@
-import KVAccess
+package import KVAccess
 import KVAdminModel
 import KVBase
-import KVRequests
-import KVService
-import KVTelemetry
-import Logging
-import NIOCore
+package import KVRequests
+package import KVService
+package import KVTelemetry
+package import Logging
+package import NIOCore
 import Synchronization
 
 /// A client as CLIENT LIST shows it.
@@ -29,27 +29,28 @@ final class ClientInfo: Sendable {
     /// When it connected, in milliseconds since 1970.
     let connectedAt: UInt64
     let names = Mutex(Names())
-    let standing: ClientStanding
+    let usage: ClientUsage
 
     init(id: UInt64, remoteAddress: String, localAddress: String, connectedAt: UInt64, commandCount: Int) {
         self.id = id
         self.remoteAddress = remoteAddress
         self.localAddress = localAddress
         self.connectedAt = connectedAt
-        standing = ClientStanding(commandCount: commandCount)
+        usage = ClientUsage(commandCount: commandCount)
     }
 }
 
 /// What all connections of a listener share.
-final class RESPShared: Sendable {
+package final class RESPShared: Sendable {
     struct Member: Sendable {
         var info: ClientInfo
-        var connection: RESPConnection?
+        var session: RedisSession?
     }
 
     private struct State {
         var members: [UInt64: Member] = [:]
         var lastID: UInt64 = 0
+        var loops: [ObjectIdentifier: LoopContext] = [:]
         var isStopping = false
         var whenEmpty: [@Sendable () -> Void] = []
         /// Where Cluster clients reach each node, as last heard.
@@ -61,9 +62,9 @@ final class RESPShared: Sendable {
     let service: any KeyValueService
     /// Who finds out whether clients are who they say; nil where nobody is asked.
     let authenticator: Authenticator?
-    let settings: RESPSettings
+    package let settings: RESPSettings
     let limits: RequestLimits
-    let logger: Logger
+    package let logger: Logger
     let table: CommandTable
     let slowLog: SlowLog
     /// How many clients may be connected at once: CONFIG SET maxclients changes it.
@@ -73,23 +74,23 @@ final class RESPShared: Sendable {
     let operations: [OperationMetrics]
     /// Whether operations are counted.
     let isCounting: Bool
-    let receivedBytes: Counter
+    package let receivedBytes: Counter
     let sentBytes: Counter
     let protocolErrors: Counter
     /// Clients that spoke HTTP.
     let foreignProtocols: Counter
     /// Connections that the system had nothing for.
-    let acceptFailures: Counter
-    let outputOverflows: Counter
+    package let acceptFailures: Counter
+    package let outputOverflows: Counter
     let inputOverflows: Counter
     /// Bytes of commands that did not run yet.
     let heldBytes: ByteBudget
     /// Bytes of replies that wait for clients who do not read.
-    let unreadBytes: ByteBudget
+    package let unreadBytes: ByteBudget
     /// The room for the unanswered commands of all clients; nil without a memory limit.
     let pipelineBytes: ByteBudget?
     /// Clients that were let go since they took too long, by why.
-    let patienceEnds: [String: Counter]
+    package let timeouts: [String: Counter]
     /// By the error's code.
     private let rejects: [ServiceError.Code: Counter]
     private let connectionGauge: Gauge
@@ -117,7 +118,7 @@ final class RESPShared: Sendable {
     let packing = PackingLimits()
     private let state = Mutex(State())
 
-    init(
+    package init(
         _ service: any KeyValueService,
         _ authenticator: Authenticator?,
         _ settings: RESPSettings,
@@ -156,7 +157,7 @@ final class RESPShared: Sendable {
         acceptFailures = registry.counter(.rejectedTotal, "resp", "accept")
         outputOverflows = registry.counter(.rejectedTotal, "resp", "output_bound")
         inputOverflows = registry.counter(.rejectedTotal, "resp", "input_bound")
-        patienceEnds = Dictionary(
+        timeouts = Dictionary(
             uniqueKeysWithValues: ["idle", "slow_command", "slow_reader"].map {
                 ($0, registry.counter(.rejectedTotal, "resp", $0))
             }
@@ -170,6 +171,7 @@ final class RESPShared: Sendable {
         blocked = BlockedClients(registry)
         connectionTotal = registry.counter(.connectionsTotal, "resp")
         connectionRejects = registry.counter(.rejectedTotal, "resp", "too_many_connections")
+        superviseListeners()
     }
 
     /// Counts a request that the service did not serve.
@@ -177,8 +179,36 @@ final class RESPShared: Sendable {
         if let error { rejects[error.code]?.add() }
     }
 
-    /// A new client, or nil where there are too many or the listener stops.
-    func admit(remoteAddress: String, localAddress: String) -> ClientInfo? {
+    /// Makes the session of a new client; returns nil if there are too many clients or the listener is stopping.
+    package func admit(on eventLoop: any EventLoop, remoteAddress: String, localAddress: String) -> RedisSession? {
+        register(remoteAddress: remoteAddress, localAddress: localAddress).map {
+            RedisSession(self, loop(of: eventLoop), $0)
+        }
+    }
+
+    /// A runner for the scripts that any node sends to this node's leaders; it never uses the event loop's thread.
+    package func makeScriptRunner(_ eventLoop: any EventLoop) -> any ProgramRunner { ScriptRunner(self, eventLoop) }
+
+    /// A runner for commands that arrive over another protocol; they count as clients of this listener.
+    package func makeCommandRunner(_ eventLoop: any EventLoop) -> any CommandRunner {
+        InProcessCommands(shared: self, eventLoop: eventLoop)
+    }
+
+    /// Cancels the script on the thread for long scripts, and waits until it has ended.
+    package func stopScripts() async { await oversight.busy.stop() }
+
+    package func refreshClusterMap() { service.status { [self] in note($0) } }
+
+    private func loop(of eventLoop: any EventLoop) -> LoopContext {
+        state.withLock { state in
+            if let known = state.loops[ObjectIdentifier(eventLoop)] { return known }
+            let made = LoopContext(eventLoop, self)
+            state.loops[ObjectIdentifier(eventLoop)] = made
+            return made
+        }
+    }
+
+    private func register(remoteAddress: String, localAddress: String) -> ClientInfo? {
         let info = state.withLock { state -> ClientInfo? in
             guard !state.isStopping, state.members.count < connectionsMax.load(ordering: .relaxed) else { return nil }
             state.lastID += 1
@@ -202,12 +232,12 @@ final class RESPShared: Sendable {
     }
 
     /// The client's connection, so that `stop` finds it.
-    func attach(_ connection: RESPConnection) {
+    func attach(_ session: RedisSession) {
         let isStopping = state.withLock { state in
-            state.members[connection.info.id]?.connection = connection
+            state.members[session.info.id]?.session = session
             return state.isStopping
         }
-        if isStopping { connection.loop.eventLoop.execute { connection.drain() } }
+        if isStopping { session.loop.eventLoop.execute { session.drain() } }
     }
 
     /// Forgets a client that is gone.
@@ -229,16 +259,16 @@ final class RESPShared: Sendable {
     }
 
     /// Changes how many clients may be connected at once.
-    var connectionsMaxChange: @Sendable (Int) -> Void {
+    package var connectionsMaxChange: @Sendable (Int) -> Void {
         { [self] count in connectionsMax.store(count, ordering: .relaxed) }
     }
 
     /// All connections by id.
-    var connections: [RESPConnection] {
-        state.withLock { $0.members.values.compactMap(\.connection).ordered { $0.info.id < $1.info.id } }
+    package var sessions: [RedisSession] {
+        state.withLock { $0.members.values.compactMap(\.session).ordered { $0.info.id < $1.info.id } }
     }
 
-    func connection(_ id: UInt64) -> RESPConnection? { state.withLock { $0.members[id]?.connection } }
+    func session(_ id: UInt64) -> RedisSession? { state.withLock { $0.members[id]?.session } }
 
     /// Remembers who leads, and where nodes are reached.
     @discardableResult
@@ -277,7 +307,7 @@ final class RESPShared: Sendable {
         service.status { [self] status in answer(note(status).ownSlots) }
     }
 
-    var clientCount: Int { state.withLock { $0.members.count } }
+    package var clientCount: Int { state.withLock { $0.members.count } }
 
     /// Whether there is a user of this name; who has not said who it is counts as `default`.
     func isUser(_ name: String) -> Bool { name == "default" || authenticator?.control.user(name) != nil }
@@ -297,16 +327,16 @@ final class RESPShared: Sendable {
 
     /// Admits nobody from now on.
     /// - Returns: the connections that are open.
-    func beginStop(whenEmpty: @escaping @Sendable () -> Void) -> [RESPConnection] {
-        let (connections, isEmpty) = state.withLock { state in
+    package func beginStop(whenEmpty: @escaping @Sendable () -> Void) -> [RedisSession] {
+        let (sessions, isEmpty) = state.withLock { state in
             state.isStopping = true
             if !state.members.isEmpty { state.whenEmpty.append(whenEmpty) }
-            return (state.members.values.compactMap(\.connection), state.members.isEmpty)
+            return (state.members.values.compactMap(\.session), state.members.isEmpty)
         }
         if isEmpty { whenEmpty() }
-        return connections
+        return sessions
     }
 
     /// Whether `beginStop` was called.
-    var isStopping: Bool { state.withLock { $0.isStopping } }
+    package var isStopping: Bool { state.withLock { $0.isStopping } }
 }

@@ -6,6 +6,7 @@ import Logging
 import NIOCore
 import NIOEmbedded
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 /// Whole client sessions, and configurations from all their sources.

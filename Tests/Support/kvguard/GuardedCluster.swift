@@ -1,5 +1,6 @@
 import KVBase
 import KVNode
+import KVRESP
 import KVRedisCommands
 import KVReplication
 import KVRequests

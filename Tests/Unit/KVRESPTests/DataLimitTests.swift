@@ -3,6 +3,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 /// The store holds more than the limit of 10 bytes.
@@ -28,7 +29,7 @@ final class DataLimitTests {
         let writes = harness.service.writeCount
         #expect(try client.ask(command).hasPrefix("-OOM command not allowed when used memory > 'maxmemory'."))
         #expect(harness.service.writeCount == writes)
-        #expect(try client.connection.shared.dataLimitRefusals.value == 1)
+        #expect(try client.connection.session.shared.dataLimitRefusals.value == 1)
     }
 
     @Test func `reads and removals go on, and writes resume after the next measurement`() throws {

@@ -117,7 +117,7 @@ import Testing
 
     @Test(arguments: [
         ["MULTI", "DBSIZE", "GET a"], ["MULTI", "GET a", "INFO"], ["MULTI", "DBSIZE", "FLUSHDB"],
-        ["WATCH a", "MULTI", "FLUSHDB"], ["MULTI"] + Array(repeating: "DBSIZE", count: RESPConnection.surveysMax + 1),
+        ["WATCH a", "MULTI", "FLUSHDB"], ["MULTI"] + Array(repeating: "DBSIZE", count: Transaction.surveysMax + 1),
     ])
     func `anything that could not be atomic is refused`(lines: [String]) throws {
         let harness = try RESPHarness()

@@ -6,6 +6,7 @@ import NIOEmbedded
 import Synchronization
 import Testing
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 @Suite struct `libraries of functions` {
@@ -49,7 +50,7 @@ import Testing
         let (harness, other) = (try loaded(), try RESPHarness())
         _ = try other.call("FUNCTION", "LOAD", Self.library("elsewhere", "calls", returning: 9))
         let connection = try other.channel.pipeline.syncOperations.handler(type: RESPConnection.self)
-        store(try connection.shared.functions.withLock { $0.catalog }.encoded(), in: harness)
+        store(try connection.session.shared.functions.withLock { $0.catalog }.encoded(), in: harness)
         #expect(try harness.call("FCALL", "calls", "0") == ":9\r\n")
         #expect(try harness.call("FCALL", "add", "0") == "-ERR Function not found\r\n")
     }

@@ -9,6 +9,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 private struct NoHasher: PasswordHashing {

@@ -3,6 +3,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 @Suite struct `CLIENT PAUSE and REPLY` {
@@ -114,7 +115,9 @@ import Testing
     @Test func `a monitor that falls behind is disconnected`() throws {
         let connection = try harness.channel.pipeline.syncOperations.handler(type: RESPConnection.self)
         let line = [UInt8](repeating: 0x2b, count: 1 << 20)
-        for _ in 0..<(Monitors.backlogBytesMax / line.count + 2) { connection.shared.oversight.monitors.send(line) }
+        for _ in 0..<(Monitors.backlogBytesMax / line.count + 2) {
+            connection.session.shared.oversight.monitors.send(line)
+        }
         #expect(try harness.received() == "")
         #expect(!harness.channel.isActive)
         #expect(try harness.pipeline("INFO clients", on: other).contains("monitors:0"))

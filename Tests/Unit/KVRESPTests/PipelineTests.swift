@@ -4,6 +4,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 @Suite struct PipelineTests {
@@ -54,10 +55,12 @@ import Testing
         let ranges = [(0, 4), (4, 1), (5, 1), (6, 1), (7, 1)].map { ArgumentRange(offset: $0.0, count: $0.1) }
         try Array("mseta1b2".utf8).withUnsafeBytes { bytes in
             try ranges.withUnsafeBufferPointer { ranges in
-                try connection.setMany(Arguments(base: #require(bytes.baseAddress), ranges: ranges))
+                try StringCommands(session: connection.session).setMany(
+                    Arguments(base: #require(bytes.baseAddress), ranges: ranges)
+                )
             }
         }
-        #expect(connection.batch.items.map(\.joinsPrevious) == [false, true])
+        #expect(connection.session.pipeline.batch.items.map(\.joinsPrevious) == [false, true])
     }
 
     @Test func `a read waits for the writes of an earlier burst, and a write for its reads`() throws {

@@ -7,6 +7,7 @@ import Logging
 import NIOCore
 import NIOEmbedded
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 /// A server with one client on a channel without a socket.

@@ -5,6 +5,7 @@ import NIOEmbedded
 import Synchronization
 import Testing
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 /// Runs a script with keys and arguments and returns the answer.
@@ -19,7 +20,7 @@ func eval(
 
 private func isLong(_ harness: RESPHarness, _ script: String) throws -> Bool {
     let connection = try harness.channel.pipeline.syncOperations.handler(type: RESPConnection.self)
-    return try connection.shared.scripts.compile(Array(script.utf8)).isLong.load(ordering: .relaxed)
+    return try connection.session.shared.scripts.compile(Array(script.utf8)).isLong.load(ordering: .relaxed)
 }
 
 /// Takes replies that nobody asks for.

@@ -7,6 +7,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 @Suite struct SocketTests {

@@ -53,6 +53,16 @@ import Testing
         #expect(core.isSuperset(of: ["KVRaft", "KVStorage"]))
     }
 
+    @Test func `the Redis commands name no channel or socket`() throws {
+        let module = try #require(Manifest.shared.get().modules.first { $0.name == "KVRedisCommands" })
+        #expect(try imported(by: module).filter { $0.hasPrefix("NIO") || $0 == "KVRESP" } == ["NIOCore"])
+        let files = try SourceTree.swiftFiles(in: module.path)
+        let code = files.flatMap(\.lines).filter { !$0.drop(while: \.isWhitespace).hasPrefix("//") }
+        let words = Set(code.flatMap { $0.split { !$0.isLetter } })
+        // `SocketTurns` only schedules the tasks of an event loop.
+        #expect(words.filter { ($0.hasPrefix("Channel") || $0.hasPrefix("Socket")) && $0 != "SocketTurns" } == [])
+    }
+
     private func imported(by module: Manifest.Target) throws -> Set<String> {
         let files = try SourceTree.swiftFiles(in: module.path).filter { !$0.isGenerated }
         return Set(files.flatMap { $0.lines.compactMap(ImportScanner.module) })

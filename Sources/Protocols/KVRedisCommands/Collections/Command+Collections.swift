@@ -12,8 +12,12 @@ extension Command {
         if command.isQuick { flags.insert(.fast) } else if !command.isWrite { flags.insert(.mayBeLong) }
         if command.keyLayout == .radius { flags.formUnion([.mayOnlyRead, .mayBeLong]) }
         self.init(name ?? command.name, command.arity, flags, keys: CommandKeys(of: command), summary) {
-            (client, arguments) throws(RESPError) in
-            try client.send(command.readOnlyForm(count: arguments.count - 1) { arguments[$0 + 1] }, arguments, shape)
+            (session, arguments) throws(RESPError) in
+            try CollectionCommands(session: session).send(
+                command.readOnlyForm(count: arguments.count - 1) { arguments[$0 + 1] },
+                arguments,
+                shape
+            )
         }
     }
 }
@@ -36,17 +40,8 @@ extension CommandKeys {
     }
 }
 
-extension RESPConnection {
-    /// Throws unless arguments of these sizes fit into a log entry.
-    func requireFit(_ sizes: some Sequence<Int>) throws(RESPError) {
-        guard Self.encodedSize(sizes) <= Limits.valueBytesMax else {
-            throw .line("ERR the command has over \(Limits.valueBytesMax) bytes of arguments: split it into several")
-        }
-    }
-
-    private static func encodedSize(_ sizes: some Sequence<Int>) -> Int {
-        sizes.reduce(0) { $0 + $1 + varintSize(UInt64($1)) }
-    }
+struct CollectionCommands: CommandHandlers {
+    let session: RedisSession
 
     fileprivate func send(_ command: CollectionCommand, _ arguments: Arguments, _ shape: ReplyShape) throws(RESPError) {
         let spans = try checkKeys(of: command, arguments)
@@ -59,14 +54,13 @@ extension RESPConnection {
             seed: command.needsSeed ? .random(in: .min ... .max) : 0,
             packedElementsMax: shared.packing.elementsMax(for: command)
         ) { arguments[$0 + 1] }
-        if capture == nil, command.changesNothing(count: arguments.count - 1, { arguments[$0 + 1] }) {
-            pending[tag >> 20].isLoggedRead = true
+        if command.changesNothing(count: arguments.count - 1, { arguments[$0 + 1] }) {
+            session.destination.markLoggedRead(tag)
         }
         if spans {
-            spanSlots()
-        } else if !sendLastIfLong(), capture == nil, !command.isWrite, !command.isQuick {
-            longReplies.commandCount += 1
-            pending[tag >> 20].source = (batch.items[batch.items.count - 1].slot, consistency)
+            session.destination.spanSlots()
+        } else if !session.destination.sendLastIfLong(), !command.isWrite, !command.isQuick {
+            session.destination.allowLongReply(tag)
         }
     }
 

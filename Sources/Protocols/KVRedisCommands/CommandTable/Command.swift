@@ -32,7 +32,7 @@ struct Command: Sendable {
     }
 
     /// Parses the arguments, then either replies or adds requests to the connection's batch.
-    typealias Handler = @Sendable (RESPConnection, Arguments) throws(RESPError) -> Void
+    typealias Handler = @Sendable (RedisSession, Arguments) throws(RESPError) -> Void
 
     /// In lower case.
     let name: String
@@ -47,6 +47,8 @@ struct Command: Sendable {
     let subcommands: [Subcommand]
     let summary: String
     let handler: Handler
+    /// Runs instead of `handler` inside a transaction or a script; the same handler unless `nested` was called.
+    private(set) var nestedHandler: Handler
     /// The group's name in COMMAND DOCS.
     private(set) var group = ""
     /// Why `redis.call` refuses the command, or nil if scripts may call it.
@@ -72,6 +74,17 @@ struct Command: Sendable {
         self.subcommands = subcommands
         self.summary = summary
         self.handler = handler
+        nestedHandler = handler
+    }
+
+    /// A copy with a separate handler for transactions and scripts.
+    ///
+    /// A nested command cannot wait, and may act outside the store only after the commit. Commands that only add
+    /// requests or reply immediately need no separate handler.
+    func nested(_ handler: @escaping Handler) -> Command {
+        var command = self
+        command.nestedHandler = handler
+        return command
     }
 
     /// A copy that has the defaults of its group.

@@ -57,3 +57,49 @@ struct CommandKeys: Sendable {
         return options.contains { arguments.matches($0, readingOption) } ? [.readAndUpdate] : uses
     }
 }
+
+extension Command {
+    /// The positions of a command's keys among its arguments.
+    func keyIndices(in arguments: Arguments) throws(RESPError) -> [Int] {
+        if flags.contains(.script) {
+            guard accepts(argumentCount: arguments.count) else { throw .badCount }
+            let count = try arguments.scriptKeyCount()
+            guard count > 0 else { throw .keyless }
+            return Array(3..<(3 + count))
+        }
+        if !subcommands.isEmpty, arguments.count > 1 {
+            guard let found = subcommand(arguments[1]) else { throw .line("ERR Invalid command specified") }
+            guard found.accepts(argumentCount: arguments.count) else { throw .badCount }
+            guard found.keys.first > 0 else { throw .keyless }
+            return [found.keys.first]
+        }
+        if let movable = keys.movable {
+            guard accepts(argumentCount: arguments.count) else { throw .badCount }
+            let first = 1 + keys.movableOffset
+            let indices = movable.keyIndices(count: arguments.count - first) { arguments[$0 + first] }
+            guard !indices.isEmpty else { throw .line("ERR Invalid arguments specified for command") }
+            return indices.map { $0 + first }
+        }
+        guard keys.first > 0 else { throw .keyless }
+        guard accepts(argumentCount: arguments.count) else { throw .badCount }
+        let last = keys.last < 0 ? arguments.count + keys.last : keys.last
+        return Array(stride(from: keys.first, through: last, by: keys.step))
+    }
+}
+
+extension Arguments {
+    /// The number of keys that follow the second argument.
+    func scriptKeyCount() throws(RESPError) -> Int {
+        let count = try self.integer(2)
+        guard count <= self.count - 3 else {
+            throw .line("ERR Number of keys can't be greater than number of args")
+        }
+        guard count >= 0 else { throw .line("ERR Number of keys can't be negative") }
+        return Int(count)
+    }
+}
+
+extension RESPError {
+    fileprivate static let badCount = RESPError.line("ERR Invalid number of arguments specified for command")
+    fileprivate static let keyless = RESPError.line("ERR The command has no key arguments")
+}

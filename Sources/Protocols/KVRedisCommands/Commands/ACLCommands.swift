@@ -12,8 +12,8 @@ extension CommandGroup {
 
 private let entries: [Command] = [
     Command("acl", -2, [.loading], subcommands: subcommands, "Shows users and their permissions.") {
-        (client, arguments) throws(RESPError) in
-        try client.acl(arguments)
+        (session, arguments) throws(RESPError) in
+        try ACLCommands(session: session).acl(arguments)
     }
 ]
 
@@ -50,7 +50,9 @@ private let refusals: [RefusedCommands] = [
 
 // MARK: Handlers
 
-extension RESPConnection {
+struct ACLCommands: CommandHandlers {
+    let session: RedisSession
+
     fileprivate func acl(_ arguments: Arguments) throws(RESPError) {
         if isHelp(arguments) { return }
         if arguments.matches(1, "WHOAMI") { return reply { [name = service.name] output, _ in output.writeBulk(name) } }
@@ -101,7 +103,7 @@ extension RESPConnection {
         guard arguments.count <= 3 else { throw .syntax }
         if arguments.count == 3, arguments.matches(2, "RESET") {
             shared.oversight.denials.removeAll()
-            audit(action: "ACL LOG RESET")
+            session.auditor.audit(action: "ACL LOG RESET")
             return replyOK()
         }
         let entries = shared.oversight.denials.latest(arguments.count == 3 ? max(0, Int(try arguments.integer(2))) : 10)
@@ -153,18 +155,16 @@ extension RESPConnection {
 
     private func mayUseKeys(_ index: Int, _ arguments: Arguments, as principal: Principal) -> Bool {
         let command = shared.table.commands[index]
-        guard let keys = try? keyIndices(command, arguments) else { return true }
-        // This connection has no channel, and its batch is never submitted.
-        let info = ClientInfo(id: 0, remoteAddress: "", localAddress: "", connectedAt: 0, commandCount: 0)
-        let trial = RESPConnection(shared, loop, info)
-        trial.service.begin(as: principal)
+        guard let keys = try? command.keyIndices(in: arguments) else { return true }
+        // The batch of this session is never submitted.
+        let trial = RedisSession(detachedFrom: shared, loop, user: principal)
         guard command.flags.isDisjoint(with: [.script, .transaction, .alone]) else {
             return keys.allSatisfy { trial.service.mayUse(arguments[$0]) }
         }
         let capture = Capture()
         capture.isSingle = true
-        trial.run(index, arguments, capture)
+        trial.destination.run(index, arguments, capture)
         let isRefused = capture.parts.contains { $0.answer?.readableBytesView.starts(with: "-NOPERM".utf8) ?? false }
-        return !isRefused && trial.service.mayDo(trial.batch)
+        return !isRefused && trial.service.mayDo(trial.pipeline.batch)
     }
 }

@@ -13,22 +13,21 @@ private let listEntries: [Command] = [
     popping("blpop", .lmpop, "LEFT", "Pops the first element of the first list that has one, or waits for one."),
     popping("brpop", .lmpop, "RIGHT", "Pops the last element of the first list that has one, or waits for one."),
     poppingSeveral("blmpop", .lmpop, "Pops elements from the first list that has any, or waits for one."),
-    Command(
+    blocking(
         "blmove",
         6,
-        flags,
         keys: .firstTwo(.readAndDelete, .insert),
         "Moves an element between lists, or waits for one."
     ) {
-        (client, arguments) throws(RESPError) in
+        (commands, arguments) throws(RESPError) in
         guard [3, 4].allSatisfy({ arguments.matches($0, "LEFT") || arguments.matches($0, "RIGHT") }) else {
             throw .syntax
         }
-        try client.move(arguments, ends: [Array(arguments[3]), Array(arguments[4])])
+        try commands.move(arguments, ends: [Array(arguments[3]), Array(arguments[4])])
     },
-    Command("brpoplpush", 4, flags, keys: .firstTwo(.readAndDelete, .insert), "Is BLMOVE with RIGHT and LEFT.") {
-        (client, arguments) throws(RESPError) in
-        try client.move(arguments, ends: [Array("RIGHT".utf8), Array("LEFT".utf8)])
+    blocking("brpoplpush", 4, keys: .firstTwo(.readAndDelete, .insert), "Is BLMOVE with RIGHT and LEFT.") {
+        (commands, arguments) throws(RESPError) in
+        try commands.move(arguments, ends: [Array("RIGHT".utf8), Array("LEFT".utf8)])
     },
 ]
 
@@ -48,21 +47,33 @@ private let sortedSetEntries: [Command] = [
     poppingSeveral("bzmpop", .zmpop, "Pops members from the first sorted set that has any, or waits for one."),
 ]
 
-private let flags: Command.Flags = [.write, .blocking]
+private func blocking(
+    _ name: String,
+    _ arity: Int,
+    keys: CommandKeys,
+    _ summary: String,
+    _ run: @escaping @Sendable (BlockingCommands, Arguments) throws(RESPError) -> Void
+) -> Command {
+    Command(name, arity, [.write, .blocking], keys: keys, summary) { (session, arguments) throws(RESPError) in
+        try run(BlockingCommands(session: session, mayWait: true), arguments)
+    }.nested { (session, arguments) throws(RESPError) in
+        try run(BlockingCommands(session: session, mayWait: false), arguments)
+    }
+}
 
 /// `name key… timeout`.
 private func popping(_ name: String, _ command: CollectionCommand, _ end: String, _ summary: String) -> Command {
-    Command(name, -3, flags, keys: CommandKeys(first: 1, last: -2, step: 1, uses: [.readAndDelete]), summary) {
-        (client, arguments) throws(RESPError) in
+    blocking(name, -3, keys: CommandKeys(first: 1, last: -2, step: 1, uses: [.readAndDelete]), summary) {
+        (commands, arguments) throws(RESPError) in
         let last = arguments.count - 1
-        try client.pop(command, arguments, keys: 1..<last, options: [Array(end.utf8)], timeout: last, writeFlat)
+        try commands.pop(command, arguments, keys: 1..<last, options: [Array(end.utf8)], timeout: last, writeFlat)
     }
 }
 
 /// `name timeout count key… end [COUNT n]`.
 private func poppingSeveral(_ name: String, _ command: CollectionCommand, _ summary: String) -> Command {
     let keys = CommandKeys(first: 0, last: 0, step: 0, uses: [.readAndDelete], movable: command, movableOffset: 1)
-    return Command(name, -5, flags, keys: keys, summary) { (client, arguments) throws(RESPError) in
+    return blocking(name, -5, keys: keys, summary) { (commands, arguments) throws(RESPError) in
         guard let count = decimal(arguments[2]), count > 0 else { throw .line("ERR numkeys should be greater than 0") }
         guard count < arguments.count - 3 else { throw .syntax }
         let end = 3 + Int(count)
@@ -74,12 +85,12 @@ private func poppingSeveral(_ name: String, _ command: CollectionCommand, _ summ
             guard end + 3 == arguments.count else { throw .syntax }
         }
         let options = (end..<arguments.count).map { Array(arguments[$0]) }
-        try client.pop(command, arguments, keys: 3..<end, options: options, timeout: 1, RESPConnection.writeAsResult)
+        try commands.pop(command, arguments, keys: 3..<end, options: options, timeout: 1, Blocking.writeAsResult)
     }
 }
 
 /// Writes the reply of LMPOP or ZMPOP for one element as a flat array: key, element, and score if there is one.
-private let writeFlat: RESPConnection.ElementWriter = { reply, output, isRESP3 in
+private let writeFlat: Blocking.ElementWriter = { reply, output, isRESP3 in
     guard let parts = (try? CollectionResult(reply))?.values, parts.count == 2, let element = parts[1].values?.first
     else {
         return output.writeNullArray(isRESP3: isRESP3)
@@ -90,36 +101,40 @@ private let writeFlat: RESPConnection.ElementWriter = { reply, output, isRESP3 i
     for value in values {
         (value.bytes ?? []).withUnsafeBytes { tokens.append(token: value.score.map { .score($0) } ?? .bytes($0)) }
     }
-    RESPConnection.writeAsResult(OwnedReply(.result, value: tokens), &output, isRESP3)
+    Blocking.writeAsResult(OwnedReply(.result, value: tokens), &output, isRESP3)
 }
 
-extension RESPConnection {
+struct BlockingCommands: CommandHandlers {
+    let session: RedisSession
+    /// False inside a transaction or a script.
+    let mayWait: Bool
+
     fileprivate func pop(
         _ command: CollectionCommand,
         _ arguments: Arguments,
         keys indices: Range<Int>,
         options: [[UInt8]],
         timeout: Int,
-        _ write: @escaping ElementWriter
+        _ write: @escaping Blocking.ElementWriter
     ) throws(RESPError) {
         let milliseconds = try self.timeout(arguments, timeout)
-        let (keys, spans) = try blockingKeys(arguments, indices)
+        let (keys, spans) = try session.blocking.blockingKeys(arguments, indices)
         func words(_ keys: [[UInt8]]) -> [[UInt8]] { [Array(String(keys.count).utf8)] + keys + options }
-        guard capture == nil else { return runWithoutWaiting(command, words(keys), spans: spans, write) }
+        guard mayWait else { return runWithoutWaiting(command, words(keys), spans: spans, write) }
         let sources = keys.map { key in
             var batch = RequestBatch()
-            add(command == .lmpop ? .llen : .zcard, [key], to: &batch)
-            add(command, words([key]), to: &batch)
+            session.blocking.addRequest(command == .lmpop ? .llen : .zcard, [key], to: &batch)
+            session.blocking.addRequest(command, words([key]), to: &batch)
             return BlockingRequest.Source(key: key, batch)
         }
-        beginBlocking { [unowned self] in wait($0, for: sources, milliseconds: milliseconds, write) }
+        session.blocking.begin { session.blocking.wait($0, for: sources, milliseconds: milliseconds, write) }
     }
 
     /// BLMOVE and BRPOPLPUSH.
     fileprivate func move(_ arguments: Arguments, ends: [[UInt8]]) throws(RESPError) {
         let milliseconds = try timeout(arguments, arguments.count - 1)
-        let (keys, spans) = try blockingKeys(arguments, 1...2)
-        guard capture == nil else { return runWithoutWaiting(.lmove, keys + ends, spans: spans, Self.writeAsResult) }
+        let (keys, spans) = try session.blocking.blockingKeys(arguments, 1...2)
+        guard mayWait else { return runWithoutWaiting(.lmove, keys + ends, spans: spans, Blocking.writeAsResult) }
         // The leader would compare the groups only once the source has an element.
         if spans, var group = TransactionGroup(service.shardLayout, watching: WatchedKeys()) {
             for key in keys {
@@ -127,22 +142,24 @@ extension RESPConnection {
             }
         }
         var batch = RequestBatch()
-        add(.llen, [keys[0]], to: &batch)
-        add(.lmove, keys + ends, to: &batch, spans: spans)
+        session.blocking.addRequest(.llen, [keys[0]], to: &batch)
+        session.blocking.addRequest(.lmove, keys + ends, to: &batch, spans: spans)
         let source = BlockingRequest.Source(key: keys[0], batch)
-        beginBlocking { [unowned self] in wait($0, for: [source], milliseconds: milliseconds, Self.writeAsResult) }
+        session.blocking.begin {
+            session.blocking.wait($0, for: [source], milliseconds: milliseconds, Blocking.writeAsResult)
+        }
     }
 
     private func runWithoutWaiting(
         _ command: CollectionCommand,
         _ words: [[UInt8]],
         spans: Bool,
-        _ write: @escaping ElementWriter
+        _ write: @escaping Blocking.ElementWriter
     ) {
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.convert = write
         let tag = expect(.converted, .write, detail)
-        add(command, words, to: &batch, spans: spans, tag: tag)
+        session.blocking.addRequest(command, words, to: &batch, spans: spans, tag: tag)
     }
 
     /// Reads seconds with a fraction as milliseconds; 0 waits without a limit.

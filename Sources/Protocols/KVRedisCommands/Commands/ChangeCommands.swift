@@ -21,8 +21,8 @@ extension CommandGroup {
 
 private let entries: [Command] = [
     Command("kv.changes", -2, [.readOnly, .blocking, .alone], "Reads the changes after a position, or waits for one.") {
-        (client, arguments) throws(RESPError) in
-        client.readChanges(try ChangesRequest(arguments, in: client.database))
+        (session, arguments) throws(RESPError) in
+        ChangeCommands(session: session).readChanges(try ChangesRequest(arguments, in: session.database))
     }
 ]
 
@@ -72,7 +72,9 @@ private struct ChangesRequest {
 
 // MARK: Handlers
 
-extension RESPConnection {
+struct ChangeCommands: CommandHandlers {
+    let session: RedisSession
+
     fileprivate func readChanges(_ request: ChangesRequest) {
         let eventLoop = loop.eventLoop
         let timer = ChangeFollower.Timer(
@@ -81,14 +83,12 @@ extension RESPConnection {
         )
         let follower = ChangeFollower(service, request.query, timer: timer)
         let waits = request.waitMilliseconds != 0
-        beginBlocking { [unowned self] sequence in
-            if inputHasEnded { interruptBlocking(Self.inputEndedLine) }
-            if blocking.isInterrupted { follower.stop() }
-            blocking.follower = follower
-            if waits { noteBlocked(true) }
-            follower.poll(waitMilliseconds: request.waitMilliseconds) { [self] result in
-                eventLoop.execute { [self] in
-                    if waits { noteBlocked(false) }
+        session.blocking.begin { sequence in
+            session.blocking.follow(follower)
+            if waits { session.blocking.noteBlocked(true) }
+            follower.poll(waitMilliseconds: request.waitMilliseconds) { result in
+                eventLoop.execute {
+                    if waits { session.blocking.noteBlocked(false) }
                     answer(sequence, with: result, hasWaited: waits)
                 }
             }
@@ -96,14 +96,16 @@ extension RESPConnection {
     }
 
     private func answer(_ sequence: UInt64, with result: Result<ChangePage, ChangeFailure>, hasWaited: Bool) {
-        blocking.follower = nil
-        leaveBlocking(sequence)
+        session.blocking.leave(sequence)
         switch result {
         case .failure(let failure):
-            guard let oldest = failure.oldest else { return failWait(sequence, failure.error) }
-            failWait(sequence, ServiceError(failure.error.code, "\(oldest.text) \(failure.error.message)"))
+            guard let oldest = failure.oldest else { return session.blocking.failWait(sequence, failure.error) }
+            session.blocking.failWait(
+                sequence,
+                ServiceError(failure.error.code, "\(oldest.text) \(failure.error.message)")
+            )
         case .success(let page):
-            if hasWaited, page.events.isEmpty, let line = blocking.errorLine {
+            if hasWaited, page.events.isEmpty, let line = session.blocking.interruptionLine {
                 finish(sequence, .failed) { output, _ in output.writeError(line) }
             } else {
                 finish(sequence) { $0.write(page, isRESP3: $1) }

@@ -11,8 +11,8 @@ extension CommandGroup {
 private let entries: [Command] = [
     Command("cluster", -2, [.loading, .alone], subcommands: clusterSubcommands, "Shows which nodes serve which slots.")
     {
-        (client, arguments) throws(RESPError) in
-        try client.cluster(arguments)
+        (session, arguments) throws(RESPError) in
+        try ClusterCommands(session: session).cluster(arguments)
     },
     Command(
         "readonly",
@@ -20,16 +20,16 @@ private let entries: [Command] = [
         [.fast, .loading],
         categories: [.connection],
         "Allows stale reads from the nearest replica."
-    ) { (client, _) throws(RESPError) in
-        client.setStaleReads(true)
+    ) { (session, _) throws(RESPError) in
+        ClusterCommands(session: session).setStaleReads(true)
     },
     Command("readwrite", 1, [.fast, .loading], categories: [.connection], "Makes reads linearizable again.") {
-        (client, _) throws(RESPError) in
-        client.setStaleReads(false)
+        (session, _) throws(RESPError) in
+        ClusterCommands(session: session).setStaleReads(false)
     },
     Command("asking", 1, [.fast, .loading], categories: [.connection], "Does nothing: no shard is ever half moved.") {
-        (client, arguments) throws(RESPError) in
-        try client.asking(arguments)
+        (session, arguments) throws(RESPError) in
+        try ClusterCommands(session: session).asking(arguments)
     },
 ]
 
@@ -70,7 +70,9 @@ private let refusals: [RefusedCommands] = [
 
 // MARK: Handlers
 
-extension RESPConnection {
+struct ClusterCommands: CommandHandlers {
+    let session: RedisSession
+
     fileprivate func cluster(_ arguments: Arguments) throws(RESPError) {
         if isHelp(arguments) { return }
         if arguments.matches(1, "KEYSLOT") {
@@ -106,19 +108,19 @@ extension RESPConnection {
 
     private func answer(_ write: @escaping @Sendable (inout ByteBuffer, ClusterMap, Bool) -> Void) {
         let sequence = expectCustom()
-        shared.findMap(on: loop.eventLoop) { [self] map in
+        shared.findMap(on: loop.eventLoop) { map in
             finish(sequence) { output, isRESP3 in write(&output, map, isRESP3) }
         }
     }
 
     /// Scans the slot's whole shard, because keys are not stored by slot.
     private func keysInSlot(_ slot: Slot, limit: Int?) throws(RESPError) {
-        let collector = SlotCollector(connection: self, sequence: expectCustom(.read), slot: slot, limit: limit)
+        let collector = SlotCollector(session: session, sequence: expectCustom(.read), slot: slot, limit: limit)
         collector.readPage(from: [])
     }
 
     fileprivate func setStaleReads(_ isStale: Bool) {
-        consistency = isStale ? .stale : .linearizable
+        session.consistency = isStale ? .stale : .linearizable
         info.names.withLock { $0.isReadOnly = isStale }
         replyOK()
     }

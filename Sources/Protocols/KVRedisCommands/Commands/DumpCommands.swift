@@ -16,8 +16,8 @@ private let entries: [Command] = [
         keys: .first(.read),
         "Returns a value in Redis's serialization format."
     ) {
-        (client, arguments) throws(RESPError) in
-        try client.dump(arguments)
+        (session, arguments) throws(RESPError) in
+        try DumpCommands(session: session).dump(arguments)
     },
     restoreCommand("restore", "Creates a key from the result of DUMP."),
     restoreCommand("restore-asking", "Works like RESTORE; a Redis Cluster sends it for MIGRATE."),
@@ -25,8 +25,8 @@ private let entries: [Command] = [
 
 private func restoreCommand(_ name: String, _ summary: String) -> Command {
     Command(name, -4, [.write, .mayOnlyRead], keys: .first(.overwrite), categories: [.keyspace, .dangerous], summary) {
-        (client, arguments) throws(RESPError) in
-        try client.restore(arguments)
+        (session, arguments) throws(RESPError) in
+        try DumpCommands(session: session).restore(arguments)
     }
 }
 
@@ -63,7 +63,9 @@ private struct RestoreOptions {
 
 // MARK: Handlers
 
-extension RESPConnection {
+struct DumpCommands: CommandHandlers {
+    let session: RedisSession
+
     fileprivate func dump(_ arguments: Arguments) throws(RESPError) {
         let key = Array(try key(arguments, 1))
         let detail = Aggregate(parts: 1, keepsValues: false)
@@ -106,7 +108,7 @@ extension RESPConnection {
             }
         }
         batch.collection(load.command, load.arguments(key: Array(key)), tag: expect(.converted, .write, detail))
-        sendLastIfLong()
+        session.destination.sendLastIfLong()
     }
 
     private func restoredExpiry(_ arguments: Arguments, _ options: RestoreOptions) throws(RESPError) -> Expiry {

@@ -10,12 +10,12 @@ extension CommandGroup {
 
 private let entries: [Command] = [
     Command("del", -2, [.write], keys: .all(.delete), routing: .multiShard(.sum), "Removes keys.") {
-        (client, arguments) throws(RESPError) in
-        try client.delete(arguments)
+        (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).delete(arguments)
     },
     Command("unlink", -2, [.write, .fast], keys: .all(.delete), routing: .multiShard(.sum), "Removes keys.") {
-        (client, arguments) throws(RESPError) in
-        try client.delete(arguments)
+        (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).delete(arguments)
     },
     Command(
         "exists",
@@ -24,8 +24,8 @@ private let entries: [Command] = [
         keys: .all(.inspect),
         routing: .multiShard(.sum),
         "Counts which of the keys exist."
-    ) { (client, arguments) throws(RESPError) in
-        try client.exists(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).exists(arguments)
     },
     Command(
         "touch",
@@ -34,20 +34,20 @@ private let entries: [Command] = [
         keys: .all(.inspect),
         routing: .multiShard(.sum),
         "Counts which of the keys exist."
-    ) { (client, arguments) throws(RESPError) in
-        try client.exists(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).exists(arguments)
     },
     Command("type", 2, [.readOnly, .fast], keys: .first(.inspect), "Returns the type of a value, or none.") {
-        (client, arguments) throws(RESPError) in
-        try client.head(arguments, .type)
+        (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).head(arguments, .type)
     },
     Command("ttl", 2, [.readOnly, .fast], keys: .first(.read), "Returns the seconds until a key expires.") {
-        (client, arguments) throws(RESPError) in
-        try client.head(arguments, .secondsToLive)
+        (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).head(arguments, .secondsToLive)
     },
     Command("pttl", 2, [.readOnly, .fast], keys: .first(.read), "Returns the milliseconds until a key expires.") {
-        (client, arguments) throws(RESPError) in
-        try client.head(arguments, .millisecondsToLive)
+        (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).head(arguments, .millisecondsToLive)
     },
     Command(
         "expiretime",
@@ -55,8 +55,8 @@ private let entries: [Command] = [
         [.readOnly, .fast],
         keys: .first(.read),
         "Returns when a key expires in seconds since 1970."
-    ) { (client, arguments) throws(RESPError) in
-        try client.head(arguments, .expiryInSeconds)
+    ) { (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).head(arguments, .expiryInSeconds)
     },
     Command(
         "pexpiretime",
@@ -64,24 +64,29 @@ private let entries: [Command] = [
         [.readOnly, .fast],
         keys: .first(.read),
         "Returns when a key expires in milliseconds since 1970."
-    ) { (client, arguments) throws(RESPError) in
-        try client.head(arguments, .expiryInMilliseconds)
+    ) { (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).head(arguments, .expiryInMilliseconds)
     },
     Command("persist", 2, [.write, .fast], keys: .first(.update), "Removes a key's expiry.") {
-        (client, arguments) throws(RESPError) in
-        try client.persist(arguments)
+        (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).persist(arguments)
     },
     Command("expire", -3, [.write, .fast], keys: .first(.update), "Sets a key's time to live in seconds.") {
-        (client, arguments) throws(RESPError) in
-        try client.expire(arguments, "expire", millisecondsPerUnit: 1_000, isAbsolute: false)
+        (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).expire(arguments, "expire", millisecondsPerUnit: 1_000, isAbsolute: false)
     },
     Command("pexpire", -3, [.write, .fast], keys: .first(.update), "Sets a key's time to live in milliseconds.") {
-        (client, arguments) throws(RESPError) in
-        try client.expire(arguments, "pexpire", millisecondsPerUnit: 1, isAbsolute: false)
+        (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).expire(arguments, "pexpire", millisecondsPerUnit: 1, isAbsolute: false)
     },
     Command("expireat", -3, [.write, .fast], keys: .first(.update), "Sets a key's expiry as Unix time in seconds.") {
-        (client, arguments) throws(RESPError) in
-        try client.expire(arguments, "expireat", millisecondsPerUnit: 1_000, isAbsolute: true)
+        (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).expire(
+            arguments,
+            "expireat",
+            millisecondsPerUnit: 1_000,
+            isAbsolute: true
+        )
     },
     Command(
         "pexpireat",
@@ -90,8 +95,8 @@ private let entries: [Command] = [
         keys: .first(.update),
         "Sets a key's expiry as Unix time in milliseconds."
     ) {
-        (client, arguments) throws(RESPError) in
-        try client.expire(arguments, "pexpireat", millisecondsPerUnit: 1, isAbsolute: true)
+        (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).expire(arguments, "pexpireat", millisecondsPerUnit: 1, isAbsolute: true)
     },
     Command(
         "rename",
@@ -99,8 +104,8 @@ private let entries: [Command] = [
         [.write],
         keys: .firstTwo(.readAndDelete, .overwrite),
         "Renames a key."
-    ) { (client, arguments) throws(RESPError) in
-        try client.rename(arguments, [], .renamed)
+    ) { (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).rename(arguments, [], .renamed)
     },
     Command(
         "renamenx",
@@ -108,16 +113,16 @@ private let entries: [Command] = [
         [.write, .fast],
         keys: .firstTwo(.readAndDelete, .create),
         "Renames a key if the new key is absent."
-    ) { (client, arguments) throws(RESPError) in
-        try client.rename(arguments, .onlyIfAbsent, .renamedIfAbsent)
+    ) { (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).rename(arguments, .onlyIfAbsent, .renamedIfAbsent)
     },
     Command("copy", -3, [.write], keys: .firstTwo(.read, .overwrite), "Copies a value to another key.") {
-        (client, arguments) throws(RESPError) in
-        try client.copy(arguments)
+        (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).copy(arguments)
     },
     Command("move", 3, [.write, .fast], keys: .first(.readAndDelete), "Moves a key to another database.") {
-        (client, arguments) throws(RESPError) in
-        try client.move(arguments)
+        (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).move(arguments)
     },
     Command(
         "object",
@@ -126,14 +131,14 @@ private let entries: [Command] = [
         keys: .second(.inspect),
         subcommands: objectSubcommands,
         "Inspects a value's encoding."
-    ) { (client, arguments) throws(RESPError) in
-        try client.object(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).object(arguments)
     },
     Command(.sort),
     Command(.sortRO),
     Command("scan", -2, [.readOnly, .waitsForWrites, .alone], routing: .special, "Goes through the keys page by page.")
-    { (client, arguments) throws(RESPError) in
-        try client.scan(arguments)
+    { (session, arguments) throws(RESPError) in
+        try ScanCommands(session: session).scan(arguments)
     },
     Command(
         "keys",
@@ -142,12 +147,12 @@ private let entries: [Command] = [
         categories: [.keyspace, .dangerous],
         routing: .allShards(),
         "Lists the keys that match a pattern."
-    ) { (client, arguments) throws(RESPError) in
-        try client.keys(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try ScanCommands(session: session).keys(arguments)
     },
     Command("randomkey", 1, [.readOnly, .waitsForWrites, .alone], routing: .allShards(), "Returns a random key.") {
-        (client, arguments) throws(RESPError) in
-        try client.randomKey(arguments)
+        (session, arguments) throws(RESPError) in
+        try ScanCommands(session: session).randomKey(arguments)
     },
     Command(
         "wait",
@@ -156,8 +161,10 @@ private let entries: [Command] = [
         categories: [.connection],
         routing: .allShards(.min),
         "Waits for earlier writes; a majority has them."
-    ) { (client, arguments) throws(RESPError) in
-        try client.wait(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).wait(arguments)
+    }.nested { (session, arguments) throws(RESPError) in
+        try GenericCommands(session: session).waitInScript(arguments)
     },
 ]
 
@@ -191,7 +198,9 @@ private let refusals: [RefusedCommands] = [
 
 // MARK: Handlers
 
-extension RESPConnection {
+struct GenericCommands: CommandHandlers {
+    let session: RedisSession
+
     fileprivate func delete(_ arguments: Arguments) throws(RESPError) {
         let parts = arguments.count - 1
         for index in 1...parts { _ = try key(arguments, index) }
@@ -201,7 +210,7 @@ extension RESPConnection {
         guard (1...parts).allSatisfy({ service.mayWrite(arguments[$0]) }) else {
             throw .line(ClientSession.deniedError.respLine)
         }
-        try addJoinedWrites(of: arguments) {
+        try session.destination.addJoinedWrites(of: arguments) {
             let tag = expect(parts: parts, .sum, .write)
             for part in 0..<parts { batch.delete(arguments[part + 1], tag: tag + UInt64(part)) }
             batch.joinLast(parts)
@@ -307,7 +316,7 @@ extension RESPConnection {
         let spans = Slot(key: source) != Slot(key: destination)
         if spans { try requireSpanning() }
         batch.rename(source, to: destination, options: options, tag: expect(shape, .write))
-        if spans { spanSlots() }
+        if spans { session.destination.spanSlots() }
     }
 
     /// COPY source destination [DB index] [REPLACE].
@@ -319,7 +328,11 @@ extension RESPConnection {
             if arguments.matches(index, "REPLACE") {
                 options.remove(.onlyIfAbsent)
             } else if arguments.matches(index, "DB"), index + 1 < arguments.count {
-                target = try namedDatabase(arguments, index + 1, refusal: "Copying to another database")
+                target = try session.databases.namedDatabase(
+                    arguments,
+                    index + 1,
+                    refusal: "Copying to another database"
+                )
                 index += 1
             } else {
                 throw .syntax
@@ -345,98 +358,49 @@ extension RESPConnection {
         }
     }
 
-    /// SCAN cursor [MATCH pattern] [COUNT n] [TYPE type].
-    fileprivate func scan(_ arguments: Arguments) throws(RESPError) {
-        guard let cursor = scanCursor(arguments[1]) else { throw .line("ERR invalid cursor") }
-        let options = try ScanOptions(arguments)
-        let sequence = expectCustom(.read)
-        let scan = { @Sendable [self, consistency, database] (position: ScanPosition) in
-            let request = ScanRequest(
-                start: position.key,
-                prefix: options.pattern?.prefix ?? [],
-                limit: options.limit,
-                keysOnly: true,
-                consistency: consistency,
-                slots: position.slots
-            )
-            scanPage(request, in: database, options, sequence, after: cursor)
-        }
-        guard cursor != 0 else { return shared.findScope { scan(ScanPosition([], $0)) } }
-        service.scanPosition(cursor) { [self] found in
-            switch found {
-            case .failure(let error): fail(sequence, error)
-            case .success(let position): scan(ScanPosition(position))
-            }
-        }
-    }
-
-    /// Reads a page and answers with it and the cursor of the next.
-    private func scanPage(
-        _ request: ScanRequest,
-        in database: Database,
-        _ options: ScanOptions,
-        _ sequence: UInt64,
-        after cursor: UInt64
-    ) {
-        service.scan(request, in: database) { [self] result in
-            switch result {
-            case .failure(let error): fail(sequence, error)
-            case .success(let page):
-                // A page can be empty although more keys follow; the scan then resumes at the same key.
-                let position = ScanPosition(page.rows.last.map { $0.key + [0] } ?? request.start, request.slots)
-                let next = page.hasMore ? service.keepScanPosition(position.bytes, after: cursor) : 0
-                let rows = page.rows.filter { options.accepts($0) }
-                finish(sequence) { output, _ in
-                    output.writeArrayHead(2)
-                    output.writeBulk(String(next))
-                    output.writeArrayHead(rows.count)
-                    for row in rows { row.key.withUnsafeBytes { output.writeBulk($0) } }
-                }
-            }
-        }
-    }
-
-    /// KEYS pattern: page after page, up to a bound.
-    fileprivate func keys(_ arguments: Arguments) throws(RESPError) {
-        let pattern = try GlobPattern(argument: Array(arguments[1]))
-        let sequence = expectCustom(.read)
-        shared.findScope { [self, consistency, database] slots in
-            let request = ScanRequest(
-                prefix: pattern.prefix,
-                limit: 10_000,
-                keysOnly: true,
-                consistency: consistency,
-                slots: slots
-            )
-            KeysCollector(connection: self, sequence: sequence, pattern: pattern, request: request, database: database)
-                .readPage(from: [])
-        }
-    }
-
-    fileprivate func randomKey(_ arguments: Arguments) throws(RESPError) {
-        let sequence = expectCustom(.read)
-        shared.findScope { [self, consistency, database] slots in
-            findRandomKey(
-                ScanRequest(limit: 100, keysOnly: true, consistency: consistency, slots: slots),
-                in: database,
-                sequence
-            )
-        }
+    /// Answers 0, because no replica has the writes of a script that is still running.
+    fileprivate func waitInScript(_ arguments: Arguments) throws(RESPError) {
+        _ = try arguments.integer(1)
+        _ = try arguments.timeout(2)
+        reply { output, _ in output.writeNumber(0) }
     }
 
     /// WAIT replicas timeout: every acknowledged write is on a majority of its group, the leader's storage not counted.
     fileprivate func wait(_ arguments: Arguments) throws(RESPError) {
         _ = try arguments.integer(1)
         _ = try arguments.timeout(2)
-        // No replica has the writes of a script that is still running.
-        if capture != nil { return reply { output, _ in output.writeNumber(0) } }
+
         let sequence = expectCustom()
-        shared.service.status { [self] status in
+        shared.service.status { status in
             // The client may have written to any group, so the smallest one decides.
             let owners = Set(status.slotRanges.map(\.group.description))
             let voters = status.locations.filter { owners.contains($0.id) }.map(\.voterCount).min()
             let nodes = voters ?? status.peers.count + 1
             finish(sequence) { output, _ in output.writeNumber(Int64(nodes / 2)) }
         }
+    }
+
+    /// MOVE key db.
+    func move(_ arguments: Arguments) throws(RESPError) {
+        guard !shared.settings.isRedirecting else { throw .line("ERR MOVE is not allowed in cluster mode") }
+        let target = try session.databases.namedDatabase(arguments, 2, refusal: "MOVE")
+        try transfer(try key(arguments, 1), as: arguments[1], to: target, .onlyIfAbsent)
+    }
+
+    /// Moves or copies a key to another database; `destination` is a stored key of the selected one.
+    private func transfer(
+        _ source: UnsafeRawBufferPointer,
+        as destination: UnsafeRawBufferPointer,
+        to target: Database,
+        _ options: RenameOptions
+    ) throws(RESPError) {
+        let stored = target.stored(destination.dropFirst(database.prefix.count))
+        guard !stored.elementsEqual(source) else { throw .line("ERR source and destination objects are the same") }
+        try requireLength(ofKey: stored)
+        let failure = stored.withUnsafeBytes { stored -> RESPError? in
+            do throws(RESPError) { try rename(source, to: stored, options, .flag) } catch { return error }
+            return nil
+        }
+        if let failure { throw failure }
     }
 }

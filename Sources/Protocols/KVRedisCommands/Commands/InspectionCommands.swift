@@ -13,12 +13,12 @@ private let entries: [Command] = [
         [.admin, .loading, .alone],
         categories: [.admin, .dangerous],
         "Shows every command that this node's clients run."
-    ) { (client, arguments) throws(RESPError) in
-        try client.monitor(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try session.monitoring.monitor(arguments)
     },
     Command("latency", -2, [.admin, .loading], subcommands: latencySubcommands, "Reports how long commands take.") {
-        (client, arguments) throws(RESPError) in
-        try client.latency(arguments)
+        (session, arguments) throws(RESPError) in
+        try InspectionCommands(session: session).latency(arguments)
     },
     Command(
         "module",
@@ -26,8 +26,8 @@ private let entries: [Command] = [
         [.loading],
         subcommands: [Subcommand("list", 2, "LIST", "Returns an empty list: there are no modules."), .help],
         "Lists the modules."
-    ) { (client, arguments) throws(RESPError) in
-        if !client.isHelp(arguments) { client.reply { output, _ in output.writeArrayHead(0) } }
+    ) { (session, arguments) throws(RESPError) in
+        InspectionCommands(session: session).listModules(arguments)
     },
 ]
 
@@ -51,7 +51,13 @@ private let refusals: [RefusedCommands] = [
 
 // MARK: Handlers
 
-extension RESPConnection {
+struct InspectionCommands: CommandHandlers {
+    let session: RedisSession
+
+    fileprivate func listModules(_ arguments: Arguments) {
+        if !isHelp(arguments) { reply { output, _ in output.writeArrayHead(0) } }
+    }
+
     /// LATEST and HISTORY answer as Redis does while its latency monitor is off.
     fileprivate func latency(_ arguments: Arguments) throws(RESPError) {
         if isHelp(arguments) { return }

@@ -34,8 +34,8 @@ private let entries: [Command] = [
         [.loading, .allowedInScripts],
         subcommands: subcommands,
         "Describes the subscriptions on all nodes."
-    ) { (client, arguments) throws(RESPError) in
-        try client.describeSubscriptions(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try PubSubCommands(session: session).describeSubscriptions(arguments)
     },
 ]
 
@@ -49,43 +49,60 @@ private let subcommands: [Subcommand] = [
 ]
 
 private func subscribing(_ name: String, _ kind: Subscription.Kind, _ summary: String) -> Command {
-    Command(name, -2, [.loading], summary) { (client, arguments) throws(RESPError) in
-        try client.subscribe(kind, arguments)
+    Command(name, -2, [.loading], summary) { (session, arguments) throws(RESPError) in
+        try session.subscriber.subscribe(kind, arguments)
+    }.nested { (session, arguments) throws(RESPError) in
+        session.subscriber.plan(try session.subscriber.subscriptions(toAdd: kind, arguments), kind, isOn: true)
     }
 }
 
 private func unsubscribing(_ name: String, _ kind: Subscription.Kind, _ summary: String) -> Command {
-    Command(name, -1, [.loading], summary) { client, arguments in client.unsubscribe(kind, arguments) }
+    Command(name, -1, [.loading], summary) { session, arguments in
+        session.subscriber.unsubscribe(kind, arguments)
+    }.nested { session, arguments in
+        session.subscriber.plan(session.subscriber.subscriptions(toEnd: kind, arguments), kind, isOn: false)
+    }
 }
 
 private func publishing(_ name: String, _ kind: Subscription.Kind, _ summary: String) -> Command {
     Command(name, 3, [.fast, .loading, .allowedInScripts, .publishes], summary) {
-        (client, arguments) throws(RESPError) in
-        try client.publish(kind, arguments)
+        (session, arguments) throws(RESPError) in
+        try PubSubCommands(session: session).publish(kind, arguments)
+    }.nested { (session, arguments) throws(RESPError) in
+        try PubSubCommands(session: session).publishAfterCommit(kind, arguments)
     }
 }
 
 // MARK: Handlers
 
-extension RESPConnection {
-    fileprivate func publish(_ kind: Subscription.Kind, _ arguments: Arguments) throws(RESPError) {
-        try checkLength(ofChannel: arguments[1])
+struct PubSubCommands: CommandHandlers {
+    let session: RedisSession
+
+    private func checkMessage(_ arguments: Arguments) throws(RESPError) {
+        try session.subscriber.checkLength(ofChannel: arguments[1])
         guard service.mayWrite(arguments[1]) else { throw .channelDenied }
         let limit = shared.limits.valueBytesMax
         guard arguments[2].count <= limit else {
             throw .line("ERR the message has \(arguments[2].count) bytes, but the limit is \(limit); send less")
         }
+    }
+
+    fileprivate func publishAfterCommit(_ kind: Subscription.Kind, _ arguments: Arguments) throws(RESPError) {
+        try checkMessage(arguments)
         let hub = shared.messages.hub
-        guard capture == nil else {
-            let (channel, payload) = (Array(arguments[1]), Array(arguments[2]))
-            afterCommit {
-                channel.withUnsafeBytes { name in payload.withUnsafeBytes { _ = hub.publish($0, on: name, kind) } }
-            }
-            return reply { output, _ in output.writeNumber(Int64(hub.receiverCount(on: arguments[1], kind))) }
+        let (channel, payload) = (Array(arguments[1]), Array(arguments[2]))
+        afterCommit {
+            channel.withUnsafeBytes { name in payload.withUnsafeBytes { _ = hub.publish($0, on: name, kind) } }
         }
+        return reply { output, _ in output.writeNumber(Int64(hub.receiverCount(on: arguments[1], kind))) }
+    }
+
+    fileprivate func publish(_ kind: Subscription.Kind, _ arguments: Arguments) throws(RESPError) {
+        try checkMessage(arguments)
+        let hub = shared.messages.hub
         let (count, isCongested) = hub.publish(arguments[2], on: arguments[1], kind)
         guard isCongested else { return reply { output, _ in output.writeNumber(Int64(count)) } }
-        replyWhenSettled(holdingCommands: true) { output, _ in output.writeNumber(Int64(count)) }
+        session.subscriber.replyWhenSettled(holdingCommands: true) { output, _ in output.writeNumber(Int64(count)) }
     }
 
     /// PUBSUB; a user sees only the channels that it may subscribe to.
@@ -105,7 +122,10 @@ extension RESPConnection {
             for index in 2..<arguments.count {
                 let name = arguments[index]
                 output.writeBulk(name)
-                output.writeNumber(maySee(channel: name) ? Int64(hub.subscriberCount(of: .init(kind, Array(name)))) : 0)
+                output.writeNumber(
+                    session.subscriber.maySee(channel: name)
+                        ? Int64(hub.subscriberCount(of: .init(kind, Array(name)))) : 0
+                )
             }
         }
     }
@@ -118,18 +138,9 @@ extension RESPConnection {
         }
         let pattern = arguments.count == 3 ? try GlobPattern(argument: Array(arguments[2])) : nil
         let names = shared.messages.hub.names(of: kind).filter { name in
-            pattern?.matches(name) != false && name.withUnsafeBytes { maySee(channel: $0) }
+            pattern?.matches(name) != false && name.withUnsafeBytes { session.subscriber.maySee(channel: $0) }
         }
         reply { output, _ in output.writeBulks(names.ordered { $0.lexicographicallyPrecedes($1) }) }
-    }
-
-    /// PING in subscriber mode, where every reply is an array.
-    func pingAsSubscriber(_ arguments: Arguments) {
-        reply { output, _ in
-            output.writeArrayHead(2)
-            output.writeBulk("pong")
-            if arguments.count == 2 { output.writeBulk(arguments[1]) } else { output.writeBulk("") }
-        }
     }
 }
 

@@ -15,37 +15,51 @@ extension CommandGroup {
 
 private let entries: [Command] = [
     Command("eval", -3, writingScript, "Runs a script atomically.") {
-        (client, arguments) throws(RESPError) in
-        try client.evaluate(arguments, isReadOnly: false)
+        (session, arguments) throws(RESPError) in
+        try session.scripts.start(ScriptingCommands(session: session).compile(arguments, isReadOnly: false))
+    }.nested { (session, arguments) throws(RESPError) in
+        try session.scripts.addToTransaction(ScriptingCommands(session: session).compile(arguments, isReadOnly: false))
     },
     Command("evalsha", -3, writingScript, "Runs a cached script by its digest.") {
-        (client, arguments) throws(RESPError) in
-        try client.evaluateKnown(arguments, isReadOnly: false)
+        (session, arguments) throws(RESPError) in
+        try ScriptingCommands(session: session).evaluateKnown(arguments, isReadOnly: false)
+    }.nested { (session, arguments) throws(RESPError) in
+        try ScriptingCommands(session: session).evaluateKnownInTransaction(arguments, isReadOnly: false)
     },
     Command("eval_ro", -3, readingScript, "Runs a script that writes nothing.") {
-        (client, arguments) throws(RESPError) in
-        try client.evaluate(arguments, isReadOnly: true)
+        (session, arguments) throws(RESPError) in
+        try session.scripts.start(ScriptingCommands(session: session).compile(arguments, isReadOnly: true))
+    }.nested { (session, arguments) throws(RESPError) in
+        try session.scripts.addToTransaction(ScriptingCommands(session: session).compile(arguments, isReadOnly: true))
     },
     Command("evalsha_ro", -3, readingScript, "Runs a cached read-only script.") {
-        (client, arguments) throws(RESPError) in
-        try client.evaluateKnown(arguments, isReadOnly: true)
+        (session, arguments) throws(RESPError) in
+        try ScriptingCommands(session: session).evaluateKnown(arguments, isReadOnly: true)
+    }.nested { (session, arguments) throws(RESPError) in
+        try ScriptingCommands(session: session).evaluateKnownInTransaction(arguments, isReadOnly: true)
     },
     Command("script", -2, [], subcommands: scriptSubcommands, "Manages the script cache.") {
-        (client, arguments) throws(RESPError) in
-        try client.script(arguments)
+        (session, arguments) throws(RESPError) in
+        try ScriptingCommands(session: session).script(arguments)
+    }.nested { (session, arguments) throws(RESPError) in
+        try ScriptingCommands(session: session).scriptInTransaction(arguments)
     },
     Command("fcall", -3, writingScript, "Calls a function of a library atomically.") {
-        (client, arguments) throws(RESPError) in
-        try client.callFunction(arguments, isReadOnly: false)
+        (session, arguments) throws(RESPError) in
+        try FunctionCommands(session: session).callFunction(arguments, isReadOnly: false)
+    }.nested { (session, arguments) throws(RESPError) in
+        try FunctionCommands(session: session).callInTransaction(arguments, isReadOnly: false)
     },
     Command("fcall_ro", -3, readingScript, "Calls a function that has the flag no-writes.") {
-        (client, arguments) throws(RESPError) in
-        try client.callFunction(arguments, isReadOnly: true)
+        (session, arguments) throws(RESPError) in
+        try FunctionCommands(session: session).callFunction(arguments, isReadOnly: true)
+    }.nested { (session, arguments) throws(RESPError) in
+        try FunctionCommands(session: session).callInTransaction(arguments, isReadOnly: true)
     },
     Command("function", -2, [.alone], subcommands: functionSubcommands, "Manages the cluster's libraries of functions.")
     {
-        (client, arguments) throws(RESPError) in
-        try client.manageFunctions(arguments)
+        (session, arguments) throws(RESPError) in
+        try FunctionCommands(session: session).manageFunctions(arguments)
     },
 ]
 
@@ -118,28 +132,39 @@ extension Arguments {
 
 // MARK: Handlers
 
-extension RESPConnection {
+struct ScriptingCommands: CommandHandlers {
+    let session: RedisSession
+
     /// EVAL: script, count, keys, arguments.
-    fileprivate func evaluate(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
-        let input = try scriptInput(arguments, isReadOnly: isReadOnly)
-        try start(try order(try shared.scripts.compile([UInt8](arguments[1]), sentAt: shared.settings.now()), input))
+    fileprivate func compile(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) -> ScriptOrder {
+        let input = try session.scripts.scriptInput(arguments, isReadOnly: isReadOnly)
+        return try session.scripts.order(
+            try shared.scripts.compile([UInt8](arguments[1]), sentAt: shared.settings.now()),
+            input
+        )
+    }
+
+    /// EVALSHA at EXEC; `prepareScripts` fetched the script when the command was queued.
+    fileprivate func evaluateKnownInTransaction(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
+        let input = try session.scripts.scriptInput(arguments, isReadOnly: isReadOnly)
+        guard let script = shared.script(arguments.digest(1)) else { throw unknownScript }
+        try session.scripts.addToTransaction(try session.scripts.order(script, input))
     }
 
     /// EVALSHA: digest, count, keys, arguments.
     fileprivate func evaluateKnown(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
-        let input = try scriptInput(arguments, isReadOnly: isReadOnly)
+        let input = try session.scripts.scriptInput(arguments, isReadOnly: isReadOnly)
         let digest = arguments.digest(1)
-        if let script = capture == nil ? scriptStore.leased(digest) : shared.script(digest) {
-            return try start(try order(script, input))
+        if let script = scriptStore.leased(digest) {
+            return session.scripts.start(try session.scripts.order(script, input))
         }
-        guard capture == nil else { throw unknownScript }
-        let sequence = beginScript()
-        scriptStore.fetch([digest]) { [self] failure in
+        let sequence = session.dispatcher.beginExclusive()
+        scriptStore.fetch([digest]) { failure in
             do throws(RESPError) {
                 guard let script = shared.script(digest) else { throw failure ?? unknownScript }
-                ScriptCall(try order(script, input), self, sequence).begin()
+                ScriptCall(try session.scripts.order(script, input), session, sequence).begin()
             } catch {
-                endScript(sequence, .failed) { $0.writeError(error.text) }
+                session.dispatcher.endExclusive(sequence, .failed) { $0.writeError(error.text) }
             }
         }
     }
@@ -163,50 +188,69 @@ extension RESPConnection {
         return true
     }
 
-    private var scriptStore: ScriptStore { ScriptStore(connection: self) }
+    private var scriptStore: ScriptStore { ScriptStore(session: session) }
 
     /// Holds back later commands until the returned completion answers this one; an error also fails an open transaction.
     private func replyLater(_ write: @escaping @Sendable (inout ByteBuffer) -> Void) -> ScriptStore.Completion {
-        let sequence = beginScript()
-        return { [self] error in
-            guard let error else { return endScript(sequence, .ok, write) }
-            queue?.isRefused = true
-            endScript(sequence, .failed) { $0.writeError(error.text) }
+        let sequence = session.dispatcher.beginExclusive()
+        return { error in
+            guard let error else { return session.dispatcher.endExclusive(sequence, .ok, write) }
+            session.transaction.markRefused()
+            session.dispatcher.endExclusive(sequence, .failed) { $0.writeError(error.text) }
         }
     }
 
     /// SCRIPT LOAD | EXISTS | FLUSH | KILL.
     fileprivate func script(_ arguments: Arguments) throws(RESPError) {
         if isHelp(arguments) { return }
+        if arguments.matches(1, "LOAD") {
+            let script = try shared.scripts.check([UInt8](arguments[2]))
+            scriptStore.load(script, replyLater { $0.writeBulk(script.digest) })
+        } else if arguments.matches(1, "EXISTS") {
+            let digests = (2..<arguments.count).map(arguments.digest)
+            scriptStore.fetch(digests, replyLater { writePresence(of: digests, to: &$0) })
+        } else if arguments.matches(1, "FLUSH") {
+            try flushCache(arguments)
+            scriptStore.flush(replyLater { $0.writeSimple("OK") })
+        } else {
+            try BusyCommands(session: session).killScript(isFunction: false)
+        }
+    }
+
+    /// SCRIPT at EXEC: answers from this listener's cache, and changes the stored scripts after the commit.
+    fileprivate func scriptInTransaction(_ arguments: Arguments) throws(RESPError) {
         let store = scriptStore
         if arguments.matches(1, "LOAD") {
             let script = try shared.scripts.check([UInt8](arguments[2]))
-            guard let capture else { return store.load(script, replyLater { $0.writeBulk(script.digest) }) }
-            // It was stored when it was queued, but a SCRIPT FLUSH may have come since.
+            // The script was stored when it was queued, but a SCRIPT FLUSH may have come since.
             shared.scripts.keep(script, sentAt: shared.settings.now())
-            capture.actions.append { store.loadInTurn(script, store.logFailure) }
+            afterCommit { store.loadInTurn(script, store.logFailure) }
             reply { output, _ in output.writeBulk(script.digest) }
         } else if arguments.matches(1, "EXISTS") {
-            let digests = (2..<arguments.count).map(arguments.digest)
-            let write: @Sendable (inout ByteBuffer) -> Void = { [shared] output in
-                output.writeArrayHead(digests.count)
-                for digest in digests { output.writeNumber(shared.script(digest) == nil ? 0 : 1) }
-            }
-            if capture == nil { store.fetch(digests, replyLater(write)) } else { reply { output, _ in write(&output) } }
+            reply { output, _ in writePresence(of: (2..<arguments.count).map(arguments.digest), to: &output) }
         } else if arguments.matches(1, "FLUSH") {
-            let isKnown = arguments.count == 2 || arguments.matches(2, "SYNC") || arguments.matches(2, "ASYNC")
-            guard isKnown, arguments.count <= 3 else { throw .line("ERR SCRIPT FLUSH only support SYNC|ASYNC option") }
-            // All users share the script cache.
-            guard shared.authenticator?.control.isRequired != true || service.isAdministrator else {
-                throw .line("NOPERM only administrators may run this command")
-            }
-            audit(action: "SCRIPT FLUSH")
-            shared.forgetScripts()
-            guard let capture else { return store.flush(replyLater { $0.writeSimple("OK") }) }
-            capture.actions.append { store.flush(store.logFailure) }
+            try flushCache(arguments)
+            afterCommit { store.flush(store.logFailure) }
             replyOK()
         } else {
-            try killScript(isFunction: false)
+            try script(arguments)
         }
+    }
+
+    private func writePresence(of digests: [String], to output: inout ByteBuffer) {
+        output.writeArrayHead(digests.count)
+        for digest in digests { output.writeNumber(shared.script(digest) == nil ? 0 : 1) }
+    }
+
+    /// Authorizes SCRIPT FLUSH, and empties this listener's cache.
+    private func flushCache(_ arguments: Arguments) throws(RESPError) {
+        let isKnown = arguments.count == 2 || arguments.matches(2, "SYNC") || arguments.matches(2, "ASYNC")
+        guard isKnown, arguments.count <= 3 else { throw .line("ERR SCRIPT FLUSH only support SYNC|ASYNC option") }
+        // All users share the script cache.
+        guard shared.authenticator?.control.isRequired != true || service.isAdministrator else {
+            throw .line("NOPERM only administrators may run this command")
+        }
+        session.auditor.audit(action: "SCRIPT FLUSH")
+        shared.forgetScripts()
     }
 }

@@ -14,8 +14,8 @@ extension CommandGroup {
 
 private let entries: [Command] = [
     Command("time", 1, [.fast, .loading, .allowedInScripts], "Returns the time.") {
-        (client, arguments) throws(RESPError) in
-        try client.time(arguments)
+        (session, arguments) throws(RESPError) in
+        try ServerCommands(session: session).time(arguments)
     },
     Command(
         "info",
@@ -24,12 +24,12 @@ private let entries: [Command] = [
         categories: [.dangerous],
         routing: .allShards(.special),
         "Returns the node's status and statistics."
-    ) { (client, arguments) throws(RESPError) in
-        try client.info(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try ServerCommands(session: session).showInfo(arguments)
     },
     Command("role", 1, [.fast, .loading], categories: [.admin, .dangerous], "Returns the node's replication role.") {
-        (client, arguments) throws(RESPError) in
-        try client.role(arguments)
+        (session, arguments) throws(RESPError) in
+        try ServerCommands(session: session).role(arguments)
     },
     Command(
         "dbsize",
@@ -38,8 +38,8 @@ private let entries: [Command] = [
         categories: [.keyspace],
         routing: .allShards(.sum),
         "Counts the keys of the selected database."
-    ) { (client, arguments) throws(RESPError) in
-        try client.countKeys(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try ServerCommands(session: session).countKeys(arguments)
     },
     Command(
         "flushall",
@@ -48,8 +48,8 @@ private let entries: [Command] = [
         categories: [.keyspace, .dangerous],
         routing: .allShards(.allSucceeded),
         "Removes the keys of all databases."
-    ) { (client, arguments) throws(RESPError) in
-        try client.flush(.all, arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try ServerCommands(session: session).flush(.all, arguments)
     },
     Command(
         "flushdb",
@@ -58,8 +58,8 @@ private let entries: [Command] = [
         categories: [.keyspace, .dangerous],
         routing: .allShards(.allSucceeded),
         "Removes the keys of the selected database."
-    ) { (client, arguments) throws(RESPError) in
-        try client.flush(DatabaseSet(client.database), arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try ServerCommands(session: session).flush(DatabaseSet(session.database), arguments)
     },
     Command(
         "memory",
@@ -68,16 +68,16 @@ private let entries: [Command] = [
         keys: .second(.inspect),
         subcommands: memorySubcommands,
         "Estimates the size of a key."
-    ) { (client, arguments) throws(RESPError) in
-        try client.memory(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try ServerCommands(session: session).memory(arguments)
     },
     Command("slowlog", -2, [.admin, .loading], subcommands: slowlogSubcommands, "Reads or clears the slow log.") {
-        (client, arguments) throws(RESPError) in
-        try client.slowLog(arguments)
+        (session, arguments) throws(RESPError) in
+        try ServerCommands(session: session).slowLog(arguments)
     },
     Command("config", -2, [.admin, .loading], subcommands: configSubcommands, "Reads or changes settings.") {
-        (client, arguments) throws(RESPError) in
-        try client.config(arguments)
+        (session, arguments) throws(RESPError) in
+        try ConfigCommands(session: session).config(arguments)
     },
     Command(
         "command",
@@ -86,8 +86,8 @@ private let entries: [Command] = [
         categories: [.connection],
         subcommands: commandSubcommands,
         "Describes commands."
-    ) { (client, arguments) throws(RESPError) in
-        try client.command(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try IntrospectionCommands(session: session).command(arguments)
     },
 ]
 
@@ -186,7 +186,9 @@ private let refusals: [RefusedCommands] = [
 
 // MARK: Handlers
 
-extension RESPConnection {
+struct ServerCommands: CommandHandlers {
+    let session: RedisSession
+
     fileprivate func time(_ arguments: Arguments) throws(RESPError) {
         let now = shared.settings.now()
         reply { output, _ in
@@ -196,11 +198,11 @@ extension RESPConnection {
         }
     }
 
-    fileprivate func info(_ arguments: Arguments) throws(RESPError) {
+    fileprivate func showInfo(_ arguments: Arguments) throws(RESPError) {
         let sections = Set((1..<max(1, arguments.count)).map { arguments.text($0).lowercased() })
         let sequence = expectCustom()
         let shared = shared
-        shared.service.status { [self] status in
+        shared.service.status { status in
             let map = shared.note(status)
             let writer = InfoWriter(
                 status: status,
@@ -209,7 +211,7 @@ extension RESPConnection {
                 port: info.localPort
             )
             // Without the count the section is empty; the reason is in the metrics.
-            let answer: KeyCount.Answer = { [self] keys in
+            let answer: KeyCount.Answer = { keys in
                 let text = writer.text(sections, keys: keys)
                 finish(sequence) { output, isRESP3 in output.writeText(text, isRESP3: isRESP3) }
             }
@@ -258,8 +260,8 @@ extension RESPConnection {
 
     fileprivate func countKeys(_ arguments: Arguments) throws(RESPError) {
         let sequence = expectCustom(.read)
-        shared.findScope { [self, consistency, database] slots in
-            service.census(consistency, of: database, in: slots) { [self] result in
+        shared.findScope { [consistency, database] slots in
+            service.census(consistency, of: database, in: slots) { result in
                 switch result.map({ $0[database].keys }) {
                 case .failure(let error): fail(sequence, error)
                 case .success(let count): finish(sequence) { output, _ in output.writeNumber(Int64(clamping: count)) }
@@ -274,7 +276,7 @@ extension RESPConnection {
             guard arguments.count == 2, isKnown else { throw .syntax }
         }
         let sequence = expectCustom(.write)
-        service.submit(.clearDatabases(databases)) { [self] result in
+        service.submit(.clearDatabases(databases)) { result in
             switch result {
             case .failure(let error): fail(sequence, error)
             case .success: finish(sequence) { output, _ in output.writeStaticString("+OK\r\n") }
@@ -327,151 +329,6 @@ extension RESPConnection {
             throw .line(
                 "ERR unknown subcommand or wrong number of arguments for '\(arguments.text(1))'. Try SLOWLOG HELP."
             )
-        }
-    }
-
-    fileprivate func config(_ arguments: Arguments) throws(RESPError) {
-        if isHelp(arguments) { return }
-        guard arguments.matches(1, "GET") else {
-            if arguments.matches(1, "RESETSTAT") {
-                shared.resetStatistics()
-                return replyOK()
-            }
-            if arguments.matches(1, "SET") { return try setConfiguration(arguments) }
-            throw .line("ERR CONFIG REWRITE is not supported; edit the configuration file and restart the node")
-        }
-        let values = configuration
-        let patterns = try (2..<arguments.count).map { (index) throws(RESPError) in
-            try GlobPattern(argument: Array(arguments.text(index).lowercased().utf8))
-        }
-        let found = values.filter { row in patterns.contains { $0.matches(Array(row.0.utf8)) } }
-        reply { output, isRESP3 in
-            output.writeMapHead(found.count, isRESP3: isRESP3)
-            for (name, value) in found {
-                output.writeBulk(name)
-                output.writeBulk(value)
-            }
-        }
-    }
-
-    /// The settings that CONFIG GET reports.
-    ///
-    /// `appendfsync` is `always`, because every write is on a majority's disks before it is acknowledged.
-    var configuration: [(String, String)] {
-        [
-            ("appendfsync", "always"), ("appendonly", "yes"), ("bind", info.localHost),
-            ("cluster-enabled", shared.settings.isRedirecting ? "yes" : "no"), ("daemonize", "no"),
-            ("databases", String(shared.settings.isRedirecting ? 1 : Database.count)),
-            ("maxclients", String(shared.connectionsMax.load(ordering: .relaxed))),
-            (Self.dataLimitSetting, String(shared.oversight.dataLimit.bytesMax)),
-            (ClientMemoryLimit.setting, shared.oversight.clientMemory.text),
-            (ReplicaMinimum.setting, String(shared.oversight.replicas.count)),
-            ("maxmemory-policy", "noeviction"), ("maxmemory-samples", "5"),
-            ("port", info.localPort), ("replicaof", ""), ("slaveof", ""),
-            ("proto-max-bulk-len", String(shared.limits.valueBytesMax)), ("save", ""),
-            ("slowlog-log-slower-than", String(shared.slowLog.thresholdMicroseconds)),
-            ("slowlog-max-len", String(shared.slowLog.lengthMax)),
-            ("tcp-keepalive", String(shared.settings.keepAliveDelay.components.seconds)),
-            ("timeout", String(shared.settings.idleTimeout.components.seconds)),
-        ] + shared.packing.values + messageSettings + shared.oversight.busy.settingValues
-    }
-
-    /// CONFIG SET: changes settings of this node until it restarts; a fixed setting accepts only its current value.
-    private func setConfiguration(_ arguments: Arguments) throws(RESPError) {
-        guard arguments.count % 2 == 0 else { throw .syntax }
-        var changes: [() -> Void] = []
-        var named: Set<String> = []
-        for word in stride(from: 2, to: arguments.count, by: 2).map(arguments.text)
-        where !named.insert(word.lowercased()).inserted {
-            throw .line("ERR CONFIG SET failed (possibly related to argument '\(word)') - duplicate parameter")
-        }
-        let present = Dictionary(configuration) { first, _ in first }
-        for index in stride(from: 2, to: arguments.count, by: 2) {
-            let (name, value) = (arguments.text(index).lowercased(), arguments.text(index + 1))
-            let (slowLog, connectionsMax) = (shared.slowLog, shared.connectionsMaxChange)
-            switch name {
-            case "slowlog-log-slower-than":
-                changes.append({ [number = try number(value, -1...Int64.max, name)] in
-                    slowLog.thresholdMicroseconds = number
-                })
-            case "slowlog-max-len":
-                changes.append({ [number = try number(value, 0...Int64(SlowLog.lengthLimit), name)] in
-                    slowLog.lengthMax = Int(number)
-                })
-            case "maxclients":
-                changes.append({ [number = try number(value, 1...Int64(shared.settings.connectionsMax), name)] in
-                    connectionsMax(Int(number))
-                })
-            case Self.dataLimitSetting: changes.append(try dataLimitChange(to: value))
-            case ClientMemoryLimit.setting:
-                changes.append({ [shared, limit = try ClientMemoryLimit.Value(value)] in
-                    shared.oversight.clientMemory.set(limit)
-                })
-            case ReplicaMinimum.setting:
-                changes.append({ [shared, loop, number = try number(value, 0...Int64(Int32.max), name)] in
-                    shared.oversight.replicas.set(Int(number), for: shared, on: loop.eventLoop)
-                })
-            case _ where BusyScripts.settings.contains(name):
-                changes.append({ [shared, number = try number(value, 0...Int64.max, name)] in
-                    shared.oversight.busy.setThreshold(milliseconds: number)
-                })
-            case Self.keyspaceSetting: changes.append(try keyspaceChange(to: value))
-            case Self.trackingSetting: changes.append(trackingChange(to: try number(value, 0...Int64.max, name)))
-            // RESTORE always checks its payload.
-            case "sanitize-dump-payload" where ["yes", "no", "clients"].contains(value): break
-            case _ where PackingLimits.isSetting(name):
-                changes.append({
-                    [packing = shared.packing, number = try number(value, Int64(Int32.min)...Int64.max, name)] in
-                    packing.set(name, to: number)
-                })
-            default:
-                guard let fixed = present[name] else {
-                    throw .line("ERR Unknown option or number of arguments for CONFIG SET - '\(name)'")
-                }
-                guard fixed == value else {
-                    throw .line("ERR CONFIG SET '\(name)' - the setting is immutable, and stays '\(fixed)'")
-                }
-            }
-        }
-        for change in changes { change() }
-        let needsMeasuring = named.contains(Self.dataLimitSetting) || named.contains(ReplicaMinimum.setting)
-        if needsMeasuring, capture == nil { return replyWhenMeasured() }
-        guard named.contains(Self.keyspaceSetting) else { return replyOK() }
-        replyWhenSettled(holdingCommands: true) { output, _ in output.writeSimple("OK") }
-    }
-
-    private func number(_ text: String, _ bounds: ClosedRange<Int64>, _ name: String) throws(RESPError) -> Int64 {
-        guard let number = Int64(text), bounds.contains(number) else {
-            throw .line(
-                "ERR CONFIG SET '\(name)' - the value must be between \(bounds.lowerBound) and \(bounds.upperBound)"
-            )
-        }
-        return number
-    }
-
-    fileprivate func command(_ arguments: Arguments) throws(RESPError) {
-        if isHelp(arguments) { return }
-        let table = shared.table
-        if arguments.count == 1 {
-            describe(table.commands.map { .whole($0) })
-        } else if arguments.matches(1, "LIST") {
-            try listCommands(arguments)
-        } else if arguments.matches(1, "GETKEYS") {
-            try commandKeys(arguments.dropping(2), withFlags: false)
-        } else if arguments.matches(1, "GETKEYSANDFLAGS") {
-            try commandKeys(arguments.dropping(2), withFlags: true)
-        } else if arguments.matches(1, "COUNT") {
-            reply { output, _ in output.writeNumber(Int64(table.commands.count)) }
-        } else if arguments.matches(1, "INFO") {
-            describe(arguments.count == 2 ? table.commands.map { .whole($0) } : namedCommands(arguments))
-        } else {
-            // DOCS.
-            let named =
-                arguments.count == 2 ? table.commands.map { .whole($0) } : namedCommands(arguments).compactMap { $0 }
-            reply { output, isRESP3 in
-                output.writeMapHead(named.count, isRESP3: isRESP3)
-                for one in named { one.writeDocumentation(to: &output, isRESP3: isRESP3) }
-            }
         }
     }
 }

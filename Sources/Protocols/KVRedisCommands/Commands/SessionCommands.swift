@@ -28,17 +28,21 @@ private let entries: [Command] = [
         -2,
         [.write, .transaction, .waitsForWatch],
         "Manages sessions, in which a retried write takes effect only once."
-    ) { (client, arguments) throws(RESPError) in
-        try client.session(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try SessionCommands(session: session).manage(arguments)
     }
 ]
 
 // MARK: Handlers
 
-extension RESPConnection {
-    fileprivate func session(_ arguments: Arguments) throws(RESPError) {
+struct SessionCommands: CommandHandlers {
+    let session: RedisSession
+
+    fileprivate func manage(_ arguments: Arguments) throws(RESPError) {
         if arguments.matches(1, "DO"), arguments.count >= 6 { return try doInSession(arguments) }
-        guard queue == nil else { throw .line("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC") }
+        guard !session.transaction.isOpen else {
+            throw .line("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC")
+        }
         if arguments.matches(1, "OPEN"), arguments.count <= 4 {
             try openSession(arguments)
         } else if arguments.matches(1, "KEEP"), arguments.count == 3 {
@@ -64,24 +68,24 @@ extension RESPConnection {
             life = asked
         }
         // Redis's numbers are signed; 0 is no session.
-        let session = UInt64.random(in: 1...UInt64(Int64.max))
+        let id = UInt64.random(in: 1...UInt64(Int64.max))
         let sequence = expectCustom(.write)
-        let answer: @Sendable (Result<Bool, ServiceError>) -> Void = { [self] result in
+        let answer: @Sendable (Result<Bool, ServiceError>) -> Void = { result in
             switch result {
             case .failure(let error): fail(sequence, error)
-            case .success: finish(sequence) { output, _ in output.writeNumber(Int64(session)) }
+            case .success: finish(sequence) { output, _ in output.writeNumber(Int64(id)) }
             }
         }
         if arguments.count == 4 {
-            service.openSession(session, lifeMilliseconds: life, for: arguments[3], completion: answer)
+            service.openSession(id, lifeMilliseconds: life, for: arguments[3], completion: answer)
         } else {
-            service.submit(.openSession(session, lifeMilliseconds: life), completion: answer)
+            service.submit(.openSession(id, lifeMilliseconds: life), completion: answer)
         }
     }
 
     private func submit(_ request: ShardRequest) {
         let sequence = expectCustom(.write)
-        service.submit(request) { [self] result in
+        service.submit(request) { result in
             switch result {
             case .failure(let error): fail(sequence, error)
             case .success(let isDone): finish(sequence) { output, _ in output.writeNumber(isDone ? 1 : 0) }
@@ -110,20 +114,22 @@ extension RESPConnection {
         guard let index = table.find(inner[0]) else { throw .line("ERR unknown command '\(inner.text(0))'") }
         let command = table.commands[index]
         guard command.accepts(argumentCount: inner.count) else { throw .wrongArity(command.name) }
-        if command.name == "exec" { return try exec(in: stamp) }
-        guard queue == nil else { throw .line("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC") }
+        if command.name == "exec" { return try session.transaction.exec(in: stamp) }
+        guard !session.transaction.isOpen else {
+            throw .line("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC")
+        }
         guard command.flags.isDisjoint(with: [.blocking, .script]) else {
             throw .line("ERR a session cannot hold '\(command.name)': send it without a session")
         }
         guard command.flags.contains(.write), command.keys.first > 0, !command.flags.contains(.transaction) else {
             throw .line("ERR '\(command.name)' does not write a key: send it without a session")
         }
-        if isOverDataLimit { try refuseIfGrowing(index, inner) }
-        if lacksReplicas { throw ReplicaMinimum.refusal }
+        if session.admission.isOverDataLimit { try session.admission.refuseIfGrowing(index, inner) }
+        if session.admission.lacksReplicas { throw ReplicaMinimum.refusal }
         let first = batch.items.count
         let capture = Capture()
         capture.isSingle = true
-        run(index, inner, capture)
+        session.destination.run(index, inner, capture)
         guard let part = capture.parts.first, part.requests > 0 else {
             return reply(.failed) { output, _ in
                 if let answer = capture.parts.first?.answer { output.writeImmutableBuffer(answer) }

@@ -12,27 +12,32 @@ private let entries: [Command] = [
     container("xgroup", .write, "Manages consumer groups."),
     container("xinfo", .readOnly, "Describes a stream, its groups or their consumers."),
     Command("xload", -4, .write, keys: .first(.update), "Adds the items of an exported stream to a stream.") {
-        (client, arguments) throws(RESPError) in
-        try client.loadStream(arguments)
+        (session, arguments) throws(RESPError) in
+        try StreamCommands(session: session).loadStream(arguments)
     },
 ]
 
 private func readingCommand(_ command: CollectionCommand) -> Command {
     let plain = Command(command)
     return Command(plain.name, plain.arity, plain.flags.union(.blocking), keys: plain.keys, plain.summary) {
-        (client, arguments) throws(RESPError) in
-        let options: StreamReadOptions
-        do throws(ServiceError) {
-            options = try StreamReadOptions(command, count: arguments.count - 1) { arguments[$0 + 1] }
-        } catch {
-            throw .line(error.respLine)
+        (session, arguments) throws(RESPError) in
+        let options = try readOptions(command, arguments)
+        guard options.blockMilliseconds == nil else {
+            return try StreamReads(session: session).blockOnStreams(command, arguments)
         }
-        guard options.blockMilliseconds != nil, client.capture == nil else {
-            try plain.handler(client, arguments)
-            if client.capture == nil { RESPConnection.noteConsumer(options, arguments, in: &client.batch) }
-            return
-        }
-        try client.blockOnStreams(command, arguments)
+        try plain.handler(session, arguments)
+        StreamReads.noteConsumer(options, arguments, in: &session.pipeline.batch)
+    }.nested { (session, arguments) throws(RESPError) in
+        _ = try readOptions(command, arguments)
+        try plain.handler(session, arguments)
+    }
+}
+
+private func readOptions(_ command: CollectionCommand, _ arguments: Arguments) throws(RESPError) -> StreamReadOptions {
+    do throws(ServiceError) {
+        return try StreamReadOptions(command, count: arguments.count - 1) { arguments[$0 + 1] }
+    } catch {
+        throw .line(error.respLine)
     }
 }
 
@@ -48,19 +53,21 @@ private func container(_ name: String, _ flags: Command.Flags, _ summary: String
     let commands = Dictionary(uniqueKeysWithValues: zip(words, parts.map { Command($0.command) }))
     let allFlags = flags.union(.allowedInScripts)
     return Command(name, -2, allFlags, keys: keys, subcommands: subcommands + [.help], summary) {
-        (client, arguments) throws(RESPError) in
-        if client.isHelp(arguments) { return }
+        (session, arguments) throws(RESPError) in
+        if StreamCommands(session: session).isHelp(arguments) { return }
         // Scripts get here without the checks that a connection makes.
         let word = arguments.shown(1, bytesMax: 128)
         guard let command = commands[word.lowercased()] else {
             throw .line("ERR unknown subcommand '\(word)'. Try \(name.uppercased()) HELP.")
         }
         guard command.accepts(argumentCount: arguments.count - 1) else { throw .wrongArity(command.name) }
-        try command.handler(client, arguments.dropping(1))
+        try command.handler(session, arguments.dropping(1))
     }
 }
 
-extension RESPConnection {
+struct StreamCommands: CommandHandlers {
+    let session: RedisSession
+
     /// XLOAD key member value [member value …].
     fileprivate func loadStream(_ arguments: Arguments) throws(RESPError) {
         guard arguments.count.isMultiple(of: 2) else { throw .wrongArity("xload") }

@@ -9,32 +9,32 @@ extension CommandGroup {
 
 private let entries: [Command] = [
     Command("get", 2, [.readOnly, .fast], keys: .first(.read), "Reads a value.") {
-        (client, arguments) throws(RESPError) in
-        try client.get(arguments)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).get(arguments)
     },
     Command("set", -3, [.write], keys: .first(.overwrite, readsWith: "GET"), "Writes a value.") {
-        (client, arguments) throws(RESPError) in
-        try client.set(arguments)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).set(arguments)
     },
     Command("setnx", 3, [.write, .fast], keys: .first(.create), "Writes a value if the key is absent.") {
-        (client, arguments) throws(RESPError) in
-        try client.setIfAbsent(arguments)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).setIfAbsent(arguments)
     },
     Command("setex", 4, [.write], keys: .first(.overwrite), "Writes a value that expires in seconds.") {
-        (client, arguments) throws(RESPError) in
-        try client.setExpiring(arguments, "setex", millisecondsPerUnit: 1_000)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).setExpiring(arguments, "setex", millisecondsPerUnit: 1_000)
     },
     Command("psetex", 4, [.write], keys: .first(.overwrite), "Writes a value that expires in milliseconds.") {
-        (client, arguments) throws(RESPError) in
-        try client.setExpiring(arguments, "psetex", millisecondsPerUnit: 1)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).setExpiring(arguments, "psetex", millisecondsPerUnit: 1)
     },
     Command("getset", 3, [.write, .fast], keys: .first(.readAndUpdate), "Writes a value and returns the old one.") {
-        (client, arguments) throws(RESPError) in
-        try client.getAndSet(arguments)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).getAndSet(arguments)
     },
     Command("getdel", 2, [.write, .fast], keys: .first(.readAndDelete), "Removes a key and returns its value.") {
-        (client, arguments) throws(RESPError) in
-        try client.getAndDelete(arguments)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).getAndDelete(arguments)
     },
     Command(
         "getex",
@@ -42,12 +42,12 @@ private let entries: [Command] = [
         [.write, .fast, .mayOnlyRead],
         keys: .first(.readAndUpdate),
         "Reads a value and changes its expiry."
-    ) { (client, arguments) throws(RESPError) in
-        try client.getAndExpire(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).getAndExpire(arguments)
     },
     Command("mget", -2, [.readOnly, .fast], keys: .all(.read), routing: .multiShard(), "Reads several values.") {
-        (client, arguments) throws(RESPError) in
-        try client.getMany(arguments)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).getMany(arguments)
     },
     Command(
         "mset",
@@ -56,8 +56,8 @@ private let entries: [Command] = [
         keys: .all(.overwrite, step: 2),
         routing: .multiShard(.allSucceeded),
         "Writes several values."
-    ) { (client, arguments) throws(RESPError) in
-        try client.setMany(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).setMany(arguments)
     },
     Command(
         "msetnx",
@@ -66,44 +66,44 @@ private let entries: [Command] = [
         keys: .all(.create, step: 2),
         routing: .multiShard(.min),
         "Writes several values if none of the keys exists."
-    ) { (client, arguments) throws(RESPError) in
-        try client.setManyIfAbsent(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).setManyIfAbsent(arguments)
     },
     Command("append", 3, [.write, .fast], keys: .first(.insert), "Adds bytes at the end of a value.") {
-        (client, arguments) throws(RESPError) in
-        try client.append(arguments)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).append(arguments)
     },
     Command("strlen", 2, [.readOnly, .fast], keys: .first(.inspect), "Returns the length of a value.") {
-        (client, arguments) throws(RESPError) in
-        try client.length(arguments)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).length(arguments)
     },
     Command("getrange", 4, [.readOnly], keys: .first(.read), "Reads a part of a value.") {
-        (client, arguments) throws(RESPError) in
-        try client.getRange(arguments)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).getRange(arguments)
     },
     Command("substr", 4, [.readOnly], keys: .first(.read), "Reads a part of a value.") {
-        (client, arguments) throws(RESPError) in
-        try client.getRange(arguments)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).getRange(arguments)
     },
     Command("setrange", 4, [.write], keys: .first(.update), "Writes over a part of a value.") {
-        (client, arguments) throws(RESPError) in
-        try client.setRange(arguments)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).setRange(arguments)
     },
     Command("incr", 2, [.write, .fast], keys: .first(.readAndUpdate), "Adds 1 to a number.") {
-        (client, arguments) throws(RESPError) in
-        try client.increment(arguments, by: 1)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).increment(arguments, by: 1)
     },
     Command("decr", 2, [.write, .fast], keys: .first(.readAndUpdate), "Subtracts 1 from a number.") {
-        (client, arguments) throws(RESPError) in
-        try client.increment(arguments, by: -1)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).increment(arguments, by: -1)
     },
     Command("incrby", 3, [.write, .fast], keys: .first(.readAndUpdate), "Adds to a number.") {
-        (client, arguments) throws(RESPError) in
-        try client.incrementBy(arguments, isNegated: false)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).incrementBy(arguments, isNegated: false)
     },
     Command("decrby", 3, [.write, .fast], keys: .first(.readAndUpdate), "Subtracts from a number.") {
-        (client, arguments) throws(RESPError) in
-        try client.incrementBy(arguments, isNegated: true)
+        (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).incrementBy(arguments, isNegated: true)
     },
     Command(
         "incrbyfloat",
@@ -111,8 +111,8 @@ private let entries: [Command] = [
         [.write, .fast],
         keys: .first(.readAndUpdate),
         "Adds a decimal number, using exact arithmetic."
-    ) { (client, arguments) throws(RESPError) in
-        try client.incrementByDecimal(arguments)
+    ) { (session, arguments) throws(RESPError) in
+        try StringCommands(session: session).incrementByDecimal(arguments)
     },
     Command(.lcs),
 ]
@@ -125,7 +125,9 @@ private let refusals: [RefusedCommands] = [
 
 // MARK: Handlers
 
-extension RESPConnection {
+struct StringCommands: CommandHandlers {
+    let session: RedisSession
+
     fileprivate func get(_ arguments: Arguments) throws(RESPError) {
         let key = try key(arguments, 1)
         batch.get(key, tag: expect(.value, .read), consistency: consistency)
@@ -213,10 +215,13 @@ extension RESPConnection {
         for part in 0..<parts { _ = try key(arguments, 2 * part + 1) }
         try requireOneSlotIfRedirecting(arguments, step: 2)
         // A script's requests are authorized one by one, and `redis.pcall` would keep those that pass.
-        guard capture?.isSingle != true || (0..<parts).allSatisfy({ service.mayWrite(arguments[2 * $0 + 1]) }) else {
+        guard
+            !session.destination.capturesOneCommand
+                || (0..<parts).allSatisfy({ service.mayWrite(arguments[2 * $0 + 1]) })
+        else {
             throw .line(ClientSession.deniedError.respLine)
         }
-        try addJoinedWrites(of: arguments) {
+        try session.destination.addJoinedWrites(of: arguments) {
             let tag = expect(parts: parts, .allOK, .write)
             for part in 0..<parts {
                 batch.put(
@@ -243,11 +248,11 @@ extension RESPConnection {
         for part in 0..<parts { batch.put(arguments[2 * part + 1], arguments[2 * part + 2], tag: 0) }
         let tag = expect(.flag, .write)
         if batch.joinAsTransaction(from: first, tag: tag) {
-            sendLastIfLong()
+            session.destination.sendLastIfLong()
             return
         }
         batch.joinAcrossSlots(from: first, tag: tag)
-        if capture == nil { sendLastAlone() }
+        session.destination.isolateLast()
     }
 
     fileprivate func append(_ arguments: Arguments) throws(RESPError) {

@@ -4,7 +4,7 @@ import KVRequests
 import KVService
 import NIOCore
 
-/// Runs commands for other protocols through an ordinary `RESPConnection` that has no socket.
+/// Runs commands for other protocols through an ordinary `RedisSession` that has no socket.
 ///
 /// Permissions, limits, transactions, scripts and the audit log are therefore the same as for any Redis client.
 struct InProcessCommands: CommandRunner {
@@ -13,7 +13,7 @@ struct InProcessCommands: CommandRunner {
     static let timeoutSeconds: Int64 = 30
 
     let shared: RESPShared
-    let loop: LoopContext
+    let eventLoop: any EventLoop
 
     func run(_ series: CommandSeries, completion: @escaping @Sendable (Result<CommandResults, ServiceError>) -> Void) {
         if let reason = series.commands.lazy.compactMap(refusal).first {
@@ -27,54 +27,51 @@ struct InProcessCommands: CommandRunner {
                 .failure(ServiceError(.badRequest, "at most \(limits) can be watched; see limits.watched_keys"))
             )
         }
-        loop.eventLoop.execute { start(series, completion) }
+        eventLoop.execute { start(series, completion) }
     }
 
     private func start(
         _ series: CommandSeries,
         _ completion: @escaping @Sendable (Result<CommandResults, ServiceError>) -> Void
     ) {
-        guard let info = shared.admit(remoteAddress: series.address, localAddress: "http:0") else {
+        guard let session = shared.admit(on: eventLoop, remoteAddress: series.address, localAddress: "http:0") else {
             let text = "the node is stopping, or has reached limits.connections; try again or use another node"
             return completion(.failure(ServiceError(.overloaded, text)))
         }
-        let connection = RESPConnection(shared, loop, info)
-        connection.begin(series)
-        connection.charges?.collect()
-        let channel = CapturingChannel(on: loop.eventLoop, outputBytesMax: Self.replyBytesMax)
-        let deadline = loop.eventLoop.scheduleTask(in: .seconds(Self.timeoutSeconds)) { channel.close(promise: nil) }
-        channel.onClose = {
+        prepare(session, for: series)
+        session.replies.charges?.collect()
+        let collector = ReplyCollector(session, outputBytesMax: Self.replyBytesMax)
+        let deadline = eventLoop.scheduleTask(in: .seconds(Self.timeoutSeconds)) { session.closeNow() }
+        collector.onClose = {
             deadline.cancel()
-            let watched = connection.watch.keys.map {
+            let watched = session.transaction.watch.keys.map {
                 CommandSeries.Watched(name: Array(Database.name(of: $0.key)), version: $0.version)
             }
-            let charges = connection.charges?.close() ?? []
+            let charges = session.replies.charges?.close() ?? []
             completion(
-                Self.replies(of: channel, count: series.commands.count).map {
+                Self.replies(of: collector, count: series.commands.count).map {
                     .init(replies: $0, watched: watched, charges: charges)
                 }
             )
         }
-        let pipeline = channel.pipeline.syncOperations
-        do { try pipeline.addHandler(connection) } catch { preconditionFailure("a new pipeline refused: \(error)") }
-        shared.attach(connection)
+        session.open(on: collector)
         var input = ByteBuffer()
         for words in series.commands {
             input.writeString("*\(words.count)\r\n")
             for word in words { word.withUnsafeBytes { input.writeBulk($0) } }
         }
-        pipeline.fireChannelRead(NIOAny(input))
-        pipeline.fireChannelReadComplete()
+        session.receive(input)
+        session.endBurst()
         // The connection answers everything that it has read, and then closes.
-        pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        session.endInput()
     }
 
-    private static func replies(of channel: CapturingChannel, count: Int) -> Result<[CommandReply], ServiceError> {
-        guard !channel.hasOverflowed else {
+    private static func replies(of collector: ReplyCollector, count: Int) -> Result<[CommandReply], ServiceError> {
+        guard !collector.hasOverflowed else {
             let text = "the replies exceed \(replyBytesMax >> 20) MiB; ask for less, or use a Redis client"
             return .failure(ServiceError(.tooLarge, "\(text). Writes among the commands may have been applied"))
         }
-        guard let replies = ReplyReader.replies(in: Array(channel.output.readableBytesView)), replies.count == count
+        guard let replies = ReplyReader.replies(in: Array(collector.output.readableBytesView)), replies.count == count
         else {
             let text =
                 "the commands took over \(timeoutSeconds) s, lost their connection, or nested a reply over"
@@ -112,23 +109,22 @@ struct InProcessCommands: CommandRunner {
             return "\(name) waits for data, which is not possible over HTTP; try \(name.dropFirst()), or \(remedy)"
         }
     }
-}
 
-extension RESPConnection {
     /// Gives a new connection the state that HELLO, AUTH, SELECT and WATCH would.
-    fileprivate func begin(_ series: CommandSeries) {
-        service.begin(as: series.user)
-        (isRESP3, database) = (true, series.database)
-        watch = WatchedKeys(seen: series.watched.map { (series.database.stored($0.name), $0.version) })
-        activity.commandAt = NIODeadline.now().uptimeNanoseconds
-        info.names.withLock { names in
+    private func prepare(_ session: RedisSession, for series: CommandSeries) {
+        session.service.begin(as: series.user)
+        (session.isRESP3, session.database) = (true, series.database)
+        session.transaction.restore(
+            WatchedKeys(seen: series.watched.map { (series.database.stored($0.name), $0.version) })
+        )
+        session.info.names.withLock { names in
             (names.name, names.user) = ("http", series.user?.name ?? "default")
             (names.isRESP3, names.database) = (true, series.database.number)
         }
     }
 }
 
-extension RESPServer {
+extension RESPShared {
     /// The commands whose latency includes waiting for data.
     package static var waitingCommandNames: Set<String> {
         Set(commandTable.commands.filter { $0.flags.contains(.blocking) }.map(\.name))

@@ -8,7 +8,7 @@ import NIOCore
 ///
 /// SENDABLE: one page is under way at a time and its completion starts the next, so no two threads are in here at once.
 final class KeysCollector: @unchecked Sendable {
-    private let connection: RESPConnection
+    private let session: RedisSession
     private let sequence: UInt64
     private let pattern: GlobPattern
     private let request: ScanRequest
@@ -17,8 +17,8 @@ final class KeysCollector: @unchecked Sendable {
     private var bytes = 0
 
     /// Reads what `request` asks for, from its start on.
-    init(connection: RESPConnection, sequence: UInt64, pattern: GlobPattern, request: ScanRequest, database: Database) {
-        self.connection = connection
+    init(session: RedisSession, sequence: UInt64, pattern: GlobPattern, request: ScanRequest, database: Database) {
+        self.session = session
         self.sequence = sequence
         self.pattern = pattern
         self.request = request
@@ -28,21 +28,21 @@ final class KeysCollector: @unchecked Sendable {
     func readPage(from start: [UInt8]) {
         var request = request
         request.start = start
-        connection.service.scan(request, in: database) { self.take($0, start: start) }
+        session.service.scan(request, in: database) { self.take($0, start: start) }
     }
 
     private func take(_ result: Result<ScanPage, ServiceError>, start: [UInt8]) {
-        let settings = connection.shared.settings
+        let settings = session.shared.settings
         switch result {
         case .failure(let error):
-            connection.fail(sequence, error)
+            session.replies.fail(sequence, error)
         case .success(let page):
             for row in page.rows where pattern.matches(row.key) {
                 found.append(row.key)
                 bytes += row.key.count
             }
             guard found.count <= settings.keysMax, bytes <= settings.outputBytesMax / 2 else {
-                connection.finish(sequence, .failed) { output, _ in
+                session.replies.finish(sequence, .failed) { output, _ in
                     output.writeError("ERR KEYS matched more than \(settings.keysMax) keys or too many bytes: use SCAN")
                 }
                 return
@@ -50,14 +50,14 @@ final class KeysCollector: @unchecked Sendable {
             if page.hasMore {
                 // Hop through the loop, so that a service that answers synchronously does not recurse for each page.
                 let next = page.rows.last.map { $0.key + [0] } ?? start
-                connection.loop.eventLoop.executeFairly {
+                session.loop.eventLoop.executeFairly {
                     // Stop if the client has disconnected.
-                    guard self.connection.channel?.isActive == true else { return }
+                    guard !self.session.isClosed else { return }
                     self.readPage(from: next)
                 }
             } else {
                 let keys = found
-                connection.finish(sequence) { output, _ in
+                session.replies.finish(sequence) { output, _ in
                     output.writeArrayHead(keys.count)
                     for key in keys { key.withUnsafeBytes { output.writeBulk($0) } }
                 }

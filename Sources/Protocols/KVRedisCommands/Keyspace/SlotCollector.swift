@@ -8,7 +8,7 @@ import NIOCore
 ///
 /// SENDABLE: one page is under way at a time and its completion starts the next, so no two threads are in here at once.
 final class SlotCollector: @unchecked Sendable {
-    private let connection: RESPConnection
+    private let session: RedisSession
     private let sequence: UInt64
     private let slot: Slot
     private let limit: Int?
@@ -16,12 +16,12 @@ final class SlotCollector: @unchecked Sendable {
     private var keys: [[UInt8]] = []
     private var count = 0
 
-    init(connection: RESPConnection, sequence: UInt64, slot: Slot, limit: Int?) {
-        self.connection = connection
+    init(session: RedisSession, sequence: UInt64, slot: Slot, limit: Int?) {
+        self.session = session
         self.sequence = sequence
         self.slot = slot
-        self.limit = limit.map { min($0, connection.shared.settings.keysMax) }
-        consistency = connection.consistency
+        self.limit = limit.map { min($0, session.shared.settings.keysMax) }
+        consistency = session.consistency
     }
 
     func readPage(from start: [UInt8]) {
@@ -32,13 +32,13 @@ final class SlotCollector: @unchecked Sendable {
             consistency: consistency,
             slots: SlotSet(slot)
         )
-        connection.service.scan(request, in: .first) { self.take($0, start: start) }
+        session.service.scan(request, in: .first) { self.take($0, start: start) }
     }
 
     private func take(_ result: Result<ScanPage, ServiceError>, start: [UInt8]) {
         switch result {
         case .failure(let error):
-            connection.fail(sequence, error)
+            session.replies.fail(sequence, error)
         case .success(let page):
             for row in page.rows where Slot(key: row.key) == slot {
                 count += 1
@@ -46,14 +46,14 @@ final class SlotCollector: @unchecked Sendable {
             }
             if page.hasMore, limit.map({ self.keys.count < $0 }) ?? true {
                 let next = page.rows.last.map { $0.key + [0] } ?? start
-                return connection.loop.eventLoop.executeFairly {
+                return session.loop.eventLoop.executeFairly {
                     // Stop if the client has disconnected.
-                    guard self.connection.channel?.isActive == true else { return }
+                    guard !self.session.isClosed else { return }
                     self.readPage(from: next)
                 }
             }
             let (count, keys, wantsKeys) = (count, keys, limit != nil)
-            connection.finish(sequence) { output, _ in
+            session.replies.finish(sequence) { output, _ in
                 guard wantsKeys else { return output.writeNumber(Int64(count)) }
                 output.writeArrayHead(keys.count)
                 for key in keys { key.withUnsafeBytes { output.writeBulk($0) } }

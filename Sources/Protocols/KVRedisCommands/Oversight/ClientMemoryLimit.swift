@@ -50,7 +50,7 @@ final class ClientMemoryLimit: Sendable {
     private struct State {
         var value = Value.bytes(0)
         /// The clients that hold any memory; at most all connections.
-        var holders: [ObjectIdentifier: (connection: RESPConnection, bytes: Int)] = [:]
+        var holders: [ObjectIdentifier: (session: RedisSession, bytes: Int)] = [:]
         var byteCount = 0
 
         mutating func forget(_ id: ObjectIdentifier) { byteCount -= holders.removeValue(forKey: id)?.bytes ?? 0 }
@@ -76,48 +76,21 @@ final class ClientMemoryLimit: Sendable {
     }
 
     /// Records a client's memory, and returns the clients that must be disconnected.
-    func charge(_ connection: RESPConnection, _ bytes: Int, dataBytesMax: UInt64) -> [RESPConnection] {
+    func charge(_ session: RedisSession, _ bytes: Int, dataBytesMax: UInt64) -> [RedisSession] {
         state.withLock { state in
-            state.forget(ObjectIdentifier(connection))
+            state.forget(ObjectIdentifier(session))
             let limit = state.value.bytes(dataBytesMax: dataBytesMax)
             guard bytes > 0, limit > 0 else { return [] }
-            state.holders[ObjectIdentifier(connection)] = (connection, bytes)
+            state.holders[ObjectIdentifier(session)] = (session, bytes)
             state.byteCount += bytes
-            var evicted: [RESPConnection] = []
+            var evicted: [RedisSession] = []
             while state.byteCount > max(limit, Self.bytesMin),
                 let largest = state.holders.max(by: { $0.value.bytes < $1.value.bytes })
             {
-                evicted.append(largest.value.connection)
+                evicted.append(largest.value.session)
                 state.forget(largest.key)
             }
             return evicted
         }
-    }
-}
-
-extension RESPConnection {
-    /// Reports a change of this client's memory to `maxmemory-clients`.
-    @inline(__always)
-    func chargeMemory() {
-        if heldBytes + unreadBytes + chargedBytes > 0 { chargeChangedMemory() }
-    }
-
-    private func chargeChangedMemory() {
-        let (limit, bytes) = (shared.oversight.clientMemory, isClosed || !isEvictable ? 0 : heldBytes + unreadBytes)
-        guard exchange(&chargedBytes, with: bytes) != bytes, limit.isOn else { return }
-        for client in limit.charge(self, bytes, dataBytesMax: shared.oversight.dataLimit.bytesMax) {
-            // Deferred, because a command may be running on this client's input.
-            client.loop.eventLoop.execute { client.evict() }
-        }
-    }
-
-    private func evict() {
-        guard !isClosed else { return }
-        (unreadBytes > heldBytes ? shared.outputOverflows : shared.inputOverflows).add()
-        shared.logger.warning(
-            "client disconnected: it held the most memory when all clients exceeded maxmemory-clients",
-            metadata: .keys([.client: "\(info.id)"])
-        )
-        closeNow()
     }
 }

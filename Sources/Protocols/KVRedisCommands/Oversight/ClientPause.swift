@@ -14,7 +14,7 @@ final class ClientPause: Sendable {
         var deadline = NIODeadline.distantPast
         var timer: Scheduled<Void>?
         /// At most all connections.
-        var waiting: [ObjectIdentifier: RESPConnection] = [:]
+        var waiting: [ObjectIdentifier: RedisSession] = [:]
     }
 
     /// Changed only under the lock.
@@ -51,60 +51,20 @@ final class ClientPause: Sendable {
         }
         guard let ended else { return }
         ended.timer?.cancel()
-        for connection in ended.waiting.values { connection.loop.eventLoop.execute { connection.markDirty() } }
+        for session in ended.waiting.values { session.loop.eventLoop.execute { session.markDirty() } }
     }
 
     /// Whether a command must wait; if so, its connection is woken when the pause ends.
-    func holds(_ connection: RESPConnection, isWrite: Bool) -> Bool {
+    func holds(_ session: RedisSession, isWrite: Bool) -> Bool {
         state.withLock { state in
             guard scope == .all || (scope == .write && isWrite) else { return false }
-            state.waiting[ObjectIdentifier(connection)] = connection
+            state.waiting[ObjectIdentifier(session)] = session
             return true
         }
     }
 
     /// Forgets a connection that has closed.
-    func forget(_ connection: RESPConnection) {
-        if isOn { _ = state.withLock { $0.waiting.removeValue(forKey: ObjectIdentifier(connection)) } }
-    }
-}
-
-extension RESPConnection {
-    /// Longer pauses are cut to a year, so that a deadline cannot overflow.
-    private static let pauseMillisecondsMax: Int64 = 365 * 86_400_000
-
-    /// CLIENT PAUSE milliseconds [WRITE|ALL], and CLIENT UNPAUSE.
-    func pauseClients(_ arguments: Arguments) throws(RESPError) {
-        guard service.isAdministrator else { throw .line("NOPERM only administrators may pause clients") }
-        if arguments.matches(1, "UNPAUSE") {
-            shared.oversight.pause.end()
-        } else {
-            let isWrite = arguments.count == 4 && arguments.matches(3, "WRITE")
-            guard arguments.count == 3 || isWrite || (arguments.count == 4 && arguments.matches(3, "ALL")) else {
-                throw .line("ERR CLIENT PAUSE mode must be WRITE or ALL")
-            }
-            let duration = TimeAmount.milliseconds(min(try arguments.timeout(2), Self.pauseMillisecondsMax))
-            shared.oversight.pause.begin(isWrite ? .write : .all, for: duration, on: loop.eventLoop)
-        }
-        audit(
-            action: "CLIENT \(arguments.text(1).uppercased())",
-            subject: (2..<arguments.count).map(arguments.text).joined(separator: " ")
-        )
-        replyOK()
-    }
-
-    /// Whether the present pause holds a command back.
-    func isHeldByPause(_ index: Int, _ arguments: Arguments) -> Bool {
-        let command = shared.table.commands[index]
-        // An administrator must be able to log in and end the pause.
-        let isUnpause = command.name == "client" && arguments.count == 2 && arguments.matches(1, "UNPAUSE")
-        if isUnpause || command.flags.contains(.open) { return false }
-        let isWrite =
-            switch command.name {
-            case "exec": queue?.onlyReads == false
-            case "publish", "spublish": true
-            default: command.flags.contains(.write)
-            }
-        return shared.oversight.pause.holds(self, isWrite: isWrite)
+    func forget(_ session: RedisSession) {
+        if isOn { _ = state.withLock { $0.waiting.removeValue(forKey: ObjectIdentifier(session)) } }
     }
 }

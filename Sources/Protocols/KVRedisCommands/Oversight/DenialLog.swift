@@ -59,17 +59,3 @@ final class DenialLog: Sendable {
 
     func removeAll() { state.withLock { $0.entries = [] } }
 }
-
-extension RESPConnection {
-    /// Records that a command was refused; `user` is the name that a failed login gave.
-    func noteDenial(_ reason: DenialLog.Reason, of command: Int, user: String? = nil) {
-        let name = command < shared.table.commands.count ? shared.table.commands[command].name : ""
-        shared.oversight.denials.add(
-            reason,
-            reason == .auth ? "AUTH" : name,
-            user: user ?? service.name,
-            client: "id=\(info.id) addr=\(info.remoteAddress) laddr=\(info.localAddress)",
-            at: shared.settings.now()
-        )
-    }
-}

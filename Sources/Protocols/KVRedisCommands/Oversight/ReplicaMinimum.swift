@@ -54,19 +54,3 @@ final class ReplicaMinimum: Sendable {
         state.withLock { restraints.set(.fewReplicas, reachable < $0.count) }
     }
 }
-
-extension RESPConnection {
-    var lacksReplicas: Bool { shared.oversight.restraints.contains(.fewReplicas) }
-
-    /// Whether a command writes by itself; scripts and transactions are judged by their own commands.
-    func isPlainWrite(_ index: Int) -> Bool {
-        shared.table.entries[index].flags.intersection([.write, .script, .transaction]) == .write
-    }
-
-    /// Whether a script's writes must be refused; throws if its first line has declared that it writes.
-    func lacksReplicas(for script: CachedScript, _ flags: ScriptFlags, isReadOnly: Bool) throws(RESPError) -> Bool {
-        guard lacksReplicas, !isReadOnly, !flags.contains(.noWrites) else { return false }
-        if ScriptHeader.begins(script.source) { throw ReplicaMinimum.refusal }
-        return true
-    }
-}

@@ -23,16 +23,3 @@ final class Restraints: Sendable {
         }
     }
 }
-
-extension RESPConnection {
-    /// Applies the restraints to a command.
-    /// - Returns: true if it was refused, false if it must wait, and nil if it may run.
-    @inline(never)
-    func restrain(_ index: Int, _ arguments: Arguments) -> Bool? {
-        if isRefusedAsBusy(index, arguments) { return true }
-        if shared.oversight.pause.isOn, isHeldByPause(index, arguments) { return false }
-        guard lacksReplicas, isPlainWrite(index) else { return nil }
-        reject(index, ReplicaMinimum.refusal.text)
-        return true
-    }
-}

@@ -29,13 +29,11 @@ final class Listening {
     var subscriptions = Subscriptions()
     /// The subscriptions as they will be if the transaction that is being put together takes effect.
     var planned: Subscriptions?
-    var tracker: Tracker?
+
     /// The user's permissions at the last look, which show whether a change has taken any away.
     var readablePrefixes: [[UInt8]] = []
     /// Whether further commands wait until the other nodes have caught up.
     var holdsCommands = false
-    /// Pushes that wait for the replies in front of a blocked command.
-    var heldPushes = ByteBuffer()
 }
 
 /// The fields of CLIENT LIST about subscriptions and tracking.

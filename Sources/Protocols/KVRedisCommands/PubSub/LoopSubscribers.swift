@@ -15,14 +15,14 @@ final class LoopSubscribers: @unchecked Sendable {
     /// Wakes a station that does not exist yet when its outlet is made.
     ///
     /// SENDABLE: touched on the station's event loop only.
-    private final class Bell: @unchecked Sendable {
-        weak var station: LoopSubscribers?
+    private final class Waker: @unchecked Sendable {
+        weak var subscribers: LoopSubscribers?
     }
 
     /// The subscribers that get a channel's messages in the same form.
     private struct Audience {
         let pattern: [UInt8]?
-        let shares: [SubscriptionIndex<RESPConnection>.Share]
+        let shares: [SubscriptionIndex<RedisSession>.Share]
     }
 
     private static let runBytesMax = 16 << 10
@@ -33,34 +33,34 @@ final class LoopSubscribers: @unchecked Sendable {
     let tracked: TrackedKeys
     private let center: MessageCenter
     private let outlet: MessageOutlet
-    private var index = SubscriptionIndex<RESPConnection>()
+    private var index = SubscriptionIndex<RedisSession>()
     private var run: (channel: Subscription, audience: Audience)?
     private var encoded = Pushes()
     private var isDraining = false
 
     init(_ eventLoop: any EventLoop, _ center: MessageCenter) {
-        let bell = Bell()
-        let outlet = center.hub.attach(isPeer: false) { eventLoop.executeFairly { bell.station?.drain() } }
+        let waker = Waker()
+        let outlet = center.hub.attach(isPeer: false) { eventLoop.executeFairly { waker.subscribers?.drain() } }
         self.eventLoop = eventLoop
         self.center = center
         self.outlet = outlet
         tracked = TrackedKeys(center, outlet)
-        bell.station = self
+        waker.subscribers = self
         center.add(self)
     }
 
     /// Adds subscriptions that the connection does not have yet.
-    func subscribe(_ connection: RESPConnection, to subscriptions: [Subscription]) throws(ServiceError) {
+    func subscribe(_ session: RedisSession, to subscriptions: [Subscription]) throws(ServiceError) {
         try center.hub.subscribe(subscriptions, at: outlet)
-        for subscription in subscriptions { index.set(1, of: connection, for: subscription) }
+        for subscription in subscriptions { index.set(1, of: session, for: subscription) }
     }
 
     /// Removes subscriptions that the connection has.
-    func unsubscribe(_ connection: RESPConnection, from subscriptions: [Subscription]) {
+    func unsubscribe(_ session: RedisSession, from subscriptions: [Subscription]) {
         center.hub.unsubscribe(subscriptions, at: outlet)
         // The publishers of the queued messages have counted this subscriber.
-        if !connection.isClosed { drain(batchesMax: .max) }
-        for subscription in subscriptions { index.set(0, of: connection, for: subscription) }
+        if !session.isClosed { drain(batchesMax: .max) }
+        for subscription in subscriptions { index.set(0, of: session, for: subscription) }
     }
 
     /// Delivers the records that the hub has queued.
@@ -96,7 +96,7 @@ final class LoopSubscribers: @unchecked Sendable {
         for subscription in index.subscriptions {
             for share in index[subscription] where !share.member.isClosing {
                 center.cutOffClients.add()
-                share.member.abandonListener()
+                share.member.abandon()
             }
         }
     }
@@ -133,22 +133,12 @@ final class LoopSubscribers: @unchecked Sendable {
     /// Sends the encoded messages to the subscribers that may read their subject.
     private func send(to audience: Audience, about subject: UnsafeRawBufferPointer) {
         var count = 0
-        for share in audience.shares where share.member.mayHear(subject) {
-            share.member.push(encoded)
+        for share in audience.shares where share.member.service.mayRead(subject) {
+            share.member.pushes.push(encoded)
             count += encoded.count
         }
         center.delivered.add(UInt64(count))
         encoded.removeAll()
-    }
-}
-
-extension RESPConnection {
-    /// The station of this connection's event loop; scripts' connections must not use it.
-    var station: LoopSubscribers {
-        if let station = loop.station { return station }
-        let station = LoopSubscribers(loop.eventLoop, shared.messages)
-        loop.station = station
-        return station
     }
 }
 

@@ -37,14 +37,14 @@ final class MessageCenter: Sendable {
         }
     }
 
-    var stations: [LoopSubscribers] { allSubscribers.withLock { $0 } }
+    var loops: [LoopSubscribers] { allSubscribers.withLock { $0 } }
 
-    func add(_ station: LoopSubscribers) { allSubscribers.withLock { $0.append(station) } }
+    func add(_ subscribers: LoopSubscribers) { allSubscribers.withLock { $0.append(subscribers) } }
 
     /// Has every event loop give up tracked keys until the totals are within their limits.
     func trimTrackedKeys() {
-        let all = stations
-        for station in all { station.eventLoop.execute { station.tracked.trim(sharedBy: all.count) } }
+        let all = loops
+        for subscribers in all { subscribers.eventLoop.execute { subscribers.tracked.trim(sharedBy: all.count) } }
     }
 
     /// The lines of INFO's section `clients`.

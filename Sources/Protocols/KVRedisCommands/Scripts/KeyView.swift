@@ -2,7 +2,7 @@ import KVBase
 import KVRequests
 
 /// Why a script cannot go on with the keys that it has.
-enum ScriptInterruption: Error {
+enum ScriptInterruption: Error, Equatable {
     /// The request for this stored key needs the leader: it uses a collection, another slot, or too many keys.
     case needsLeader([UInt8])
     /// A client of Redis Cluster has used a second slot.

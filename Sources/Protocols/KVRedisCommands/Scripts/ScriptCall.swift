@@ -22,81 +22,87 @@ import Synchronization
 ///
 /// SENDABLE: touched on its connection's event loop only, after `begin`.
 final class ScriptCall: @unchecked Sendable {
-    /// How often it begins again before it gives up.
-    private static let triesMax = 1_000
-    /// How many keys it may use outside the leader.
-    private static let keysMax = 1_024
-
     private let order: ScriptOrder
-    private let connection: RESPConnection
+    private let session: RedisSession
     /// A script that begins again draws the same random numbers, and so uses the same keys.
     private lazy var seed = UInt64.random(in: .min ... .max)
     private let sequence: UInt64
     /// The stored keys of KEYS.
     private let keys: [[UInt8]]
     private let slot: Slot?
-    private var tries = 0
+    private var placement: ScriptPlacement
     private var room: AnswerRoom
     private var isInGate = false
-    private var hasHadThread = false
+
     /// The commands of the latest run at this node; runs that are repeated must not count.
     private var tally = CallTally()
     /// The run that makes the node busy when the timer fires.
     private var watch: (script: WatchedScript, timer: Scheduled<Void>)?
 
-    init(_ order: ScriptOrder, _ connection: RESPConnection, _ sequence: UInt64) {
-        (self.order, self.connection, self.sequence) = (order, connection, sequence)
+    init(_ order: ScriptOrder, _ session: RedisSession, _ sequence: UInt64) {
+        (self.order, self.session, self.sequence) = (order, session, sequence)
         keys = order.storedKeys
+        placement = ScriptPlacement(keys: keys)
         slot = keys.first.map { Slot(key: $0) }
-        room = AnswerRoom(for: order.script, connection.shared.settings.replies, connection.shared.scriptSenders)
+        room = AnswerRoom(for: order.script, session.shared.settings.replies, session.shared.scriptSenders)
     }
 
     /// Whether the leader is known to accept scripts; until then, every run must get its chance at this node.
-    private var isUpgraded: Bool { connection.shared.service.featureLevel >= FeatureLevel.applications }
+    private var isUpgraded: Bool { session.shared.service.featureLevel >= FeatureLevel.applications }
 
-    private var busy: BusyScripts { connection.shared.oversight.busy }
+    private var busy: BusyScripts { session.shared.oversight.busy }
 
     private var engine: ScriptEngine {
-        order.function == nil ? connection.shared.scripts.engine : connection.shared.scripts.functionEngine
+        order.function == nil ? session.shared.scripts.engine : session.shared.scripts.functionEngine
     }
 
     /// Starts; the connection's next commands wait until it has ended.
     func begin() {
-        guard let slot else { return run(emptyView()) }
-        let isTooLong = order.script.isLong.load(ordering: .relaxed) && busy.threshold == nil
-        if isUpgraded, isTooLong || order.script.needsLeader.load(ordering: .relaxed) {
-            return sendToLeader(of: keys[0])
+        let history = ScriptPlacement.History(
+            neededLeader: order.script.needsLeader.load(ordering: .relaxed),
+            wasLong: order.script.isLong.load(ordering: .relaxed)
+        )
+        start(at: placement.start(history, isUpgraded: isUpgraded, hasThread: busy.threshold != nil))
+    }
+
+    private func start(at place: ScriptPlacement.Place) {
+        switch place {
+        case .hereWithoutKeys: run(emptyView())
+        case .here(let slot): enterGate(of: slot)
+        case .leader(let key): sendToLeader(of: key)
         }
-        guard keys.count <= Self.keysMax, keys.allSatisfy({ Slot(key: $0) == slot }) else {
-            return sendToLeader(of: keys[0])
-        }
+    }
+
+    private func enterGate(of slot: Slot) {
         isInGate = true
         // Never inside `enter`, which the script before calls at its end: many that fail at once would nest.
-        connection.shared.scriptGate.enter(slot) { [self] in
-            connection.loop.eventLoop.executeFairly { [self] in read(Array(Set(keys))) }
+        session.shared.scriptGate.enter(slot) { [self] in
+            session.loop.eventLoop.executeFairly { [self] in read(Array(Set(keys))) }
         }
     }
 
     private func end(_ whole: [UInt8]) {
-        let answer = connection.reply(in: whole, to: order)
+        let answer = session.tracking.extractReply(in: whole, to: order)
         endWatch()
-        connection.shared.count(tally)
-        if let charge = room.end(answerBytes: whole.count) { connection.keep(charge, for: sequence << 20) }
-        connection.endScript(sequence, answer.first == UInt8(ascii: "-") ? .failed : .ok) { $0.writeBytes(answer) }
+        session.shared.count(tally)
+        if let charge = room.end(answerBytes: whole.count) { session.keep(charge, for: sequence << 20) }
+        session.dispatcher.endExclusive(sequence, answer.first == UInt8(ascii: "-") ? .failed : .ok) {
+            $0.writeBytes(answer)
+        }
         leaveGate()
     }
 
     private func fail(_ line: String) {
-        connection.distrustOwnWrites()
+        session.tracking.distrustOwnWrites()
         endWatch()
-        connection.shared.count(tally)
+        session.shared.count(tally)
         _ = room.end(answerBytes: 0)
-        connection.endScript(sequence, .failed) { $0.writeError(line) }
+        session.dispatcher.endExclusive(sequence, .failed) { $0.writeError(line) }
         leaveGate()
     }
 
     private func leaveGate() {
-        if let slot, exchange(&isInGate, with: false) { connection.shared.scriptGate.leave(slot) }
+        if let slot, exchange(&isInGate, with: false) { session.shared.scriptGate.leave(slot) }
     }
 
     /// Sends a batch and goes on with the replies; the first failure ends the script.
@@ -106,15 +112,14 @@ final class ScriptCall: @unchecked Sendable {
         bytesMax: Int = .max,
         _ next: @escaping @Sendable ([OwnedReply]) -> Void
     ) {
-        batch.redirects = isRouted && connection.shared.settings.isRedirecting
+        batch.redirects = isRouted && session.shared.settings.isRedirecting
         let changesNothing = order.isReadOnly || !batch.items.contains(where: \.isWrite)
-        connection.gather(batch, from: connection.service, bytesMax: bytesMax) { [self] result in
+        session.pipeline.gather(batch, from: session.service, bytesMax: bytesMax) { [self] result in
             switch result {
             case .success(let replies): next(replies)
-            case .failure(let error) where error == GatheringSink.overflow: moveToLeader(of: keys[0], isLong: true)
-            case .failure(let error) where error.code == .wrongType && isInGate: moveToLeader(of: keys[0])
             case .failure(let error):
-                fail((connection.moved(error) ?? (changesNothing ? error.withoutEffect : error)).respLine)
+                if let move = placement.move(after: error) { return moveToLeader(move) }
+                fail((session.replies.moved(error) ?? (changesNothing ? error.withoutEffect : error)).respLine)
             }
         }
     }
@@ -122,7 +127,7 @@ final class ScriptCall: @unchecked Sendable {
     // MARK: At this node
 
     private func emptyView() -> KeyView {
-        KeyView(time: connection.shared.settings.now(), slot: slot, countMax: Self.keysMax)
+        KeyView(time: session.shared.settings.now(), slot: slot, countMax: ScriptPlacement.keysMax)
     }
 
     /// Runs the script on the present values of these keys.
@@ -132,7 +137,7 @@ final class ScriptCall: @unchecked Sendable {
         // A run that fails is not validated, so it must have seen a state that existed.
         batch.joinLast(keys.count)
         // The leader reads only the keys that the script uses, and for one script at a time.
-        let budget = connection.shared.settings.replies
+        let budget = session.shared.settings.replies
         let bytesMax = isUpgraded ? budget.map { $0.bytesMax / 4 } : nil
         submit(batch, bytesMax: bytesMax ?? .max) { [self, empty = emptyView()] replies in
             var view = empty
@@ -143,9 +148,9 @@ final class ScriptCall: @unchecked Sendable {
 
     /// Runs the script in its turn; `charge` is for the values of the view.
     private func run(_ view: KeyView, charge: ReplyCharge? = nil) {
-        connection.loop.scripts.run { [self] in
+        session.loop.scripts.run { [self] in
             charge?.end()
-            let host = ScriptHost(order, connection, view, connection.shared.settings.scripts.brief)
+            let host = ScriptHost(order, session, view, session.shared.settings.scripts.brief)
             conclude(host.run(engine, seed: seed), of: host, on: view)
         }
     }
@@ -158,24 +163,29 @@ final class ScriptCall: @unchecked Sendable {
         isLast: Bool = false
     ) {
         tally = host.tally
+        var (answer, actions): ([UInt8], [@Sendable () -> Void]) = ([], [])
+        let end: ScriptPlacement.RunEnd
         switch outcome {
-        case .answer(let answer, let actions):
-            // A run that had a thread may be too long for the leader.
-            let mayRepeat = !hasHadThread && (keys.isEmpty || isUpgraded)
-            if room.admits(bytes: answer.count) || !mayRepeat { return commit(host.keys, answer, actions) }
+        case .answer(let bytes, let afterCommit):
+            (answer, actions) = (bytes, afterCommit)
+            end = .answered(hasRoom: room.admits(bytes: answer.count))
+        case .interrupted(let interruption): end = .interrupted(interruption)
+        case .failure(let line): end = .failed(line)
+        case .exhausted(let line):
+            end = .exhausted(line, mayRunLonger: !isLast && (keys.first ?? []).withUnsafeBytes(session.service.mayUse))
+        }
+        switch placement.step(after: end, hasGuessed: host.keys.hasGuessed, isUpgraded: isUpgraded) {
+        case .commit: commit(host.keys, answer, actions)
+        case .waitForRoom(let place):
             tally = CallTally()
             leaveGate()
-            // Reading the keys here again could wait for the very memory that this script has reserved.
-            reserve(answer.count) { [self] in keys.isEmpty ? run(emptyView()) : sendToLeader(of: keys[0]) }
-        case .interrupted(.needsLeader(let key)): moveToLeader(of: keys.first ?? key)
-        case .interrupted(.crossSlot): fail(RESPError.crossSlot.text)
-        case .exhausted where !isLast && (keys.first ?? []).withUnsafeBytes(connection.service.mayUse):
-            if host.keys.hasGuessed || !runOnThread(view) { moveToLeader(of: keys.first ?? [], isLong: true) }
-        // The cause may be a key that is there after all.
-        case .failure where host.keys.hasGuessed, .exhausted where host.keys.hasGuessed: read(host.keys.keys)
-        case .failure(let line): fail(line)
-        case .exhausted(let line):
-            connection.shared.scriptOverruns.add()
+            reserve(answer.count) { [self] in start(at: place) }
+        case .readAgain: read(host.keys.keys)
+        case .runOnThread: if !runOnThread(view) { moveToLeader(placement.moveForLength()) }
+        case .move(let move): moveToLeader(move)
+        case .fail(let line): fail(line)
+        case .failAtLimit(let line):
+            session.shared.scriptOverruns.add()
             fail(line)
         }
     }
@@ -187,17 +197,14 @@ final class ScriptCall: @unchecked Sendable {
         }
         var batch = RequestBatch()
         guard let count = view.commit(to: &batch) else { return succeed() }
-        guard count <= Limits.valueBytesMax else { return moveToLeader(of: keys[0], isLong: true) }
+        if let move = placement.move(forChangedBytes: count) { return moveToLeader(move) }
         // All slots are equal, so they can be joined.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
-        if connection.listening != nil { connection.trackWrites(to: view.keysSet) }
+        if session.subscriber.isListening { session.tracking.trackWrites(to: view.keysSet) }
         submit(batch) { [self] replies in
             guard replies.first?.outcome == .conditionFailed else { return succeed() }
-            connection.distrustOwnWrites()
-            tries += 1
-            guard tries < Self.triesMax else {
-                return fail("TRYAGAIN the script's keys changed \(tries) times while it ran; nothing was done")
-            }
+            session.tracking.distrustOwnWrites()
+            if let line = placement.failureAfterConflict() { return fail(line) }
             read(view.keys)
         }
     }
@@ -207,8 +214,8 @@ final class ScriptCall: @unchecked Sendable {
         endWatch()
         room.note(bytes: bytes)
         room.release()
-        connection.shared.service.reserve(bytes + bytes / 4, for: connection, tag: sequence << 20) { [self] charge in
-            connection.loop.eventLoop.executeFairly { [self] in
+        session.shared.service.reserve(bytes + bytes / 4, for: session, tag: sequence << 20) { [self] charge in
+            session.loop.eventLoop.executeFairly { [self] in
                 room.keep(charge)
                 next()
             }
@@ -219,16 +226,16 @@ final class ScriptCall: @unchecked Sendable {
 
     /// Starts the script again on the node's thread for long scripts, and returns false if it cannot have that thread.
     private func runOnThread(_ start: KeyView) -> Bool {
-        guard !hasHadThread, let script = beginWatch() else { return false }
-        hasHadThread = true
+        guard let script = beginWatch() else { return false }
+
         var view = start
         // A wrong guess could keep the script from ending.
         view.stopGuessing()
-        let (shared, eventLoop) = (connection.shared, connection.loop.eventLoop)
-        let translator = RESPConnection.translator(
-            shared,
+        let (shared, eventLoop) = (session.shared, session.loop.eventLoop)
+        let translator = RedisSession(
+            detachedFrom: shared,
             LoopContext(eventLoop, shared),
-            user: connection.service.principal
+            user: session.service.principal
         )
         // SENDABLE: only the thread touches the host, until it hands the host back to the event loop.
         nonisolated(unsafe) let host = ScriptHost(
@@ -255,8 +262,8 @@ final class ScriptCall: @unchecked Sendable {
     /// Starts the timer that makes the node busy; returns nil if there is no threshold.
     private func beginWatch() -> WatchedScript? {
         guard let threshold = busy.threshold else { return nil }
-        let eventLoop = connection.loop.eventLoop
-        let script = WatchedScript(order, user: connection.service.name, startedAt: eventLoop.now)
+        let eventLoop = session.loop.eventLoop
+        let script = WatchedScript(order, user: session.service.name, startedAt: eventLoop.now)
         watch = (script, eventLoop.scheduleTask(in: threshold) { [busy] in busy.markOverdue(script) })
         return script
     }
@@ -269,16 +276,16 @@ final class ScriptCall: @unchecked Sendable {
 
     // MARK: At the leader
 
-    private func moveToLeader(of key: [UInt8], isLong: Bool = false) {
-        connection.distrustOwnWrites()
+    private func moveToLeader(_ move: ScriptPlacement.Move) {
+        session.tracking.distrustOwnWrites()
         tally = CallTally()
-        if isLong {
+        if move.isLong {
             order.script.isLong.store(true, ordering: .relaxed)
         } else {
             order.script.needsLeader.store(true, ordering: .relaxed)
         }
         leaveGate()
-        sendToLeader(of: key)
+        sendToLeader(of: move.key)
     }
 
     /// Sends the script to the leader of a key's group, at first without its source.
@@ -290,7 +297,7 @@ final class ScriptCall: @unchecked Sendable {
         var batch = RequestBatch()
         do throws(RESPError) {
             let named = keys.isEmpty ? [key] : keys
-            let program = try connection.program(order, using: named, withSource: hasSource, answerBytesMax: offer)
+            let program = try session.scripts.program(order, using: named, withSource: hasSource, answerBytesMax: offer)
             key.withUnsafeBytes { batch.program(program, key: $0, tag: 0) }
         } catch {
             return fail(error.text)

@@ -21,7 +21,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private static var callSteps: Int { 250 }
     /// As many as the leader's limit on steps allows; this bounds a run that has no such limit.
     private var actionsMax: Int { settings.stepsMax / Self.callSteps }
-    private var settings: ScriptSettings { connection.shared.settings.scripts }
+    private var settings: ScriptSettings { session.shared.settings.scripts }
 
     private(set) var keys: Keys
     private(set) var tally = CallTally()
@@ -29,7 +29,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private let watched: WatchedScript?
     private let order: ScriptOrder
     /// Turns commands into requests and their replies into RESP; nothing is sent through it.
-    private let connection: RESPConnection
+    private let session: RedisSession
     private let limits: ScriptLimits
     private var actions: [@Sendable () -> Void] = []
     private var argumentBytes = 0
@@ -47,13 +47,13 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
 
     init(
         _ order: ScriptOrder,
-        _ connection: RESPConnection,
+        _ session: RedisSession,
         _ keys: Keys,
         _ limits: ScriptLimits,
         watched: WatchedScript? = nil
     ) {
         self.watched = watched
-        (self.order, self.connection, self.keys, self.limits) = (order, connection, keys, limits)
+        (self.order, self.session, self.keys, self.limits) = (order, session, keys, limits)
         (reads, refusesGrowth) = (order.trackingMark == nil ? nil : ScriptReads(), order.isOverDataLimit)
     }
 
@@ -64,9 +64,9 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         var job = ScriptJob(order.script.code, order.function.map { .call($0) } ?? .evaluate)
         (job.keys, job.arguments, job.isRESP3) = (order.keys, order.arguments, order.isRESP3)
         (job.seed, job.limits) = (seed, limits)
-        let before = (exchange(&connection.batch, with: RequestBatch()), connection.isRESP3, connection.database)
-        defer { (connection.batch, connection.isRESP3, connection.database) = before }
-        connection.database = order.database
+        let before = (exchange(&session.pipeline.batch, with: RequestBatch()), session.isRESP3, session.database)
+        defer { (session.pipeline.batch, session.isRESP3, session.database) = before }
+        session.database = order.database
         switch engine.run(job, self) {
         case .returned(let answer):
             if answer.first == UInt8(ascii: "-") { tally.passOnError(answer.dropFirst()) }
@@ -161,18 +161,18 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
 
     private func log(_ request: ScriptRequest) {
         let text = String(decoding: Array(request.words.joined(separator: [0x20]).prefix(256)), as: UTF8.self)
-        connection.shared.logger.debug("message from redis.log", metadata: .keys([.action: text]))
+        session.shared.logger.debug("message from redis.log", metadata: .keys([.action: text]))
         output.writeSimple("OK")
     }
 
     /// The error for a command of Redis that this server refuses.
     private func refusal(of arguments: Arguments) -> String? {
-        connection.shared.table.unsupportedLine(arguments.shown(0, bytesMax: 128).lowercased())
+        session.shared.table.unsupportedLine(arguments.shown(0, bytesMax: 128).lowercased())
     }
 
     /// `redis.call` and `redis.pcall`.
     private func perform(_ arguments: Arguments, isRESP3: Bool) throws {
-        let table = connection.shared.table
+        let table = session.shared.table
         guard let index = table.find(arguments[0]) else {
             throw RESPError.line(refusal(of: arguments) ?? "ERR Unknown Redis command called from script")
         }
@@ -189,27 +189,27 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         }
         if order.lacksReplicas, table.entries[index].flags.contains(.write) { throw ReplicaMinimum.refusal }
         if refusesGrowth, table.entries[index].flags.contains(.write) {
-            if connection.mayGrow(index, arguments) {
-                connection.shared.dataLimitRefusals.add()
-                throw RESPError.line(RESPConnection.shortDataLimitLine)
+            if session.admission.mayGrow(index, arguments) {
+                session.shared.dataLimitRefusals.add()
+                throw RESPError.line(Admission.shortDataLimitLine)
             }
             // As in Redis, so that a worker can still move a job out of its queue.
             refusesGrowth = false
         }
         attempt = (index, true)
-        if reads != nil { for key in connection.keysRead(by: index, arguments) { reads?.add(key) } }
-        connection.showToMonitors(fromScript: index, arguments)
+        if reads != nil { for key in session.tracking.keysRead(by: index, arguments) { reads?.add(key) } }
+        session.monitoring.showToMonitors(fromScript: index, arguments)
         if listsKeys {
             return try listing.answer(
                 arguments,
                 from: &keys,
-                in: connection.database,
-                connection.shared.service,
+                in: session.database,
+                session.shared.service,
                 bytesMax: limits.bytesMax,
                 to: &output
             )
         }
-        if let ordered = try keys.orderedSort(index, arguments, in: connection.database) {
+        if let ordered = try keys.orderedSort(index, arguments, in: session.database) {
             return try ordered.withArguments { try serve(translate(index, $0, isRESP3: isRESP3), isRESP3: isRESP3) }
         }
         try serve(translate(index, arguments, isRESP3: isRESP3), isRESP3: isRESP3)
@@ -218,8 +218,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     /// Serves the requests in the connection's batch, and writes their command's reply.
     private func serve(_ capture: Capture, isRESP3: Bool) throws {
         replies.removeAll(keepingCapacity: true)
-        try connection.batch.bytes.withUnsafeBytes { bytes in
-            for (tag, item) in connection.batch.items.enumerated() {
+        try session.pipeline.batch.bytes.withUnsafeBytes { bytes in
+            for (tag, item) in session.pipeline.batch.items.enumerated() {
                 let range = Int(item.offset)..<(Int(item.offset) + Int(item.length))
                 try keys.serve(UnsafeRawBufferPointer(rebasing: bytes[range]), tag: UInt64(tag), &replies)
                 // A command can ask for the same long value many times.
@@ -239,28 +239,28 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
 
     /// Fills the connection's batch with the requests of a command, and returns how they are answered.
     private func translate(_ index: Int, _ arguments: Arguments, isRESP3: Bool) -> Capture {
-        connection.batch.removeAll()
-        connection.isRESP3 = isRESP3
+        session.pipeline.batch.removeAll()
+        session.isRESP3 = isRESP3
         let capture = Capture()
         capture.isSingle = true
-        connection.run(index, arguments, capture)
+        session.destination.run(index, arguments, capture)
         return capture
     }
 
     /// `redis.acl_check_cmd`: whether the client may run a command with its keys.
     private func mayPerform(_ arguments: Arguments) throws(RESPError) -> Bool {
-        let table = connection.shared.table
+        let table = session.shared.table
         guard let index = table.find(arguments[0]) else {
             if refusal(of: arguments) != nil { return false }
             throw .line("ERR Invalid command passed to redis.acl_check_cmd()")
         }
         let command = table.commands[index]
-        guard connection.service.isAdministrator || !command.flags.contains(.admin) else { return false }
+        guard session.service.isAdministrator || !command.flags.contains(.admin) else { return false }
         guard command.reasonAgainstScripts == nil, command.accepts(argumentCount: arguments.count) else { return true }
-        let database = connection.database
-        defer { connection.database = database }
+        let database = session.database
+        defer { session.database = database }
         let capture = translate(index, arguments, isRESP3: false)
         let isRefused = capture.parts.contains { $0.answer?.readableBytesView.starts(with: "-NOPERM".utf8) ?? false }
-        return !isRefused && connection.service.mayDo(connection.batch)
+        return !isRefused && session.service.mayDo(session.pipeline.batch)
     }
 }

@@ -42,10 +42,10 @@ final class ScriptRunner: ProgramRunner {
     }
 
     private func run(_ program: ScriptProgram, on keys: any ProgramKeys) -> ScriptOutcome {
-        let connection = RESPConnection.translator(shared, loop, user: program.user)
-        let keys = LeaderKeys(keys, connection.service, program.order)
+        let session = RedisSession(detachedFrom: shared, loop, user: program.user)
+        let keys = LeaderKeys(keys, session.service, program.order)
         let settings = shared.settings.scripts
-        let host = ScriptHost(program.order, connection, keys, program.isBrief ? settings.brief : settings.full)
+        let host = ScriptHost(program.order, session, keys, program.isBrief ? settings.brief : settings.full)
         let outcome = host.run(scripts.engine, seed: .random(in: .min ... .max))
         // A run that will be repeated must not count.
         if case .answer(let answer, _) = outcome, answer.count > program.answerBytesMax ?? .max { return outcome }

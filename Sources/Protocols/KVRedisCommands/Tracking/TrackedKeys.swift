@@ -37,7 +37,7 @@ final class TrackedKeys {
     }
 
     func remove(_ tracker: Tracker) {
-        tracker.connection = nil
+        tracker.session = nil
         trackers[ObjectIdentifier(tracker)] = nil
         writers[ObjectIdentifier(tracker)] = nil
         if tracker.options.isBroadcast { broadcasters.removeAll { $0 === tracker } }
@@ -52,7 +52,7 @@ final class TrackedKeys {
         tracker.mayHaveCached = true
         let before = readers[key]?.count ?? 0
         guard readers[key]?.contains(where: { $0 === tracker }) != true else { return }
-        readers[key, default: []].removeAll { $0.connection == nil }
+        readers[key, default: []].removeAll { $0.session == nil }
         readers[key, default: []].append(tracker)
         guard count(key, from: before, to: readers[key]?.count ?? 0).isOverLimit, !isTrimAsked else { return }
         isTrimAsked = true
@@ -108,14 +108,14 @@ final class TrackedKeys {
         recent.note(key)
         var spared: [Tracker] = []
         for (id, tracker) in writers {
-            let mayFail = tracker.connection?.pending.isEmpty == false
+            let mayFail = tracker.session?.replies.isEmpty == false
             if tracker.ownWrites.skips(key, mayFail: mayFail) { spared.append(tracker) }
             if !tracker.ownWrites.expectsEvents { writers[id] = nil }
         }
         invalidate(key, sparing: spared)
         for tracker in broadcasters where !spared.contains(where: { $0 === tracker }) {
             guard let position = tracker.options.prefixes.firstIndex(where: key.starts(with:)),
-                tracker.connection?.mayHear(name) == true
+                tracker.session?.service.mayRead(name) == true
             else { continue }
             markDue(tracker)
             tracker.changedKeys[position, default: []].insert(key)
@@ -142,7 +142,7 @@ final class TrackedKeys {
         forgetAll()
         writers = [:]
         for tracker in trackers.values {
-            if center.hub.hasOlderPeer { tracker.connection?.abandonListener() }
+            if center.hub.hasOlderPeer { tracker.session?.abandon() }
             tracker.ownWrites = OwnWrites()
             guard tracker.mayHaveCached || tracker.options.isBroadcast else { continue }
             markDue(tracker)
@@ -157,7 +157,7 @@ final class TrackedKeys {
     func sendInvalidations() {
         for tracker in exchange(&due, with: []) {
             let invalidations = tracker.takeDue()
-            tracker.connection?.send(invalidations, of: tracker)
+            tracker.session?.tracking.send(invalidations, of: tracker)
         }
     }
 }

@@ -12,7 +12,7 @@ enum Invalidation: Sendable, Equatable {
 /// Owned by its connection, touched on the connection's event loop only.
 final class Tracker {
     /// Nil once tracking is off; the table of keys drops such trackers when it meets them.
-    var connection: RESPConnection?
+    var session: RedisSession?
     var options: TrackingOptions
     /// Whether CLIENT CACHING has reversed the default for the next command or transaction.
     var hasException = false
@@ -29,8 +29,8 @@ final class Tracker {
     /// Invalidations for another connection; each waits for this connection's replies before `sequence`.
     var redirected: [(sequence: UInt64, invalidation: Invalidation)] = []
 
-    init(_ connection: RESPConnection, _ options: TrackingOptions) {
-        self.connection = connection
+    init(_ session: RedisSession, _ options: TrackingOptions) {
+        self.session = session
         self.options = options
     }
 

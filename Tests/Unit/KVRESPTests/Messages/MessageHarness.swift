@@ -7,6 +7,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 /// A client of a `RESPHarness` whose input is shown as one line of words, without the lengths of bulk strings.

@@ -5,6 +5,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 @Suite struct PubSubTests {
@@ -137,11 +138,12 @@ import Testing
     }
 
     @Test func `a subscriber is never idle`() throws {
-        let limits = PatienceLimits(RESPSettings(node: NodeID(1), softwareVersion: "") { 0 })
+        let limits = ClientTimeouts(RESPSettings(node: NodeID(1), softwareVersion: "") { 0 })
         let later = NIODeadline.now().uptimeNanoseconds + 2 * limits.idle
-        #expect(try WordClient(harness, "SUBSCRIBE a").connection.impatience(limits, now: later) == nil)
+        #expect(try WordClient(harness, "SUBSCRIBE a").connection.exceededTimeout(limits, now: later) == nil)
         #expect(
-            try WordClient(harness, "SUBSCRIBE a", "UNSUBSCRIBE").connection.impatience(limits, now: later) == "idle"
+            try WordClient(harness, "SUBSCRIBE a", "UNSUBSCRIBE").connection.exceededTimeout(limits, now: later)
+                == "idle"
         )
     }
 

@@ -5,6 +5,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 @Suite struct TrackingTests {
@@ -38,7 +39,7 @@ import Testing
 
     @Test func `a redirected invalidation waits for the reply too, and a broken redirection is reported`() throws {
         let target = try WordClient(harness, "SUBSCRIBE __redis__:invalidate")
-        let id = try target.connection.info.id
+        let id = try target.connection.session.info.id
         let client = try tracking("REDIRECT \(id)")
         harness.service.hold()
         try client.ask("MGET a b")
@@ -54,12 +55,12 @@ import Testing
 
     @Test func `too many waiting redirections become one for all keys`() throws {
         let target = try WordClient(harness, "HELLO 3")
-        let client = try tracking("BCAST REDIRECT \(try target.connection.info.id)")
+        let client = try tracking("BCAST REDIRECT \(try target.connection.session.info.id)")
         harness.service.hold()
         try client.ask("GET a")
         let connection = try client.connection
-        let many = Array(repeating: Invalidation.keys([[1]]), count: RESPConnection.redirectedInvalidationsMax + 1)
-        connection.send(many, of: try #require(connection.listening?.tracker))
+        let many = Array(repeating: Invalidation.keys([[1]]), count: Tracking.redirectedInvalidationsMax + 1)
+        connection.session.tracking.send(many, of: try #require(connection.session.tracking.tracker))
         harness.service.release()
         _ = try client.heard()
         #expect(try target.heard() == ">2 invalidate _")
@@ -151,7 +152,7 @@ import Testing
     @Test func `a user hears only of its own keys, and cannot redirect to another user`() throws {
         let guarded = try GuardedHarness()
         let (root, app) = (try guarded.client("root"), try guarded.client("app"))
-        #expect(try app.ask("CLIENT TRACKING ON REDIRECT \(try root.connection.info.id)").hasPrefix("-ERR "))
+        #expect(try app.ask("CLIENT TRACKING ON REDIRECT \(try root.connection.session.info.id)").hasPrefix("-ERR "))
         try app.ask("HELLO 3; CLIENT TRACKING ON BCAST")
         guarded.harness.report(.set, "other", "news")
         #expect(try app.heard() == ">2 invalidate *1 news")

@@ -7,6 +7,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 /// These use sockets, because a long script answers from another thread.

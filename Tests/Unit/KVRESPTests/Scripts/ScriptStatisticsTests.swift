@@ -1,5 +1,6 @@
 import Testing
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 struct ScriptStatisticsTests {
@@ -42,7 +43,7 @@ struct ScriptStatisticsTests {
 
     @Test(arguments: ["SYNC", "ASYNC"])
     func `FUNCTION FLUSH frees the compiled libraries`(_ mode: String) throws {
-        let shared = try WordClient(harness).connection.shared
+        let shared = try WordClient(harness).connection.session.shared
         _ = try harness.call("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() end)")
         #expect(try !harness.call("INFO", "memory").contains("used_memory_vm_functions:0\r\n"))
         #expect(try harness.call("FUNCTION", "FLUSH", mode) == "+OK\r\n")

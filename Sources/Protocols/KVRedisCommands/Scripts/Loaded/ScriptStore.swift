@@ -27,10 +27,10 @@ struct ScriptStore: Sendable {
         "ERR the loaded scripts cannot be decoded; run SCRIPT FLUSH and load them again"
     )
 
-    let connection: RESPConnection
+    let session: RedisSession
 
-    private var shared: RESPShared { connection.shared }
-    private var eventLoop: any EventLoop { connection.loop.eventLoop }
+    private var shared: RESPShared { session.shared }
+    private var eventLoop: any EventLoop { session.loop.eventLoop }
     private var lease: TimeAmount { .milliseconds(shared.settings.scripts.leaseMilliseconds) }
     /// Below this level no script is stored, and requests for these keys can be refused.
     private var isUpgraded: Bool { shared.service.featureLevel >= FeatureLevel.applications }
@@ -195,7 +195,7 @@ struct ScriptStore: Sendable {
         var batch = RequestBatch()
         for (tag, key) in keys.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(tag)) } }
         let (leaseEnd, before) = (eventLoop.now + lease, shared.loadedScripts.withLock { $0.flushedAt })
-        connection.gather(batch, from: shared.service) { replies in
+        session.pipeline.gather(batch, from: shared.service) { replies in
             let result = replies.map { Self.decode($0, of: keys) }.mapError { RESPError.line($0.respLine) }
             if let time = try? result.get().summary.flushedAt {
                 shared.loadedScripts.withLock { loaded in
@@ -247,7 +247,7 @@ struct ScriptStore: Sendable {
         }
         // All keys have one tag, so they can be joined.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
-        connection.gather(batch, from: shared.service) { result in
+        session.pipeline.gather(batch, from: shared.service) { result in
             switch result {
             case .success(let replies): if replies[0].outcome == .conditionFailed { retry() } else { done(nil) }
             case .failure(let error): done(.line(error.respLine))

@@ -1,0 +1,163 @@
+package import KVAccess
+import KVListening
+package import KVRedisCommands
+package import KVRequests
+package import KVService
+package import KVTelemetry
+package import Logging
+package import NIOCore
+import NIOPosix
+import Synchronization
+
+/// Serves the Redis protocol on one address: RESP2 and RESP3, pipelined or not.
+///
+/// It decodes, calls the service and encodes; it holds no data. A connection stays on the event loop that accepted it. Bounds are in
+/// `RESPSettings`. Any thread may call it.
+package final class RESPServer: Sendable {
+    /// Adds TLS to a new connection.
+    package typealias Securing = @Sendable (any Channel) throws -> Void
+
+    private let shared: RESPShared
+    private let unexpectedTLS: UnexpectedTLS.Notice
+    /// Nil if clients connect without TLS.
+    private let secure: Securing?
+    private let listeners = Mutex<[any Channel]>([])
+
+    /// A server that is not listening yet.
+    package init(
+        service: any KeyValueService,
+        authenticator: Authenticator? = nil,
+        settings: RESPSettings,
+        secure: Securing? = nil,
+        metrics: MetricRegistry,
+        logger: Logger
+    ) {
+        shared = RESPShared(service, authenticator, settings, metrics, logger)
+        self.secure = secure
+        unexpectedTLS = UnexpectedTLS.Notice(logger, "resp.tls")
+    }
+
+    /// A runner for the scripts that any node's listener sends to this node's leaders; it never uses the event loop's thread.
+    package func makeScriptRunner(_ eventLoop: any EventLoop) -> any ProgramRunner {
+        shared.makeScriptRunner(eventLoop)
+    }
+
+    /// A runner for commands that arrive over another protocol; they count as clients of this listener.
+    package func makeCommandRunner(_ eventLoop: any EventLoop) -> any CommandRunner {
+        shared.makeCommandRunner(eventLoop)
+    }
+
+    /// Listens.
+    ///
+    /// May be called for several addresses.
+    /// - Returns: the address it listens on; the port is the system's choice where `port` is 0.
+    /// - Throws: what the system says where it cannot listen.
+    @discardableResult
+    package func start(on group: any EventLoopGroup, host: String, port: Int) async throws -> SocketAddress {
+        let bootstrap = ServerBootstrap(group: group)
+            .serverChannelOption(.backlog, value: 1_024)
+            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { [shared] in AcceptPause.add(to: $0, shared.logger, shared.acceptFailures) }
+            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+            .childChannelOption(.allowRemoteHalfClosure, value: true)
+            .childChannelOption(
+                .writeBufferWaterMark,
+                value: ChannelOptions.Types.WriteBufferWaterMark(low: 256 << 10, high: 1 << 20)
+            )
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture { try self.adopt(channel) }
+            }
+        let channel = try await bootstrap.bind(host: host, port: port).get()
+        listeners.withLock { $0.append(channel) }
+        let limits = ClientTimeouts(shared.settings)
+        if let interval = limits.interval {
+            // Ends with the listener's loop.
+            channel.eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [shared] task in
+                if shared.isStopping { task.cancel() } else { limits.enforce(on: shared) }
+            }
+        }
+        if shared.settings.isRedirecting {
+            // Ends with the listener's loop.
+            channel.eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { [shared] task in
+                if shared.isStopping { task.cancel() } else { shared.refreshClusterMap() }
+            }
+        }
+        guard let address = channel.localAddress else { throw ChannelError.unknownLocalAddress }
+        shared.logger.info("serving the Redis protocol", metadata: .keys([.address: "\(address)"]))
+        return address
+    }
+
+    /// Takes no more connections and commands, answers what was taken, and closes; what is not done after the settings'
+    /// deadline is cut off.
+    ///
+    /// Returns when all connections are closed.
+    package func stop() async {
+        for listener in listeners.withLock({ exchange(&$0, with: []) }) {
+            // It may be closed already; there is nothing else to do about a listener.
+            try? await listener.close()
+        }
+        await shared.stopScripts()
+        let deadline = shared.settings.stopDeadline
+        let amount = TimeAmount.nanoseconds(Int64(deadline / .nanoseconds(1)))
+        await withCheckedContinuation { continuation in
+            let sessions = shared.beginStop { continuation.resume() }
+            for session in sessions {
+                session.eventLoop.execute { session.drain() }
+                session.eventLoop.scheduleTask(in: amount) { session.closeNow() }
+            }
+        }
+    }
+
+    /// Puts the protocol on a channel.
+    ///
+    /// On the channel's event loop.
+    package func adopt(_ channel: any Channel) throws {
+        try KeepAlive.start(on: channel, after: shared.settings.keepAliveDelay)
+        if let secure {
+            try secure(channel)
+        } else {
+            try channel.pipeline.syncOperations.addHandler(UnexpectedTLS(unexpectedTLS))
+        }
+        let remote = channel.remoteAddress.map(Self.text) ?? "?"
+        let local = channel.localAddress.map(Self.text) ?? "?"
+        guard let session = shared.admit(on: channel.eventLoop, remoteAddress: remote, localAddress: local) else {
+            let line = ByteBuffer(string: "-ERR max number of clients reached\r\n")
+            channel.writeAndFlush(line).assumeIsolated().whenComplete { _ in channel.close(promise: nil) }
+            return
+        }
+        let writer = secure == nil ? SocketWriter(channel) : nil
+        let connection = RESPConnection(session, writer)
+        if let budget = shared.settings.replies {
+            let output = QueuedOutput(countsAll: writer != nil) { [weak connection] in
+                _ = budget.unread.add($0)
+                connection?.noteQueued(bytes: $0)
+            } evicts: { [shared, weak connection] in
+                guard budget.needsRoom else {
+                    // The client may still be sending its pipeline, which was paused during a shortage.
+                    connection?.session.markDirty()
+                    return false
+                }
+                shared.timeouts["slow_reader"]?.add()
+                return true
+            }
+            try channel.pipeline.syncOperations.addHandler(output, position: .first)
+        }
+        try channel.pipeline.syncOperations.addHandler(connection)
+        session.open(on: connection)
+        session.startLoginTimeout()
+    }
+
+    /// How many clients are connected.
+    package var connectionCount: Int { shared.clientCount }
+
+    /// Changes how many clients may be connected at once; those that are stay.
+    package func limitConnections(to count: Int) { shared.connectionsMaxChange(count) }
+
+    /// Whether `stop` was called.
+    var isStopping: Bool { shared.isStopping }
+
+    private static func text(_ address: SocketAddress) -> String {
+        guard let host = address.ipAddress, let port = address.port else { return "\(address)" }
+        return host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+    }
+}

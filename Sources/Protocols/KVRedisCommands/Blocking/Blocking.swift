@@ -1,0 +1,167 @@
+import KVAccess
+import KVBase
+import KVRequests
+import KVService
+import NIOCore
+import Synchronization
+
+/// A client's wait for an element or a change.
+///
+/// The node does the waiting; docs/design/scripts.md describes how.
+struct Blocking: CommandHandlers {
+    struct State {
+        /// Identifies this client's claims; chosen at random when it first blocks.
+        fileprivate var claim: ClaimStamp?
+        fileprivate var sequence: UInt64?
+        /// Whether the wait was ended early.
+        fileprivate var isInterrupted = false
+        fileprivate var errorLine: String?
+        /// Set while KV.CHANGES waits.
+        fileprivate var follower: ChangeFollower?
+    }
+
+    let session: RedisSession
+    private var state: State {
+        get { session.blockingState }
+        nonmutating _modify { yield &session.blockingState }
+    }
+
+    static let writeAsResult: ElementWriter = { reply, output, isRESP3 in
+        reply.lend { output.write($0, as: .result, isRESP3: isRESP3, now: { 0 }) }
+    }
+
+    static let inputEndedLine = "UNBLOCKED the client has closed its side of the connection"
+
+    /// The reply slot of the command that waits.
+    var blockedSequence: UInt64? { state.sequence }
+    /// The error that answers an interrupted wait; nil for a null reply.
+    var interruptionLine: String? { state.errorLine }
+
+    /// Makes an interruption of the wait stop this follower.
+    func follow(_ follower: ChangeFollower) {
+        if session.reader.inputHasEnded { interrupt(Self.inputEndedLine) }
+        if state.isInterrupted { follower.stop() }
+        state.follower = follower
+    }
+
+    /// Writes a reply that has an element.
+    typealias ElementWriter = @Sendable (_ reply: OwnedReply, _ output: inout ByteBuffer, _ isRESP3: Bool) -> Void
+
+    /// Takes the reply slot of a blocking command; `start` runs when the earlier commands are answered.
+    func begin(_ start: @escaping (_ sequence: UInt64) -> Void) {
+        let sequence = expectCustom(.write)
+        (state.sequence, state.isInterrupted, state.errorLine) = (sequence, false, nil)
+        session.pipeline.runAlone(sequence) { start(sequence) }
+    }
+
+    var isBlocked: Bool { state.sequence != nil && !state.isInterrupted }
+
+    /// Waits until one of the sources has an element.
+    func wait(
+        _ sequence: UInt64,
+        for sources: [BlockingRequest.Source],
+        milliseconds: UInt64,
+        endsWithProbeError: Bool = false,
+        _ write: @escaping ElementWriter
+    ) {
+        if session.reader.inputHasEnded { interrupt(Self.inputEndedLine) }
+        guard !state.isInterrupted else { return endBlocking(sequence, .success(nil), write) }
+        var claim = state.claim ?? ClaimStamp(client: .random(in: .min ... .max), sequence: 0)
+        claim.sequence += ClaimStamp.attemptsMax
+        state.claim = claim
+        var request = BlockingRequest(
+            claim: claim,
+            sources: sources,
+            timeoutMilliseconds: milliseconds == 0 ? nil : milliseconds
+        )
+        request.endsWithProbeError = endsWithProbeError
+        let keyHashes = sources.map(\.key.hashValue)
+        noteBlocked(true, keyHashes: keyHashes, isGroupRead: endsWithProbeError)
+        service.block(request) { result in
+            let end: @Sendable () -> Void = {
+                noteBlocked(false, keyHashes: keyHashes, isGroupRead: endsWithProbeError)
+                endBlocking(sequence, result, write)
+            }
+            if loop.eventLoop.inEventLoop { end() } else { loop.eventLoop.execute(end) }
+        }
+    }
+
+    /// Shows in CLIENT LIST, INFO and the metrics that the client has begun or ceased to wait.
+    func noteBlocked(_ isBlocked: Bool, keyHashes: [Int] = [], isGroupRead: Bool = false) {
+        if isBlocked { session.statistics.excuseLastCommand() }
+        info.names.withLock { $0.isBlocked = isBlocked }
+        shared.blocked.note(isBlocked: isBlocked, keyHashes: keyHashes, isGroupRead: isGroupRead)
+    }
+
+    /// Marks the wait as over; the caller then answers the command.
+    func leave(_ sequence: UInt64) {
+        (state.sequence, state.follower) = (nil, nil)
+        // The time spent waiting says nothing about the node's speed.
+        if !session.isClosed, session.replies.contains(sequence) {
+            session.replies[sequence].startedAt = loop.turnTime()
+        }
+    }
+
+    func endBlocking(_ sequence: UInt64, _ result: Result<OwnedReply?, ServiceError>, _ write: @escaping ElementWriter)
+    {
+        leave(sequence)
+        switch result {
+        case .failure(let error):
+            // The node may still be settling the claim, which a later claim of the same name would overwrite.
+            state.claim = nil
+            // A claim stores its reply in one row, so no setting raises this limit.
+            let tooLong = "the reply of a blocking command may have at most 16 MiB, so nothing was done: lower COUNT"
+            failWait(sequence, error == .repliesTooMuch ? ServiceError(.tooLarge, tooLong) : error)
+        case .success(let reply?): finish(sequence) { write(reply, &$0, $1) }
+        case .success(nil):
+            guard let line = state.errorLine else {
+                return finish(sequence, .notFound) { $0.writeNullArray(isRESP3: $1) }
+            }
+            finish(sequence, .failed) { output, _ in output.writeError(line) }
+        }
+    }
+
+    /// Answers a wait with an error; a node that is cut off also closes, or the client would try again here.
+    func failWait(_ sequence: UInt64, _ error: ServiceError) {
+        shared.reject(error)
+        fail(sequence, error)
+        if error.isRetryable || error.code == .unknownOutcome { session.subscriber.closeIfCutOff() }
+    }
+
+    /// Ends the wait, with an error or else as if its time were up; returns whether the client was blocked.
+    @discardableResult
+    func interrupt(_ errorLine: String?) -> Bool {
+        guard isBlocked else { return false }
+        (state.isInterrupted, state.errorLine) = (true, errorLine)
+        if let claim = state.claim { service.withdraw(claim.client) }
+        state.follower?.stop()
+        return true
+    }
+
+    /// Adds a command on collections to a batch, as a request for the lane if its keys are in several slots.
+    func addRequest(
+        _ command: CollectionCommand,
+        _ words: [[UInt8]],
+        to batch: inout RequestBatch,
+        spans: Bool = false,
+        tag: UInt64 = 0
+    ) {
+        batch.collection(command, words, tag: tag, packedElementsMax: shared.packing.elementsMax(for: command))
+        if spans { batch.makeLastSpanSlots() }
+    }
+
+    /// The keys at these positions, checked for their number, their length and their slots.
+    func blockingKeys(
+        _ arguments: Arguments,
+        _ indices: some Collection<Int>
+    ) throws(RESPError) -> (keys: [[UInt8]], spans: Bool) {
+        guard indices.count <= BlockingRequest.sourcesMax else {
+            throw .line("ERR a blocking command may have at most \(BlockingRequest.sourcesMax) keys")
+        }
+        try requireFit(arguments.ranges.dropFirst().lazy.map { 4 * $0.count })
+        let keys = try indices.map { index throws(RESPError) in Array(try key(arguments, index)) }
+        let spans = Set(keys.map { Slot(key: $0) }).count > 1
+        if spans { try requireSpanning() }
+        return (keys, spans)
+    }
+}

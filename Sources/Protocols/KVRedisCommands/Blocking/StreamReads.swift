@@ -1,0 +1,132 @@
+import KVAccess
+import KVRequests
+import KVService
+
+/// A read of several streams, taken apart.
+private struct StreamRead: Sendable {
+    let command: CollectionCommand
+    /// The arguments up to and including STREAMS.
+    let options: [[UInt8]]
+    let keys: [[UInt8]]
+    var ids: [[UInt8]]
+    let spans: Bool
+    let group: [UInt8]?
+    let milliseconds: UInt64
+    /// The requests that reset the idle time of a consumer that has found nothing.
+    var notes = RequestBatch()
+
+    /// Whether an id stands for the stream's end at the time of the call.
+    func isRelative(_ index: Int) -> Bool {
+        command == .xread && (ids[index] == Array("$".utf8) || ids[index] == Array("+".utf8))
+    }
+}
+
+/// XREAD and XREADGROUP with BLOCK: the whole command runs once, and only then does the client wait for each stream.
+struct StreamReads: CommandHandlers {
+    let session: RedisSession
+
+    private static let consumerNoteBytesMax = 256 << 10
+
+    /// - Precondition: the arguments are valid and have BLOCK.
+    func blockOnStreams(_ command: CollectionCommand, _ arguments: Arguments) throws(RESPError) {
+        guard let options = try? StreamReadOptions(command, count: arguments.count - 1, { arguments[$0 + 1] }) else {
+            throw .syntax
+        }
+        let words = (1..<arguments.count).map { Array(arguments[$0]) }
+        let (keys, spans) = try session.blocking.blockingKeys(arguments, options.keys.map { $0 + 1 })
+        var read = StreamRead(
+            command: command,
+            options: Array(words[..<options.keys.lowerBound]),
+            keys: keys,
+            ids: Array(words[options.keys.upperBound...]),
+            spans: spans,
+            group: options.group.map { words[$0] },
+            milliseconds: UInt64(options.blockMilliseconds ?? 0)
+        )
+        Self.noteConsumer(options, arguments, in: &read.notes)
+        session.blocking.begin { [read] sequence in findEnds(for: read, sequence) }
+    }
+
+    /// Reads the last ids that `$` and `+` stand for.
+    private func findEnds(for read: StreamRead, _ sequence: UInt64) {
+        let relative = read.keys.indices.filter(read.isRelative)
+        guard !relative.isEmpty else { return attempt(read, then: read, sequence) }
+        var batch = RequestBatch()
+        for (tag, index) in relative.enumerated() {
+            session.blocking.addRequest(.xlast, [read.keys[index]], to: &batch, tag: UInt64(tag))
+        }
+        submit(batch, for: sequence) { replies in
+            var (first, later) = (read, read)
+            for (index, reply) in zip(relative, replies) {
+                later.ids[index] = (try? CollectionResult(reply))?.bytes ?? []
+                if read.ids[index] == Array("$".utf8) { first.ids[index] = later.ids[index] }
+            }
+            attempt(first, then: later, sequence)
+        }
+    }
+
+    private func attempt(_ first: StreamRead, then later: StreamRead, _ sequence: UInt64) {
+        var batch = RequestBatch()
+        session.blocking.addRequest(
+            first.command,
+            first.options + first.keys + first.ids,
+            to: &batch,
+            spans: first.spans
+        )
+        submit(batch, for: sequence) { replies in
+            guard replies[0].isEmptyHanded else {
+                return session.blocking.endBlocking(sequence, .success(replies[0]), Blocking.writeAsResult)
+            }
+            if !first.notes.items.isEmpty { service.submit(first.notes, to: session) }
+            let sources = zip(later.keys, later.ids).map { key, id in
+                var batch = RequestBatch()
+                session.blocking.addRequest(.xready, [key, id] + (later.group.map { [$0] } ?? []), to: &batch)
+                session.blocking.addRequest(later.command, later.options + [key, id], to: &batch)
+                return BlockingRequest.Source(key: key, batch)
+            }
+            session.blocking.wait(
+                sequence,
+                for: sources,
+                milliseconds: later.milliseconds,
+                endsWithProbeError: later.group != nil,
+                Blocking.writeAsResult
+            )
+        }
+    }
+
+    /// Continues on the event loop with the replies; the first failure ends the command.
+    private func submit(_ batch: RequestBatch, for sequence: UInt64, _ next: @escaping @Sendable ([OwnedReply]) -> Void)
+    {
+        let sink = GatheringSink(count: batch.items.count) { results in
+            loop.eventLoop.execute {
+                do throws(ServiceError) {
+                    next(try results.map { result throws(ServiceError) in try result.get() })
+                } catch {
+                    session.blocking.endBlocking(sequence, .failure(error), Blocking.writeAsResult)
+                }
+            }
+        }
+        service.submit(batch, to: sink)
+    }
+
+    // MARK: Idle consumers
+
+    // An XREADGROUP that finds no entry changes no row, and the effect of a logged command must stay the same in all versions.
+    // An XCLAIM of an impossible id therefore follows it, which changes only the time at which the consumer was last seen.
+
+    /// Names no reply slot, so the replies are dropped.
+    private static let unansweredTag = UInt64.max
+
+    /// Adds the requests that reset a consumer's idle time; none unless XREADGROUP asks only for new entries.
+    static func noteConsumer(_ options: StreamReadOptions, _ arguments: Arguments, in batch: inout RequestBatch) {
+        guard let group = options.group,
+            options.keys.allSatisfy({ arguments[$0 + options.keys.count + 1].elementsEqual(">".utf8) })
+        else { return }
+        let rest = [Array(arguments[group + 1]), Array(arguments[group + 2]), Array("0".utf8), Array("0-0".utf8)]
+        // Long names and many keys must not multiply the size of the command.
+        let countMax = consumerNoteBytesMax / (rest[0].count + rest[1].count + 64)
+        for key in options.keys.prefix(countMax) {
+            batch.collection(.xclaim, [Array(arguments[key + 1])] + rest, tag: unansweredTag)
+        }
+    }
+}

@@ -1,0 +1,188 @@
+import KVAccess
+import KVBase
+import KVRequests
+import Synchronization
+
+/// The handlers of CONFIG.
+struct ConfigCommands: CommandHandlers {
+    let session: RedisSession
+
+    private static let dataLimitSetting = "maxmemory"
+
+    private static let keyspaceSetting = "notify-keyspace-events"
+
+    private static let trackingSetting = "tracking-table-max-keys"
+
+    /// Checks a value of `maxmemory`, and returns the change.
+    private func dataLimitChange(to value: String) throws(RESPError) -> () -> Void {
+        guard let bytes = DataLimit.bytes(in: value) else {
+            throw .line(
+                "ERR CONFIG SET failed (possibly related to argument '\(Self.dataLimitSetting)')"
+                    + " - argument must be a memory value, such as 10gb, or 0 for no limit"
+            )
+        }
+        return { [shared, loop] in shared.oversight.dataLimit.set(bytes, for: shared, on: loop.eventLoop) }
+    }
+
+    /// Answers OK once the new limits are in force, and the other nodes know of the settings that concern them.
+    private func replyWhenMeasured() {
+        let sequence = session.dispatcher.beginExclusive()
+        shared.service.status { status in
+            shared.oversight.dataLimit.measure(status)
+            shared.oversight.replicas.measure(status)
+            shared.messages.hub.whenSettled {
+                loop.eventLoop.execute { session.dispatcher.endExclusive(sequence) { $0.writeSimple("OK") } }
+            }
+        }
+    }
+
+    private var messageSettings: [(String, String)] {
+        [
+            (Self.keyspaceSetting, shared.messages.hub.keyspaceFlags.description),
+            (Self.trackingSetting, String(shared.messages.tracking.current.keysMax)),
+        ]
+    }
+
+    /// Checks a value of `notify-keyspace-events`, and returns the change for all nodes.
+    private func keyspaceChange(to value: String) throws(RESPError) -> () -> Void {
+        guard let flags = KeyspaceFlags(letters: value) else {
+            throw .line(
+                "ERR CONFIG SET failed (possibly related to argument '\(Self.keyspaceSetting)')"
+                    + " - Invalid event class character. Use 'A\(KeyspaceFlags.letters)'."
+            )
+        }
+        return { [shared] in shared.messages.hub.setKeyspaceFlags(flags, now: shared.settings.now()) }
+    }
+
+    /// The change of `tracking-table-max-keys`; 0 leaves only the limit on bytes.
+    private func trackingChange(to keysMax: Int64) -> () -> Void {
+        { [center = shared.messages] in
+            center.tracking.change { $0.keysMax = Int(keysMax) }
+            center.trimTrackedKeys()
+        }
+    }
+
+    func config(_ arguments: Arguments) throws(RESPError) {
+        if isHelp(arguments) { return }
+        guard arguments.matches(1, "GET") else {
+            if arguments.matches(1, "RESETSTAT") {
+                shared.resetStatistics()
+                return replyOK()
+            }
+            if arguments.matches(1, "SET") { return try setConfiguration(arguments) }
+            throw .line("ERR CONFIG REWRITE is not supported; edit the configuration file and restart the node")
+        }
+        let values = configuration
+        let patterns = try (2..<arguments.count).map { (index) throws(RESPError) in
+            try GlobPattern(argument: Array(arguments.text(index).lowercased().utf8))
+        }
+        let found = values.filter { row in patterns.contains { $0.matches(Array(row.0.utf8)) } }
+        reply { output, isRESP3 in
+            output.writeMapHead(found.count, isRESP3: isRESP3)
+            for (name, value) in found {
+                output.writeBulk(name)
+                output.writeBulk(value)
+            }
+        }
+    }
+
+    /// The settings that CONFIG GET reports.
+    ///
+    /// `appendfsync` is `always`, because every write is on a majority's disks before it is acknowledged.
+    var configuration: [(String, String)] {
+        [
+            ("appendfsync", "always"), ("appendonly", "yes"), ("bind", info.localHost),
+            ("cluster-enabled", shared.settings.isRedirecting ? "yes" : "no"), ("daemonize", "no"),
+            ("databases", String(shared.settings.isRedirecting ? 1 : Database.count)),
+            ("maxclients", String(shared.connectionsMax.load(ordering: .relaxed))),
+            (Self.dataLimitSetting, String(shared.oversight.dataLimit.bytesMax)),
+            (ClientMemoryLimit.setting, shared.oversight.clientMemory.text),
+            (ReplicaMinimum.setting, String(shared.oversight.replicas.count)),
+            ("maxmemory-policy", "noeviction"), ("maxmemory-samples", "5"),
+            ("port", info.localPort), ("replicaof", ""), ("slaveof", ""),
+            ("proto-max-bulk-len", String(shared.limits.valueBytesMax)), ("save", ""),
+            ("slowlog-log-slower-than", String(shared.slowLog.thresholdMicroseconds)),
+            ("slowlog-max-len", String(shared.slowLog.lengthMax)),
+            ("tcp-keepalive", String(shared.settings.keepAliveDelay.components.seconds)),
+            ("timeout", String(shared.settings.idleTimeout.components.seconds)),
+        ] + shared.packing.values + messageSettings + shared.oversight.busy.settingValues
+    }
+
+    /// CONFIG SET: changes settings of this node until it restarts; a fixed setting accepts only its current value.
+    private func setConfiguration(_ arguments: Arguments) throws(RESPError) {
+        guard arguments.count % 2 == 0 else { throw .syntax }
+        var changes: [() -> Void] = []
+        var named: Set<String> = []
+        for word in stride(from: 2, to: arguments.count, by: 2).map(arguments.text)
+        where !named.insert(word.lowercased()).inserted {
+            throw .line("ERR CONFIG SET failed (possibly related to argument '\(word)') - duplicate parameter")
+        }
+        let present = Dictionary(configuration) { first, _ in first }
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            let (name, value) = (arguments.text(index).lowercased(), arguments.text(index + 1))
+            let (slowLog, connectionsMax) = (shared.slowLog, shared.connectionsMaxChange)
+            switch name {
+            case "slowlog-log-slower-than":
+                changes.append({ [number = try number(value, -1...Int64.max, name)] in
+                    slowLog.thresholdMicroseconds = number
+                })
+            case "slowlog-max-len":
+                changes.append({ [number = try number(value, 0...Int64(SlowLog.lengthLimit), name)] in
+                    slowLog.lengthMax = Int(number)
+                })
+            case "maxclients":
+                changes.append({ [number = try number(value, 1...Int64(shared.settings.connectionsMax), name)] in
+                    connectionsMax(Int(number))
+                })
+            case Self.dataLimitSetting: changes.append(try dataLimitChange(to: value))
+            case ClientMemoryLimit.setting:
+                changes.append({ [shared, limit = try ClientMemoryLimit.Value(value)] in
+                    shared.oversight.clientMemory.set(limit)
+                })
+            case ReplicaMinimum.setting:
+                changes.append({ [shared, loop, number = try number(value, 0...Int64(Int32.max), name)] in
+                    shared.oversight.replicas.set(Int(number), for: shared, on: loop.eventLoop)
+                })
+            case _ where BusyScripts.settings.contains(name):
+                changes.append({ [shared, number = try number(value, 0...Int64.max, name)] in
+                    shared.oversight.busy.setThreshold(milliseconds: number)
+                })
+            case Self.keyspaceSetting: changes.append(try keyspaceChange(to: value))
+            case Self.trackingSetting: changes.append(trackingChange(to: try number(value, 0...Int64.max, name)))
+            // RESTORE always checks its payload.
+            case "sanitize-dump-payload" where ["yes", "no", "clients"].contains(value): break
+            case _ where PackingLimits.isSetting(name):
+                changes.append({
+                    [packing = shared.packing, number = try number(value, Int64(Int32.min)...Int64.max, name)] in
+                    packing.set(name, to: number)
+                })
+            default:
+                guard let fixed = present[name] else {
+                    throw .line("ERR Unknown option or number of arguments for CONFIG SET - '\(name)'")
+                }
+                guard fixed == value else {
+                    throw .line("ERR CONFIG SET '\(name)' - the setting is immutable, and stays '\(fixed)'")
+                }
+            }
+        }
+        for change in changes { change() }
+        let needsMeasuring = named.contains(Self.dataLimitSetting) || named.contains(ReplicaMinimum.setting)
+        if needsMeasuring {
+            return session.destination.replyAfterWaiting(
+                { output, _ in output.writeSimple("OK") },
+                wait: replyWhenMeasured
+            )
+        }
+        guard named.contains(Self.keyspaceSetting) else { return replyOK() }
+        session.subscriber.replyWhenSettled(holdingCommands: true) { output, _ in output.writeSimple("OK") }
+    }
+
+    private func number(_ text: String, _ bounds: ClosedRange<Int64>, _ name: String) throws(RESPError) -> Int64 {
+        guard let number = Int64(text), bounds.contains(number) else {
+            throw .line(
+                "ERR CONFIG SET '\(name)' - the value must be between \(bounds.lowerBound) and \(bounds.upperBound)"
+            )
+        }
+        return number
+    }
+}

@@ -1,0 +1,29 @@
+import NIOCore
+
+/// A transport that collects a session's replies in memory.
+final class ReplyCollector: SessionTransport {
+    private(set) var output = ByteBuffer()
+    /// Whether the output went over its limit, which closes the session.
+    private(set) var hasOverflowed = false
+    /// Runs once on closing, while the session still has its state.
+    var onClose: (() -> Void)?
+
+    private let session: RedisSession
+    private let outputBytesMax: Int
+
+    init(_ session: RedisSession, outputBytesMax: Int) {
+        self.session = session
+        self.outputBytesMax = outputBytesMax
+    }
+
+    func send(_ bytes: ByteBuffer) {
+        guard !hasOverflowed else { return }
+        hasOverflowed = output.readableBytes + bytes.readableBytes > outputBytesMax
+        if hasOverflowed { session.closeSoon() } else { output.writeImmutableBuffer(bytes) }
+    }
+
+    func close() {
+        onClose.take()?()
+        session.transportClosed()
+    }
+}

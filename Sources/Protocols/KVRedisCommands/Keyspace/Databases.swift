@@ -1,0 +1,129 @@
+import KVBase
+import KVRequests
+import Synchronization
+
+/// A SELECT inside a transaction, which counts only if the transaction takes effect.
+final class TentativeSelection: Sendable {
+    let previous: Database
+    let isConfirmed = Atomic(false)
+
+    init(previous: Database) { self.previous = previous }
+}
+
+/// Selects a client's database, and runs handlers in it.
+///
+/// Handlers know nothing of databases: outside database 0, their key arguments are first replaced by stored keys.
+struct Databases: CommandHandlers {
+    struct State {
+        fileprivate var tentativeSelection: TentativeSelection?
+    }
+
+    let session: RedisSession
+    private var state: State {
+        get { session.databasesState }
+        nonmutating _modify { yield &session.databasesState }
+    }
+
+    var hasTentativeSelection: Bool { state.tentativeSelection != nil }
+
+    /// Runs the handler of a command in the selected database.
+    @inline(__always)
+    func invoke(_ index: Int, _ arguments: Arguments) throws(RESPError) {
+        try invoke(shared.table.handlers[index], index, arguments)
+    }
+
+    @inline(__always)
+    func invoke(_ handler: Command.Handler, _ index: Int, _ arguments: Arguments) throws(RESPError) {
+        guard database == .first else { return try invokeWithStoredKeys(handler, index, arguments) }
+        try handler(session, arguments)
+    }
+
+    private func invokeWithStoredKeys(
+        _ handler: Command.Handler,
+        _ index: Int,
+        _ arguments: Arguments
+    ) throws(RESPError) {
+        let keys = storedKeyIndices(index, arguments)
+        guard !keys.isEmpty else { return try handler(session, arguments) }
+        let prefix = database.prefix
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(arguments.ranges.reduce(keys.count * prefix.count) { $0 + $1.count })
+        var ranges: [ArgumentRange] = []
+        ranges.reserveCapacity(arguments.count)
+        var remaining = keys[...]
+        for argument in 0..<arguments.count {
+            let offset = bytes.count
+            if remaining.first == argument { bytes += prefix }
+            remaining = remaining.drop { $0 <= argument }
+            bytes += arguments[argument]
+            ranges.append(ArgumentRange(offset: offset, count: bytes.count - offset))
+        }
+        let failure = bytes.withUnsafeBytes { bytes in
+            ranges.withUnsafeBufferPointer { ranges -> RESPError? in
+                guard let base = bytes.baseAddress else { preconditionFailure("the prefix is not empty") }
+                do throws(RESPError) { try handler(session, Arguments(base: base, ranges: ranges)) } catch {
+                    return error
+                }
+                return nil
+            }
+        }
+        if let failure { throw failure }
+    }
+
+    /// The arguments that need the prefix, ascending; none if they are so malformed that the handler will refuse them.
+    private func storedKeyIndices(_ index: Int, _ arguments: Arguments) -> [Int] {
+        let command = shared.table.commands[index]
+        // A script gets names, and its own commands pass through here.
+        guard !command.flags.contains(.script), var indices = try? command.keyIndices(in: arguments) else { return [] }
+        if command.keys.movable?.keyLayout == .sort {
+            let patterns = SortKeys(count: arguments.count - 1) { arguments[$0 + 1] }.patterns
+            indices += patterns.map { $0 + 1 }.filter { arguments[$0].contains(UInt8(ascii: "*")) }
+        }
+        return indices.ordered()
+    }
+
+    /// The database that an argument names; `refusal` is the cluster listener's error for any but database 0.
+    func namedDatabase(_ arguments: Arguments, _ index: Int, refusal: String) throws(RESPError) -> Database {
+        let number = try arguments.databaseIndex(index)
+        guard number == 0 || !shared.settings.isRedirecting else {
+            throw .line("ERR \(refusal) is not allowed in cluster mode")
+        }
+        guard let database = Database(number) else { throw .line("ERR DB index is out of range") }
+        return database
+    }
+
+    /// SELECT index.
+    func select(_ arguments: Arguments) throws(RESPError) {
+        enter(try namedDatabase(arguments, 1, refusal: "SELECT"))
+        replyOK()
+    }
+
+    /// SELECT inside a transaction or a script.
+    func selectTentatively(_ arguments: Arguments) throws(RESPError) {
+        let chosen = try namedDatabase(arguments, 1, refusal: "SELECT")
+        // A script's choice ends with the script.
+        if !session.destination.capturesOneCommand, state.tentativeSelection == nil {
+            let selection = TentativeSelection(previous: database)
+            state.tentativeSelection = selection
+            afterCommit { selection.isConfirmed.store(true, ordering: .releasing) }
+        }
+        session.database = chosen
+
+        replyOK()
+    }
+
+    /// Keeps or undoes the SELECT of a transaction.
+    /// - Returns: false if the transaction has not been answered yet.
+    func settleSelection() -> Bool {
+        guard let selection = state.tentativeSelection else { return true }
+        guard session.replies.isEmpty else { return false }
+        enter(selection.isConfirmed.load(ordering: .acquiring) ? database : selection.previous)
+        state.tentativeSelection = nil
+        return true
+    }
+
+    private func enter(_ chosen: Database) {
+        session.database = chosen
+        info.names.withLock { $0.database = chosen.number }
+    }
+}

@@ -1,0 +1,137 @@
+import KVAccess
+import KVBase
+import KVRequests
+
+/// The handlers of SCAN, KEYS and RANDOMKEY, which read pages of keys from all shards.
+struct ScanCommands: CommandHandlers {
+    let session: RedisSession
+
+    /// Picks a key from a page that starts at a random position between the first key and the last.
+    private func findRandomKey(_ first: ScanRequest, in database: Database, _ sequence: UInt64) {
+        let service = self.service
+        let end: @Sendable (Result<ScanPage, ServiceError>) -> Void = { result in
+            switch result {
+            case .failure(let error): fail(sequence, error)
+            case .success(let page):
+                let key = page.rows.randomElement()?.key
+                finish(sequence) { output, isRESP3 in
+                    guard let key else { return output.writeNull(isRESP3: isRESP3) }
+                    key.withUnsafeBytes { output.writeBulk($0) }
+                }
+            }
+        }
+        service.scan(first, in: database) { result in
+            guard case .success(let page) = result, page.hasMore else { return end(result) }
+            // Find the last key, then read a page in between. If that page is empty, use the first page.
+            var last = first
+            (last.limit, last.isReversed) = (1, true)
+            service.scan(last, in: database) { found in
+                guard case .success(let tail) = found, let low = page.rows.first?.key, let high = tail.rows.first?.key
+                else { return end(found) }
+                var middle = first
+                middle.start = between(low, high)
+                service.scan(middle, in: database) { result in
+                    if case .success(let rest) = result, rest.rows.isEmpty {
+                        end(.success(page))
+                    } else {
+                        end(result)
+                    }
+                }
+            }
+        }
+    }
+
+    /// SCAN cursor [MATCH pattern] [COUNT n] [TYPE type].
+    func scan(_ arguments: Arguments) throws(RESPError) {
+        guard let cursor = scanCursor(arguments[1]) else { throw .line("ERR invalid cursor") }
+        let options = try ScanOptions(arguments)
+        let sequence = expectCustom(.read)
+        let scan = { @Sendable [consistency, database] (position: ScanPosition) in
+            let request = ScanRequest(
+                start: position.key,
+                prefix: options.pattern?.prefix ?? [],
+                limit: options.limit,
+                keysOnly: true,
+                consistency: consistency,
+                slots: position.slots
+            )
+            scanPage(request, in: database, options, sequence, after: cursor)
+        }
+        guard cursor != 0 else { return shared.findScope { scan(ScanPosition([], $0)) } }
+        service.scanPosition(cursor) { found in
+            switch found {
+            case .failure(let error): fail(sequence, error)
+            case .success(let position): scan(ScanPosition(position))
+            }
+        }
+    }
+
+    /// Reads a page and answers with it and the cursor of the next.
+    private func scanPage(
+        _ request: ScanRequest,
+        in database: Database,
+        _ options: ScanOptions,
+        _ sequence: UInt64,
+        after cursor: UInt64
+    ) {
+        service.scan(request, in: database) { result in
+            switch result {
+            case .failure(let error): fail(sequence, error)
+            case .success(let page):
+                // A page can be empty although more keys follow; the scan then resumes at the same key.
+                let position = ScanPosition(page.rows.last.map { $0.key + [0] } ?? request.start, request.slots)
+                let next = page.hasMore ? service.keepScanPosition(position.bytes, after: cursor) : 0
+                let rows = page.rows.filter { options.accepts($0) }
+                finish(sequence) { output, _ in
+                    output.writeArrayHead(2)
+                    output.writeBulk(String(next))
+                    output.writeArrayHead(rows.count)
+                    for row in rows { row.key.withUnsafeBytes { output.writeBulk($0) } }
+                }
+            }
+        }
+    }
+
+    /// KEYS pattern: page after page, up to a bound.
+    func keys(_ arguments: Arguments) throws(RESPError) {
+        let pattern = try GlobPattern(argument: Array(arguments[1]))
+        let sequence = expectCustom(.read)
+        shared.findScope { [consistency, database] slots in
+            let request = ScanRequest(
+                prefix: pattern.prefix,
+                limit: 10_000,
+                keysOnly: true,
+                consistency: consistency,
+                slots: slots
+            )
+            KeysCollector(session: session, sequence: sequence, pattern: pattern, request: request, database: database)
+                .readPage(from: [])
+        }
+    }
+
+    func randomKey(_ arguments: Arguments) throws(RESPError) {
+        let sequence = expectCustom(.read)
+        shared.findScope { [consistency, database] slots in
+            findRandomKey(
+                ScanRequest(limit: 100, keysOnly: true, consistency: consistency, slots: slots),
+                in: database,
+                sequence
+            )
+        }
+    }
+}
+
+/// A random key between two keys, starting with their common prefix.
+private func between(_ low: [UInt8], _ high: [UInt8]) -> [UInt8] {
+    var start: [UInt8] = []
+    var index = 0
+    while index < low.count, index < high.count, low[index] == high[index] {
+        start.append(low[index])
+        index += 1
+    }
+    let least = index < low.count ? low[index] : 0
+    let most = index < high.count ? high[index] : .max
+    start.append(UInt8.random(in: least...max(least, most)))
+    for _ in 0..<16 { start.append(UInt8.random(in: 0x20...0x7e)) }
+    return start
+}

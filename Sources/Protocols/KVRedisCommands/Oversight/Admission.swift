@@ -1,0 +1,127 @@
+/// Holds back or refuses commands because of CLIENT PAUSE, a busy script, `min-replicas-to-write` or `maxmemory`.
+///
+/// Above `maxmemory`, it refuses the same commands as Redis does with the policy `noeviction`.
+struct Admission: SessionPart {
+    let session: RedisSession
+
+    /// Exactly the words of Redis, because scripts compare the errors that they catch.
+    static let shortDataLimitLine = "OOM command not allowed when used memory > 'maxmemory'."
+
+    private static let dataLimitLine = shortDataLimitLine + " Delete keys and run kvctl compact, or raise the limit."
+
+    /// The writes that stay allowed, because clients need them to remove data or to work off a queue.
+    private static let writesWithoutGrowth = Set(
+        """
+        blmpop blpop brpop bzmpop bzpopmax bzpopmin del expire expireat flushall flushdb getdel getex hdel hpersist
+        lmpop lpop lrem ltrim move persist pexpire pexpireat rename renamenx rpop smove spop srem unlink xack xautoclaim
+        xclaim xdel xreadgroup xtrim zmpop zpopmax zpopmin zrem zremrangebylex zremrangebyrank zremrangebyscore
+        """.split(whereSeparator: \.isWhitespace).map(String.init)
+    )
+
+    /// Applies the restraints to a command.
+    /// - Returns: true if it was refused, false if it must wait, and nil if it may run.
+    @inline(never)
+    func restrain(_ index: Int, _ arguments: Arguments) -> Bool? {
+        if isRefusedAsBusy(index, arguments) { return true }
+        if shared.oversight.pause.isOn, isHeldByPause(index, arguments) { return false }
+        guard lacksReplicas, isPlainWrite(index) else { return nil }
+        session.dispatcher.reject(index, ReplicaMinimum.refusal.text)
+        return true
+    }
+
+    @inline(__always)
+    var isOverDataLimit: Bool { shared.oversight.dataLimit.isExceeded }
+
+    func mayGrow(_ index: Int, _ arguments: Arguments) -> Bool {
+        let command = shared.table.commands[index]
+        // Scripts and transactions are judged by their own commands.
+        guard command.flags.contains(.write), command.flags.isDisjoint(with: [.script, .transaction]),
+            command.accepts(argumentCount: arguments.count)
+        else { return false }
+        guard command.name == "xgroup" else { return !Self.writesWithoutGrowth.contains(command.name) }
+        return arguments.matches(1, "CREATE") || arguments.matches(1, "CREATECONSUMER")
+    }
+
+    /// Counts a refusal, and returns its error.
+    func dataLimitRefusal() -> RESPError {
+        shared.dataLimitRefusals.add()
+        return .line(Self.dataLimitLine)
+    }
+
+    /// Throws if a command can add data; call it only while the limit is exceeded.
+    func refuseIfGrowing(_ index: Int, _ arguments: Arguments) throws(RESPError) {
+        if mayGrow(index, arguments) { throw dataLimitRefusal() }
+    }
+
+    /// Answers a client's command with an error if it can add data, and returns whether it did.
+    func isRefusedByDataLimit(_ index: Int, _ arguments: Arguments) -> Bool {
+        guard mayGrow(index, arguments) else { return false }
+        session.dispatcher.reject(index, dataLimitRefusal().text)
+        return true
+    }
+
+    /// Throws if a command of the transaction can add data; the limit may have been reached since it was queued.
+    func refuseIfGrowing(_ queue: CommandQueue) throws(RESPError) {
+        var grows = false
+        for queued in queue.commands where !grows { queued.withArguments { grows = mayGrow(queued.index, $0) } }
+        if grows { throw .line("EXECABORT Transaction discarded because of: \(dataLimitRefusal().text)") }
+    }
+
+    /// Whether a script's own commands must be checked; throws if its first line has declared that it writes.
+    func isOverDataLimit(for script: CachedScript, _ flags: ScriptFlags, isReadOnly: Bool) throws(RESPError) -> Bool {
+        guard isOverDataLimit, !isReadOnly, flags.isDisjoint(with: [.allowOOM, .noWrites]) else { return false }
+        if ScriptHeader.begins(script.source) { throw dataLimitRefusal() }
+        return true
+    }
+
+    var lacksReplicas: Bool { shared.oversight.restraints.contains(.fewReplicas) }
+
+    /// Whether a command writes by itself; scripts and transactions are judged by their own commands.
+    func isPlainWrite(_ index: Int) -> Bool {
+        shared.table.entries[index].flags.intersection([.write, .script, .transaction]) == .write
+    }
+
+    /// Whether a script's writes must be refused; throws if its first line has declared that it writes.
+    func lacksReplicas(for script: CachedScript, _ flags: ScriptFlags, isReadOnly: Bool) throws(RESPError) -> Bool {
+        guard lacksReplicas, !isReadOnly, !flags.contains(.noWrites) else { return false }
+        if ScriptHeader.begins(script.source) { throw ReplicaMinimum.refusal }
+        return true
+    }
+
+    /// Whether the present pause holds a command back.
+    private func isHeldByPause(_ index: Int, _ arguments: Arguments) -> Bool {
+        let command = shared.table.commands[index]
+        // An administrator must be able to log in and end the pause.
+        let isUnpause = command.name == "client" && arguments.count == 2 && arguments.matches(1, "UNPAUSE")
+        if isUnpause || command.flags.contains(.open) { return false }
+        let isWrite =
+            switch command.name {
+            case "exec": session.transaction.queue?.onlyReads == false
+            case "publish", "spublish": true
+            default: command.flags.contains(.write)
+            }
+        return shared.oversight.pause.holds(session, isWrite: isWrite)
+    }
+
+    /// Answers a command with BUSY if the node is busy and Redis would refuse it, and returns whether it did.
+    private func isRefusedAsBusy(_ index: Int, _ arguments: Arguments) -> Bool {
+        guard shared.oversight.restraints.contains(.busyScript), !isAllowedWhileBusy(index, arguments),
+            let script = shared.oversight.busy.running
+        else { return false }
+        session.dispatcher.rejectOrAbort(index, script.busyLine)
+        return true
+    }
+
+    private func isAllowedWhileBusy(_ index: Int, _ arguments: Arguments) -> Bool {
+        func asks(_ word: StaticString) -> Bool { arguments.count > 1 && arguments.matches(1, word) }
+        return switch shared.table.commands[index].name {
+        // A client that pipelines a transaction must not lose its MULTI and then have the rest run on its own.
+        case "auth", "hello", "quit", "reset", "multi", "discard", "watch", "unwatch": true
+        case "script": asks("KILL")
+        case "function": asks("KILL") || asks("STATS")
+        // A pause would hold the KILL back.
+        case "client": asks("UNPAUSE")
+        default: false
+        }
+    }
+}

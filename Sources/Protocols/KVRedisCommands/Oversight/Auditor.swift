@@ -1,0 +1,52 @@
+import KVAccess
+import KVTelemetry
+import Logging
+
+/// Records a client's administrative commands in the audit log, and its refused commands in ACL LOG.
+struct Auditor: SessionPart {
+    let session: RedisSession
+
+    /// Records that a command was refused; `user` is the name that a failed login gave.
+    func noteDenial(_ reason: DenialLog.Reason, of command: Int, user: String? = nil) {
+        let name = command < shared.table.commands.count ? shared.table.commands[command].name : ""
+        shared.oversight.denials.add(
+            reason,
+            reason == .auth ? "AUTH" : name,
+            user: user ?? service.name,
+            client: "id=\(info.id) addr=\(info.remoteAddress) laddr=\(info.localAddress)",
+            at: shared.settings.now()
+        )
+    }
+
+    /// Writes an audit line if an administrative command changes something.
+    func audit(_ command: Command, _ arguments: Arguments) {
+        let isChange =
+            command.flags.contains(.write)
+            || (arguments.count > 1 && command.subcommand(arguments[1])?.isAudited == true)
+        guard isChange else { return }
+        audit(arguments)
+    }
+
+    /// Writes an audit line with a command's first two words as the action, and the other words as the subject.
+    func audit(_ arguments: Arguments) {
+        var words = (0..<min(32, arguments.count)).map { arguments.shown($0, bytesMax: 128) }
+        if arguments.matches(0, "CONFIG") {
+            // A setting that only Redis has, such as requirepass, may carry a secret.
+            let known = Set(ConfigCommands(session: session).configuration.map(\.0))
+            for index in stride(from: 3, to: words.count, by: 2) where !known.contains(words[index - 1].lowercased()) {
+                words[index] = "(hidden)"
+            }
+        }
+        let subject =
+            arguments.matches(0, "FLUSHDB") ? "database \(database.number)" : words.dropFirst(2).joined(separator: " ")
+        audit(action: words.prefix(2).joined(separator: " "), subject: subject)
+    }
+
+    func audit(action: String, subject: String = "") {
+        var metadata = Logger.Metadata.keys([
+            .user: service.name, .action: String(action.prefix(64)), .address: info.remoteHost,
+        ])
+        if !subject.isEmpty { metadata[LogKey.subject.rawValue] = "\(subject.prefix(512))" }
+        shared.logger.audit(metadata)
+    }
+}

@@ -1,0 +1,75 @@
+import KVAccess
+import KVBase
+import Synchronization
+
+/// Shows a client's commands to the monitors, and makes the client a monitor if it sends MONITOR.
+struct Monitoring: SessionPart {
+    struct State {
+        fileprivate var isMonitor = false
+    }
+
+    let session: RedisSession
+    private var state: State {
+        get { session.monitoringState }
+        nonmutating _modify { yield &session.monitoringState }
+    }
+
+    var isMonitor: Bool { state.isMonitor }
+
+    /// MONITOR.
+    func monitor(_ arguments: Arguments) throws(RESPError) {
+        session.destination.replyOK()
+        guard !state.isMonitor else { return }
+        session.auditor.audit(action: "MONITOR")
+        state.isMonitor = true
+        info.names.withLock { $0.isMonitor = true }
+        shared.oversight.monitors.add(session)
+    }
+
+    func stopMonitoring() {
+        if exchange(&state.isMonitor, with: false) { shared.oversight.monitors.remove(session) }
+    }
+
+    func show(_ lines: [UInt8], hasOverflowed: Bool) {
+        guard service.isAdministrator else { return session.closeNow() }
+        guard !hasOverflowed, session.backlog.unreadBytes + session.replies.stashedBytes <= Monitors.backlogBytesMax
+        else {
+            stopMonitoring()
+            shared.outputOverflows.add()
+            shared.logger.warning(
+                "monitor disconnected: it reads more slowly than commands arrive",
+                metadata: .keys([.client: "\(info.id)"])
+            )
+            return session.closeNow()
+        }
+        session.replies.writeInOrder { $0.writeBytes(lines) }
+    }
+
+    /// Shows the monitors a command that a client is about to run; EXEC is preceded by its commands.
+    func showToMonitors(_ index: Int, _ arguments: Arguments) {
+        var database = database
+        if shared.table.commands[index].name == "exec", let queue = session.transaction.queue, !queue.isRefused {
+            for queued in queue.commands {
+                queued.withArguments { arguments in
+                    show(queued.index, arguments, in: database, from: info.remoteAddress)
+                    guard shared.table.commands[queued.index].name == "select" else { return }
+                    database = (try? session.databases.namedDatabase(arguments, 1, refusal: "")) ?? database
+                }
+            }
+        }
+        show(index, arguments, in: database, from: info.remoteAddress)
+    }
+
+    /// Shows the monitors a command that a script is about to run.
+    func showToMonitors(fromScript index: Int, _ arguments: Arguments) {
+        guard shared.oversight.monitors.count > 0 else { return }
+        show(index, arguments, in: database, from: "lua")
+    }
+
+    private func show(_ index: Int, _ arguments: Arguments, in database: Database, from source: String) {
+        // As in Redis, administrative commands stay hidden.
+        let command = shared.table.commands[index]
+        guard !command.flags.contains(.admin) || command.flags.contains(.write) else { return }
+        shared.oversight.monitors.send(MonitorLine.make(arguments, at: shared.settings.now(), database, from: source))
+    }
+}

@@ -1,0 +1,116 @@
+import NIOCore
+
+/// Arrays that clients have not asked for, encoded once for both versions of the protocol.
+struct Pushes {
+    private var bytes = ByteBuffer()
+    /// The offset of each array; RESP3 needs another first byte there.
+    private var starts: [Int] = []
+
+    init() {}
+
+    init(_ writeArray: (inout ByteBuffer) -> Void) { append(writeArray) }
+
+    var count: Int { starts.count }
+    var byteCount: Int { bytes.readableBytes }
+
+    mutating func append(_ writeArray: (inout ByteBuffer) -> Void) {
+        starts.append(bytes.writerIndex)
+        writeArray(&bytes)
+    }
+
+    mutating func removeAll() {
+        starts.removeAll(keepingCapacity: true)
+        if bytes.capacity > 64 << 10 { bytes = ByteBuffer() } else { bytes.clear() }
+    }
+
+    fileprivate func write(to output: inout ByteBuffer, isRESP3: Bool) {
+        let offset = output.writerIndex
+        output.writeImmutableBuffer(bytes)
+        if isRESP3 { for start in starts { output.setInteger(UInt8(ascii: ">"), at: offset + start) } }
+    }
+}
+
+/// Places messages and invalidations among a client's replies.
+///
+/// A push follows the replies that are due when it arrives. It therefore never lands inside a reply, and an invalidation
+/// never overtakes the value that it is about. Only a blocked command is overtaken, because it may wait forever.
+struct PushQueue: SessionPart {
+    struct State {
+        /// Pushes that wait for the replies in front of a blocked command.
+        fileprivate var heldPushes = ByteBuffer()
+    }
+
+    let session: RedisSession
+    private var state: State {
+        get { session.pushesState }
+        nonmutating _modify { yield &session.pushesState }
+    }
+
+    /// Pushes are written to the socket before the turn ends once so many bytes wait.
+    private static let earlyWriteBytes = 64 << 10
+
+    func push(_ pushes: Pushes) {
+        guard !session.isClosing, !session.hasOverflowed, hasRoomForPush else { return }
+        // Each subscriber gets its own copy of a large message, so the limit for all clients is checked first.
+        if pushes.byteCount >= Self.earlyWriteBytes,
+            shared.unreadBytes.isExceeded
+        {
+            shared.outputOverflows.add()
+            session.abandon()
+            return
+        }
+        if session.replies.isEmpty, state.heldPushes.readableBytes == 0 {
+            session.replies.writeAhead { pushes.write(to: &$0, isRESP3: isRESP3) }
+            if session.replies.outputBytes >= Self.earlyWriteBytes { session.replies.writeOutputEarly() }
+        } else {
+            session.subscriber.expectPushes()
+            pushes.write(to: &state.heldPushes, isRESP3: isRESP3)
+            releasePushes()
+        }
+        session.markDirty()
+    }
+
+    /// Moves held pushes to their place among the replies, if that is known by now.
+    func releasePushes() {
+        guard state.heldPushes.readableBytes > 0 else { return }
+        if !hasRepliesDue(before: session.replies.tail) {
+            session.replies.writeAhead { $0.writeImmutableBuffer(state.heldPushes) }
+        } else if session.blocking.blockedSequence == nil {
+            session.replies.stash(pushes: state.heldPushes)
+        } else {
+            return
+        }
+        state.heldPushes = ByteBuffer()
+    }
+
+    /// Whether a command before this number is unanswered, apart from a blocked one.
+    func hasRepliesDue(before sequence: UInt64) -> Bool {
+        session.replies.head < min(sequence, session.blocking.blockedSequence ?? .max)
+    }
+
+    /// Whether the client keeps up; if not, it is disconnected.
+    private var hasRoomForPush: Bool {
+        let limit = shared.settings.pushBytesMax
+        let buffered = session.replies.outputBytes + state.heldPushes.readableBytes
+        guard session.backlog.unreadBytes + buffered + session.replies.stashedBytes > limit else { return true }
+        // The count of unread bytes falls only when the socket has taken nearly all of them.
+        session.transport?.recountUnread()
+        guard session.backlog.unreadBytes + buffered + session.replies.stashedBytes > limit else { return true }
+        shared.messages.slowSubscribers.add()
+        shared.logger.warning(
+            "client disconnected: it left more than \(limit) bytes of messages unread",
+            metadata: .keys([.client: "\(info.id)", .address: info.remoteAddress])
+        )
+        session.abandon()
+        return false
+    }
+}
+
+extension ByteBuffer {
+    /// The head of an array that RESP3 marks as a push.
+    mutating func writePushHead(_ count: Int, isRESP3: Bool) {
+        let start = writerIndex
+        writeArrayHead(count)
+        if isRESP3 { setInteger(UInt8(ascii: ">"), at: start) }
+    }
+}

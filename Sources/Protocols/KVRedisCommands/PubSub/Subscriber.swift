@@ -1,0 +1,268 @@
+import KVAccess
+import KVRequests
+import KVService
+import NIOCore
+import Synchronization
+
+extension RESPShared {
+    /// Has all connections reviewed whenever the users change or the node becomes cut off.
+    func superviseListeners() {
+        let review: @Sendable () -> Void = { [weak self] in
+            for sessions in Dictionary(grouping: self?.sessions ?? [], by: { ObjectIdentifier($0.loop) }).values {
+                sessions[0].loop.eventLoop.execute { for session in sessions { session.subscriber.reviewListener() } }
+            }
+        }
+        messages.hub.cutOffObservers.add(review)
+        authenticator?.control.observers.add(review)
+    }
+}
+
+/// A client's subscriptions to channels, patterns and shard channels.
+struct Subscriber: CommandHandlers {
+    struct State {
+        fileprivate var listening: Listening?
+    }
+
+    let session: RedisSession
+    private var state: State {
+        get { session.subscriberState }
+        nonmutating _modify { yield &session.subscriberState }
+    }
+
+    private static let commandsOfSubscribers: Set = [
+        "subscribe", "unsubscribe", "psubscribe", "punsubscribe", "ssubscribe", "sunsubscribe", "ping", "quit", "reset",
+    ]
+
+    /// Whether the client has ever subscribed, tracked keys or had a push held back; others skip all such checks.
+    var isListening: Bool { state.listening != nil }
+
+    /// Turns `isListening` on.
+    func expectPushes() { _ = startListening() }
+
+    /// Remembers the user's permissions, so that a later loss can be detected.
+    func notePermissions() { state.listening?.readablePrefixes = service.readablePrefixes }
+
+    private func startListening() -> Listening {
+        if let listening = state.listening { return listening }
+        let made = Listening()
+        made.readablePrefixes = service.readablePrefixes
+        state.listening = made
+        return made
+    }
+
+    var isSubscriber: Bool { state.listening?.subscriptions.isEmpty == false }
+
+    /// Whether replies and messages look alike, so that only a few commands are allowed.
+    var isInSubscriberMode: Bool { !isRESP3 && isSubscriber }
+
+    /// Prepares a command of a listening connection.
+    /// - Returns: nil if the command may go on, false if it must wait, and true if it was refused.
+    func intercept(_ index: Int) -> Bool? {
+        guard let listening = state.listening else { return nil }
+        if listening.holdsCommands { return false }
+        listening.planned = nil
+        // A client that knows of a change must not get a later reply before the push about it.
+        loop.subscribers?.drain()
+        guard isInSubscriberMode, case let name = shared.table.commands[index].name,
+            !Self.commandsOfSubscribers.contains(name)
+        else { return nil }
+        session.dispatcher.attribute(to: index)
+        session.destination.replyError(
+            "ERR Can't execute '\(name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+        )
+        return true
+    }
+
+    /// Replies once the other nodes know of the changes so far; inside a transaction, it replies immediately.
+    func replyWhenSettled(holdingCommands: Bool, _ write: @escaping @Sendable (inout ByteBuffer, Bool) -> Void) {
+        session.destination.replyAfterWaiting(write) {
+            if holdingCommands { startListening().holdsCommands = true }
+            let sequence = expectCustom()
+            shared.messages.hub.whenSettled {
+                loop.eventLoop.execute {
+                    if holdingCommands { state.listening?.holdsCommands = false }
+                    finish(sequence, .ok, write)
+                }
+            }
+        }
+    }
+
+    /// Ends all subscriptions and tracking, for RESET and when the connection closes.
+    func stopListening() {
+        guard let listening = state.listening else { return }
+        unsubscribe(from: Array(listening.subscriptions.all))
+        session.tracking.stopTracking()
+    }
+
+    /// Updates the connection's line in CLIENT LIST.
+    func noteListening() {
+        guard let listening = state.listening else { return }
+        let summary = ListeningSummary(
+            channels: listening.subscriptions.count(of: .channel),
+            patterns: listening.subscriptions.count(of: .pattern),
+            shardChannels: listening.subscriptions.count(of: .shardChannel),
+            trackingFlags: session.tracking.tracker?.letters ?? "",
+            redirect: session.tracking.tracker?.redirect ?? -1
+        )
+        let before = info.names.withLock { exchange(&$0.listening, with: summary) }
+        guard before.isSubscriber != summary.isSubscriber else { return }
+        shared.messages.subscriberCount.add(summary.isSubscriber ? 1 : -1, ordering: .relaxed)
+    }
+
+    /// Parses and authorizes the names to subscribe to.
+    func subscriptions(toAdd kind: Subscription.Kind, _ arguments: Arguments) throws(RESPError) -> [Subscription] {
+        do { try shared.messages.hub.limits.check(count: arguments.count - 1, of: kind) } catch {
+            throw .line(error.respLine)
+        }
+        return try (1..<arguments.count).map { (index) throws(RESPError) in
+            try allowedSubscription(kind, arguments[index])
+        }
+    }
+
+    /// Subscribes, and replies once the other nodes know.
+    func subscribe(_ kind: Subscription.Kind, _ arguments: Arguments) throws(RESPError) {
+        let asked = try subscriptions(toAdd: kind, arguments)
+        let confirmations = Confirmations(asked, kind, isOn: true, startListening().subscriptions)
+        do { try subscribe(to: asked) } catch { throw .line(error.respLine) }
+        replyWhenSettled(holdingCommands: false, confirmations.write)
+    }
+
+    /// The subscriptions that the arguments name, or all of this kind if they name none.
+    func subscriptions(toEnd kind: Subscription.Kind, _ arguments: Arguments) -> [Subscription] {
+        let listening = startListening()
+        var asked = (1..<max(1, arguments.count)).map { Subscription(kind, Array(arguments[$0])) }
+        if asked.isEmpty {
+            asked = (listening.planned ?? listening.subscriptions).all.filter { $0.kind == kind }
+                .ordered { $0.name.lexicographicallyPrecedes($1.name) }
+        }
+        return asked
+    }
+
+    /// Unsubscribes, and replies once the other nodes know.
+    func unsubscribe(_ kind: Subscription.Kind, _ arguments: Arguments) {
+        let asked = subscriptions(toEnd: kind, arguments)
+        let confirmations = Confirmations(asked, kind, isOn: false, startListening().subscriptions)
+        unsubscribe(from: asked)
+        replyWhenSettled(holdingCommands: false, confirmations.write)
+    }
+
+    /// Answers inside a transaction, and changes the subscriptions only if it takes effect.
+    func plan(_ asked: [Subscription], _ kind: Subscription.Kind, isOn: Bool) {
+        let listening = startListening()
+        var planned = exchange(&listening.planned, with: nil) ?? listening.subscriptions
+        reply(.ok, Confirmations(asked, kind, isOn: isOn, planned).write)
+        for subscription in asked { planned.set(subscription, isOn: isOn) }
+        listening.planned = planned
+        afterCommit {
+            session.onLoop {
+                guard !session.isClosed else { return }
+                guard isOn else { return unsubscribe(from: asked) }
+                // The confirmation cannot be taken back.
+                do { try subscribe(to: asked) } catch { session.abandon() }
+            }
+        }
+    }
+
+    private func subscribe(to asked: [Subscription]) throws(ServiceError) {
+        // Many libraries ignore an error while they subscribe again, but all notice a closed connection.
+        if closeIfCutOff() { throw .cutOff }
+        let listening = startListening()
+        let added = Array(Set(asked).filter { !listening.subscriptions.all.contains($0) })
+        try subscribers.subscribe(session, to: added)
+        for subscription in added { listening.subscriptions.set(subscription, isOn: true) }
+        noteListening()
+    }
+
+    func unsubscribe(from asked: [Subscription]) {
+        let listening = startListening()
+        let removed = Array(Set(asked).filter(listening.subscriptions.all.contains))
+        guard !removed.isEmpty else { return }
+        for subscription in removed { listening.subscriptions.set(subscription, isOn: false) }
+        subscribers.unsubscribe(session, from: removed)
+        noteListening()
+    }
+
+    /// Checks a name's length, and that the user may read at least some of its messages.
+    private func allowedSubscription(
+        _ kind: Subscription.Kind,
+        _ name: UnsafeRawBufferPointer
+    ) throws(RESPError) -> Subscription {
+        guard kind == .pattern else {
+            try checkLength(ofChannel: name)
+            guard maySee(channel: name) else { throw .channelDenied }
+            return Subscription(kind, Array(name))
+        }
+        let pattern = try GlobPattern(argument: Array(name))
+        guard
+            service.isAdministrator || pattern.mayMatch(prefix: KeyspaceChannel.stem)
+                || service.principal?.readablePrefixes.contains(where: pattern.mayMatch) == true
+        else { throw .channelDenied }
+        return Subscription(kind, Array(name))
+    }
+
+    /// Whether the user may subscribe to a channel; on the channels that carry key names, each message is checked instead.
+    func maySee(channel: UnsafeRawBufferPointer) -> Bool {
+        channel.elementsEqual(Invalidation.channel.utf8)
+            || KeyspaceChannel.subject(of: channel, message: nil).map(service.mayRead) ?? true
+    }
+
+    /// Channels may be as long as those of the notifications about the longest key.
+    func checkLength(ofChannel name: UnsafeRawBufferPointer) throws(RESPError) {
+        let limit = shared.limits.keyBytesMax + "__keyspace@15__:".utf8.count
+        guard name.count <= limit else {
+            throw .line("ERR the channel's name has \(name.count) bytes, but the limit is \(limit); use a shorter name")
+        }
+    }
+
+    // MARK: Disconnecting
+
+    // Subscribers, tracking clients and monitors take silence for good news. They are disconnected as soon as they would miss
+    // something, because their node is cut off or their user has lost a permission.
+
+    var expectsPushes: Bool { isSubscriber || session.tracking.tracker != nil }
+
+    /// Closes after the replies that are due, if the node is cut off; returns whether it is.
+    @discardableResult
+    func closeIfCutOff() -> Bool {
+        guard shared.messages.hub.isCutOff else { return false }
+        guard !session.isClosing else { return true }
+        shared.messages.cutOffClients.add()
+        session.closeAfterError()
+        return true
+    }
+
+    fileprivate func reviewListener() {
+        guard !session.isClosing else { return }
+        // A monitor sees only this node's commands, so it misses nothing while the node is cut off.
+        if hasLostPermission || (session.monitoring.isMonitor && !service.isAdministrator) {
+            shared.messages.revokedClients.add()
+            session.abandon()
+        } else if expectsPushes, shared.messages.hub.isCutOff {
+            shared.messages.cutOffClients.add()
+            session.abandon()
+        }
+        notePermissions()
+    }
+
+    private var hasLostPermission: Bool {
+        guard let listening = state.listening, expectsPushes else { return false }
+        if service.isLocked { return true }
+        let readable = service.readablePrefixes
+        let lost = listening.readablePrefixes.filter { prefix in !readable.contains { prefix.starts(with: $0) } }
+        guard !lost.isEmpty else { return false }
+        return session.tracking.tracker != nil
+            || listening.subscriptions.all.contains { subscription in
+                guard subscription.kind == .pattern else { return !subscription.name.withUnsafeBytes(maySee) }
+                guard let pattern = try? GlobPattern(argument: subscription.name) else { return true }
+                return pattern.mayMatch(prefix: KeyspaceChannel.stem) || lost.contains(where: pattern.mayMatch)
+            }
+    }
+
+    /// The station of this connection's event loop; scripts' connections must not use it.
+    var subscribers: LoopSubscribers {
+        if let subscribers = loop.subscribers { return subscribers }
+        let subscribers = LoopSubscribers(loop.eventLoop, shared.messages)
+        loop.subscribers = subscribers
+        return subscribers
+    }
+}

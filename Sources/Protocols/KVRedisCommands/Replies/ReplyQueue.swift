@@ -1,0 +1,407 @@
+import KVAccess
+import KVBase
+import KVListening
+import KVRequests
+import KVService
+import KVTelemetry
+import NIOCore
+
+/// Reserves a slot for each command's reply, and writes the replies in the order of the commands.
+///
+/// The service answers in any order. The oldest command's reply goes straight into the output. The others wait, encoded,
+/// in the stash.
+struct ReplyQueue: SessionPart {
+    final class State {
+        fileprivate var pending = PendingReplies()
+        fileprivate var output = ByteBuffer()
+        fileprivate var longReplies = LongReplies()
+        fileprivate let mailbox = ReplyMailbox()
+        fileprivate var letters = ReplyMailbox.Letters()
+        fileprivate let charges: ReplyCharges?
+
+        init(_ settings: RESPSettings) {
+            charges = settings.replies.map { ReplyCharges($0, shareBytes: settings.unreadBytesMax) }
+        }
+    }
+
+    let session: RedisSession
+    private var state: State { session.repliesState }
+
+    /// Whether all commands are answered.
+    var isEmpty: Bool { state.pending.isEmpty }
+    var count: Int { state.pending.count }
+    /// The sequence number of the oldest unanswered command.
+    var head: UInt64 { state.pending.head }
+    /// The sequence number that the next command gets.
+    var tail: UInt64 { state.pending.tail }
+    var outputBytes: Int { state.output.readableBytes }
+    var outputCapacity: Int { state.output.capacity }
+    var stashedBytes: Int { state.pending.stash.readableBytes }
+    var hasWaitingParts: Bool { !state.longReplies.isEmpty }
+    var hasRoomForLongReply: Bool { state.longReplies.commandCount < LongReplies.commandsMax }
+    /// Nil if the node does not limit the memory of replies.
+    var charges: ReplyCharges? { state.charges }
+
+    /// The slot of an unanswered command.
+    subscript(_ sequence: UInt64) -> PendingReply {
+        get { state.pending[sequence] }
+        nonmutating _modify { yield &state.pending[sequence] }
+    }
+
+    func contains(_ sequence: UInt64) -> Bool { state.pending.contains(sequence) }
+
+    func expectParts(of sequence: UInt64, from slot: Slot) {
+        state.longReplies.commandCount += 1
+        state.pending[sequence].source = (slot, consistency)
+    }
+
+    /// Writes in front of the replies to all unanswered commands.
+    func writeAhead(_ write: (inout ByteBuffer) -> Void) { write(&state.output) }
+
+    /// Sends the output, releases its memory, and continues a long reply.
+    func flushTurn() {
+        writeOutput()
+        state.charges?.noteWritten(before: max(state.pending.head << 20, state.longReplies.sentTag))
+        if !state.longReplies.isEmpty { continueLongReply() }
+    }
+
+    /// Writes before the turn ends, unless a command is running: a failed write would free that command's input.
+    func writeOutputEarly() { if !session.reader.isProcessing { writeOutput() } }
+
+    private func writeOutput() {
+        let count = state.output.readableBytes
+        guard count > 0, let transport = session.transport else { return }
+        shared.sentBytes.add(UInt64(count))
+        transport.send(state.output)
+        if state.output.capacity > RedisSession.keptBytesMax {
+            state.output = ByteBuffer()
+        } else {
+            state.output.clear()
+        }
+        // After a failed write the session is closed, and nothing would release these bytes.
+        if !session.backlog.isWritable, !session.isClosed { transport.countUnread(count) }
+    }
+
+    func discardOutput() { state.output = ByteBuffer() }
+
+    /// Frees the replies of a closed session.
+    func discardReplies() {
+        discardOutput()
+        state.longReplies = LongReplies()
+        state.charges?.close()
+        // The closures of an aggregate can retain the session.
+        for sequence in state.pending.head..<state.pending.tail { state.pending[sequence].aggregate = nil }
+    }
+
+    func takeSlot(_ shape: ReplyShape, _ access: PendingReply.Access) -> UInt64 {
+        state.pending.append(
+            PendingReply(
+                shape: shape,
+                access: access,
+                isRESP3: isRESP3,
+                isSilent: session.dispatcher.isSilent,
+                command: session.dispatcher.current.command,
+                startedAt: session.dispatcher.current.startedAt
+            )
+        )
+    }
+
+    /// Writes behind the replies to all earlier commands.
+    func writeInOrder(_ outcome: OperationOutcome = .ok, write: (inout ByteBuffer) -> Void) {
+        if state.pending.isEmpty {
+            let start = state.output.writerIndex
+            write(&state.output)
+            if outcome == .failed { shared.errors.count(state.output, from: start) }
+        } else {
+            let sequence = takeSlot(.custom, .none)
+            let offset = state.pending.stash.writerIndex
+            write(&state.pending.stash)
+            if outcome == .failed { shared.errors.count(state.pending.stash, from: offset) }
+            state.pending.stashed(sequence, from: offset)
+        }
+        session.markDirty()
+    }
+
+    /// Answers a command that took its slot by `expectCustom`.
+    ///
+    /// Any thread.
+    func finish(
+        _ sequence: UInt64,
+        _ outcome: OperationOutcome = .ok,
+        _ write: @escaping @Sendable (inout ByteBuffer, Bool) -> Void
+    ) {
+        if loop.eventLoop.inEventLoop {
+            finishHere(sequence, outcome, write)
+        } else {
+            loop.eventLoop.execute { self.finishHere(sequence, outcome, write) }
+        }
+    }
+
+    /// Like `finish`, with a service error as the reply.
+    func fail(_ sequence: UInt64, _ error: ServiceError) {
+        finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+    }
+
+    private func finishHere(_ sequence: UInt64, _ outcome: OperationOutcome, _ write: (inout ByteBuffer, Bool) -> Void)
+    {
+        guard !session.isClosed, state.pending.contains(sequence) else { return }
+        let slot = state.pending[sequence]
+        session.pipeline.countAnswered(slot.access)
+        emit(sequence, slot, outcome) { output in write(&output, slot.isRESP3) }
+    }
+
+    func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        if loop.eventLoop.inEventLoop {
+            receive(tag, reply)
+        } else if state.mailbox.post(tag, reply) {
+            loop.eventLoop.execute { self.openMailbox() }
+        }
+    }
+
+    private func openMailbox() {
+        var letters = ReplyMailbox.Letters()
+        swap(&letters, &state.letters)
+        state.mailbox.take(&letters)
+        letters.bytes.withUnsafeBytes { bytes in
+            for letter in letters.letters {
+                var value: UnsafeRawBufferPointer?
+                if letter.value.count >= 0 {
+                    let end = letter.value.offset + letter.value.count
+                    value = UnsafeRawBufferPointer(rebasing: bytes[letter.value.offset..<end])
+                }
+                receive(
+                    letter.tag,
+                    Reply(
+                        letter.outcome,
+                        version: letter.version,
+                        expiresAt: letter.expiresAt,
+                        integer: letter.integer,
+                        value: value,
+                        type: letter.type,
+                        error: letter.error
+                    )
+                )
+            }
+        }
+        // No budget counts what an idle connection keeps.
+        if letters.bytes.capacity > 64 << 10 { letters.bytes = [] }
+        state.letters = letters
+    }
+
+    private func receive(_ tag: UInt64, _ reply: borrowing Reply) {
+        let sequence = tag >> 20
+        guard !session.isClosed, state.pending.contains(sequence) else { return state.charges?.noteDropped(tag) ?? () }
+        let slot = state.pending[sequence]
+        if reply.outcome == .failed, let moved = moved(reply.error) {
+            return receive(tag, .failed(moved))
+        }
+        if reply.outcome == .failed, let error = reply.error, error.code == .unknownOutcome, slot.changesNothing {
+            return receive(tag, .failed(error.withoutEffect))
+        }
+        session.pipeline.countAnswered(slot.access)
+        if reply.outcome == .failed { shared.reject(reply.error) }
+        if reply.outcome == .failed, reply.error?.code == .overloaded, session.pipeline.sendsMuch {
+            session.reader.rest()
+        }
+        if reply.outcome == .failed, session.subscriber.isListening { session.tracking.distrustOwnWrites() }
+        if reply.outcome == .failed, reply.error?.code == .permissionDenied {
+            session.auditor.noteDenial(.key, of: Int(slot.command))
+        }
+        if let aggregate = slot.aggregate {
+            if slot.shape.isWhole { return finish(sequence, slot, aggregate, reply) }
+            aggregate.take(part: Int(tag & 0xfffff), reply, bytesMax: shared.settings.outputBytesMax)
+            if slot.shape == .values, sendsValuesEarly(aggregate, sequence, slot) { return }
+            guard aggregate.remaining == 0 else { return }
+            if slot.shape == .watched { session.transaction.noteVersions(aggregate) }
+            let outcome: OperationOutcome = aggregate.errorLine == nil ? .ok : .failed
+            let now = shared.settings.now
+            emit(sequence, slot, outcome) { $0.write(aggregate, as: slot.shape, isRESP3: slot.isRESP3, now: now) }
+            return
+        }
+        if slot.source != nil {
+            if reply.outcome == .result, reply.integer != 0 { return holdPart(sequence, reply) }
+            state.longReplies.commandCount -= 1
+        }
+        let outcome = reply.operationOutcome
+        if slot.isSilent { return emit(sequence, slot, outcome) { _ in } }
+        if sequence == state.pending.head {
+            let start = state.output.writerIndex
+            state.output.write(reply, as: slot.shape, isRESP3: slot.isRESP3, now: shared.settings.now)
+            if outcome != .ok { shared.errors.count(state.output, from: start) }
+            state.pending.advance(&state.output)
+        } else {
+            let offset = state.pending.stash.writerIndex
+            state.pending.stash.write(reply, as: slot.shape, isRESP3: slot.isRESP3, now: shared.settings.now)
+            if outcome != .ok { shared.errors.count(state.pending.stash, from: offset) }
+            state.pending.stashed(sequence, from: offset)
+            state.pending.compactStash()
+        }
+        loop.record(slot.command, outcome, startedAt: slot.startedAt)
+        session.markDirty()
+        checkOutput()
+    }
+
+    /// Answers a command whose reply needs details from its aggregate.
+    private func finish(
+        _ sequence: UInt64,
+        _ slot: PendingReply,
+        _ aggregate: Aggregate,
+        _ reply: borrowing Reply
+    ) {
+        let now = shared.settings.now
+        emit(sequence, slot, reply.operationOutcome) { output in
+            output.write(reply, as: slot.shape, aggregate, isRESP3: slot.isRESP3, now: now)
+        }
+    }
+
+    private func emit(
+        _ sequence: UInt64,
+        _ slot: PendingReply,
+        _ outcome: OperationOutcome,
+        _ write: (inout ByteBuffer) -> Void
+    ) {
+        state.pending[sequence].aggregate = nil
+        defer {
+            if let capture = slot.aggregate?.capture, capture.hasTakenEffect {
+                for action in capture.actions { action() }
+            }
+        }
+        if sequence == state.pending.head {
+            let start = state.output.writerIndex
+            write(&state.output)
+            shared.errors.count(state.output, from: start, slot)
+            if slot.isSilent { state.output.moveWriterIndex(to: start) }
+            state.pending.advance(&state.output)
+        } else {
+            let offset = state.pending.stash.writerIndex
+            write(&state.pending.stash)
+            shared.errors.count(state.pending.stash, from: offset, slot)
+            if slot.isSilent { state.pending.stash.moveWriterIndex(to: offset) }
+            state.pending.stashed(sequence, from: offset)
+            state.pending.compactStash()
+        }
+        loop.record(slot.command, outcome, startedAt: slot.startedAt)
+        session.markDirty()
+        checkOutput()
+    }
+
+    /// Turns a not-leader error into MOVED, for Redis Cluster clients.
+    func moved(_ error: ServiceError?) -> ServiceError? {
+        guard let error, error.code == .notLeader, let leader = error.leader, let slot = error.slot else { return nil }
+        guard let address = shared.address(of: leader) else {
+            shared.service.status { [shared] in shared.note($0) }
+            return ServiceError(.moving, "the address of node \(leader) is not known yet; retry")
+        }
+        return ServiceError(.moved, "\(slot) \(address)")
+    }
+
+    // MARK: Long replies
+
+    // A long reply to MGET leaves as its values arrive, so that it need not fit into memory.
+
+    /// A shorter reply is sent whole, so that a failure can still become an error reply.
+    private static let wholeValuesBytesMax = 2 << 20
+
+    /// Writes the values that have come, if they are next; returns whether the reply is being sent in this way.
+    private func sendsValuesEarly(_ aggregate: Aggregate, _ sequence: UInt64, _ slot: PendingReply) -> Bool {
+        let count = aggregate.values.count - aggregate.remaining
+        if aggregate.sentCount == 0 {
+            guard aggregate.bytes.count > Self.wholeValuesBytesMax, state.charges != nil, aggregate.remaining > 0,
+                aggregate.partEnd == count, aggregate.errorLine == nil, sequence == state.pending.head, !slot.isSilent
+            else { return false }
+            state.output.writeArrayHead(aggregate.values.count)
+        }
+        if let line = aggregate.errorLine {
+            abandonReply(because: line)
+            return true
+        }
+        // The values of several groups arrive out of order.
+        guard aggregate.partEnd == count else { return true }
+        state.output.writeValues(of: aggregate, aggregate.sentCount..<count, isRESP3: slot.isRESP3)
+        aggregate.bytes.removeAll()
+        aggregate.sentCount = count
+        state.longReplies.sentTag = sequence << 20 + UInt64(count)
+        if aggregate.remaining == 0 { emit(sequence, slot, .ok) { _ in } } else { session.markDirty() }
+        return true
+    }
+
+    /// Takes a part of a command's reply.
+    private func holdPart(_ sequence: UInt64, _ reply: borrowing Reply) {
+        var part = LongReplies.Part(bytes: ByteBuffer(), next: reply.integer)
+        let slot = state.pending[sequence]
+        part.bytes.write(reply, as: slot.shape, isRESP3: slot.isRESP3, now: shared.settings.now)
+        state.longReplies.hold(part, for: sequence)
+        session.markDirty()
+        checkOutput()
+    }
+
+    /// Sends the waiting part of the oldest command if the socket takes it, and asks for the next.
+    private func continueLongReply() {
+        let sequence = state.pending.head
+        guard session.backlog.isWritable, let part = state.longReplies.take(sequence) else { return }
+        let slot = state.pending[sequence]
+        guard part.next != 0, let source = slot.source else {
+            state.longReplies.commandCount -= 1
+            return emit(sequence, slot, .ok) { $0.writeImmutableBuffer(part.bytes) }
+        }
+        if !slot.isSilent { state.output.writeImmutableBuffer(part.bytes) }
+        session.markDirty()
+        var batch = RequestBatch()
+        batch.readOn(part.next, source.slot, tag: 0, consistency: source.consistency)
+        let sink = GatheringSink(count: 1) { results in
+            loop.eventLoop.executeFairly { receivePart(results[0], of: sequence) }
+        }
+        service.submit(batch, to: sink)
+    }
+
+    private func receivePart(_ result: Result<OwnedReply, ServiceError>, of sequence: UInt64) {
+        guard !session.isClosed else { return }
+        switch result {
+        case .success(let part): part.lend { holdPart(sequence, $0) }
+        case .failure(let error): abandonReply(because: error.message)
+        }
+    }
+
+    /// Closes the connection: the length of the reply has been sent, and RESP cannot take it back.
+    private func abandonReply(because reason: String) {
+        guard !session.isAborted else { return }
+        shared.logger.warning(
+            "client disconnected: a long reply could not be completed",
+            metadata: .keys([.client: "\(info.id)", .error: reason])
+        )
+        session.abort()
+    }
+
+    /// Frees the buffers that a long pipeline has left.
+    func freeBuffers() {
+        state.pending.shrink()
+        state.letters = ReplyMailbox.Letters()
+        state.mailbox.free()
+    }
+
+    /// A client that asks and does not read is let go before its replies take all memory.
+    private func checkOutput() {
+        let waiting =
+            session.backlog.unreadBytes + state.output.readableBytes + state.pending.stash.readableBytes
+            + state.longReplies.heldBytes
+        guard waiting > shared.settings.outputBytesMax, session.abandon() else { return }
+        shared.outputOverflows.add()
+        shared.logger.warning(
+            "client disconnected: its unread replies exceeded the output limit",
+            metadata: .keys([.client: "\(info.id)"])
+        )
+    }
+
+    func stash(pushes: ByteBuffer) {
+        let offset = state.pending.stash.writerIndex
+        state.pending.stash.writeImmutableBuffer(pushes)
+        let last = state.pending.tail - 1
+        // Joining the last reply keeps a flood of pushes from taking one slot each.
+        if state.pending[last].isDone, state.pending[last].stashOffset + state.pending[last].stashCount == offset {
+            state.pending[last].stashCount += pushes.readableBytes
+        } else {
+            let slot = PendingReply(shape: .custom, access: .none, isRESP3: isRESP3, command: 0, startedAt: 0)
+            state.pending.stashed(state.pending.append(slot), from: offset)
+        }
+    }
+}

@@ -1,0 +1,46 @@
+import KVAccess
+import NIOCore
+
+/// The part of FUNCTION STATS that describes a running function.
+struct RunningFunction: Sendable {
+    let name: String
+    let command: [[UInt8]]
+    let milliseconds: Int64
+}
+
+/// The handlers that inspect or kill a script that has passed `busy-reply-threshold`.
+struct BusyCommands: CommandHandlers {
+    let session: RedisSession
+
+    /// SCRIPT KILL and FUNCTION KILL.
+    func killScript(isFunction: Bool) throws(RESPError) {
+        let busy = shared.oversight.busy
+        guard let script = busy.running else { throw .line("NOTBUSY No scripts in execution right now.") }
+        guard script.isFunction == isFunction else { throw .line(script.busyLine) }
+        guard controls(script) else { throw .line("NOPERM only administrators may kill another user's script") }
+        guard busy.kill(script) else {
+            throw .line(
+                "UNKILLABLE The script has ended, or runs at a leader that may already have logged its writes."
+                    + " It ends automatically, so wait for it."
+            )
+        }
+        session.auditor.audit(action: isFunction ? "FUNCTION KILL" : "SCRIPT KILL")
+        replyOK()
+    }
+
+    /// The running function, if there is one; throws BUSY if an EVAL is running instead.
+    func runningFunction() throws(RESPError) -> RunningFunction? {
+        guard let script = shared.oversight.busy.running else { return nil }
+        let order = script.order
+        guard let name = order.function else {
+            guard shared.oversight.restraints.contains(.busyScript) else { return nil }
+            throw .line(script.busyLine)
+        }
+        var command = [order.isNamedReadOnly ? "fcall_ro" : "fcall", name].map { Array($0.utf8) }
+        if controls(script) { command += [Array(String(order.keys.count).utf8)] + order.keys + order.arguments }
+        let elapsed = loop.eventLoop.now - script.startedAt
+        return RunningFunction(name: name, command: command, milliseconds: elapsed.nanoseconds / 1_000_000)
+    }
+
+    private func controls(_ script: WatchedScript) -> Bool { service.isAdministrator || service.name == script.user }
+}

@@ -1,0 +1,122 @@
+import KVAccess
+import KVBase
+import KVRequests
+import Synchronization
+
+/// The catalog as a listener last saw it.
+struct KnownCatalog: Sendable {
+    var catalog = FunctionCatalog()
+    /// The version of its key; 0 if the key is absent.
+    var version: UInt64 = 0
+    /// Whether the stored bytes cannot be decoded, so that only FUNCTION FLUSH helps.
+    var isDamaged = false
+
+    func intact() throws(RESPError) -> FunctionCatalog {
+        guard isDamaged else { return catalog }
+        throw .line("ERR the stored libraries cannot be decoded; run FUNCTION FLUSH and load them again")
+    }
+}
+
+private enum CatalogRequest {
+    case version
+    case value
+    case write([UInt8], Condition)
+}
+
+/// Reads and changes the stored libraries of functions.
+///
+/// The requests bypass the client's permissions, because the key belongs to the cluster.
+struct CatalogStore: SessionPart {
+    let session: RedisSession
+
+    /// How often a change is tried while other clients change the catalog too.
+    private static let catalogTriesMax = 100
+
+    typealias CatalogCompletion<Value> = @Sendable (Result<Value, RESPError>) -> Void
+
+    /// Finds the present catalog; `next` runs in a later turn of the event loop.
+    func readCatalog(_ next: @escaping CatalogCompletion<KnownCatalog>) {
+        let failed: CatalogCompletion<KnownCatalog> = { [shared] failure in
+            // While a member runs an earlier version, the read is refused, but then no library can exist.
+            next(shared.service.featureLevel < FeatureLevel.applications ? .success(KnownCatalog()) : failure)
+        }
+        askAboutCatalog(.version, failed) { head in
+            let known = shared.functions.withLock { $0 }
+            if known.version == (head.outcome == .found ? head.version : 0) { return next(.success(known)) }
+            askAboutCatalog(.value, next) { reply in
+                var found = KnownCatalog()
+                if reply.outcome == .found, let bytes = reply.value {
+                    let catalog = try? bytes.withUnsafeBytes(FunctionCatalog.init)
+                    found = KnownCatalog(catalog: catalog ?? .init(), version: reply.version, isDamaged: catalog == nil)
+                }
+                shared.functions.withLock { $0 = found }
+                next(.success(found))
+            }
+        }
+    }
+
+    /// Replaces the catalog by compare-and-set; `change` runs again if another client was faster.
+    ///
+    /// `next` gets the catalog that was replaced.
+    func changeCatalog(
+        tries: Int = 0,
+        _ change: @escaping @Sendable (KnownCatalog) throws(RESPError) -> FunctionCatalog,
+        _ next: @escaping CatalogCompletion<FunctionCatalog>
+    ) {
+        guard tries < Self.catalogTriesMax else {
+            return next(
+                .failure(.line("TRYAGAIN other clients changed the libraries \(tries) times; nothing was done"))
+            )
+        }
+        readCatalog { result in
+            do throws(RESPError) {
+                let known = try result.get()
+                let catalog = try change(known)
+                if catalog == known.catalog, !known.isDamaged { return next(.success(catalog)) }
+                let condition: Condition = known.version == 0 ? .absent : .version(known.version)
+                askAboutCatalog(.write(try catalog.encoded(), condition), next) { reply in
+                    guard reply.outcome != .conditionFailed else {
+                        return changeCatalog(tries: tries + 1, change, next)
+                    }
+                    shared.functions.withLock { $0 = KnownCatalog(catalog: catalog, version: reply.version) }
+                    next(.success(known.catalog))
+                }
+            } catch {
+                next(.failure(error))
+            }
+        }
+    }
+
+    /// Brings the listener's catalog up to date for an FCALL that was just queued, because EXEC cannot wait for a read.
+    func refreshCatalogForTransaction() {
+        session.dispatcher.holdCommands()
+        readCatalog { result in
+            if case .failure = result { session.transaction.markRefused() }
+            session.dispatcher.releaseCommands()
+            session.markDirty()
+        }
+    }
+
+    /// Sends one request for the catalog's key; a failure goes to `completion`.
+    private func askAboutCatalog<Value>(
+        _ request: CatalogRequest,
+        _ completion: @escaping CatalogCompletion<Value>,
+        then next: @escaping @Sendable (OwnedReply) -> Void
+    ) {
+        var batch = RequestBatch()
+        FunctionCatalog.key.withUnsafeBytes { key in
+            switch request {
+            case .version: batch.head(key, tag: 0)
+            case .value: batch.get(key, tag: 0)
+            case .write(let bytes, let condition):
+                bytes.withUnsafeBytes { batch.put(key, $0, tag: 0, condition: condition) }
+            }
+        }
+        session.pipeline.gather(batch, from: shared.service) { result in
+            switch result {
+            case .success(let replies): next(replies[0])
+            case .failure(let error): completion(.failure(.line(error.respLine)))
+            }
+        }
+    }
+}

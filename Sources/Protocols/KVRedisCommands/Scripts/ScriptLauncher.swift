@@ -1,0 +1,100 @@
+import KVAccess
+import KVBase
+
+/// The keys and arguments of an EVAL or FCALL.
+struct ScriptInput: Sendable {
+    static let keysMax = 65_536
+
+    let keys: [[UInt8]]
+    let arguments: [[UInt8]]
+    /// Whether the command ends in `_RO`.
+    let isReadOnly: Bool
+}
+
+/// The steps that EVAL and FCALL share.
+struct ScriptLauncher: CommandHandlers {
+    let session: RedisSession
+
+    func scriptInput(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) -> ScriptInput {
+        let end = 3 + (try arguments.scriptKeyCount())
+        guard end - 3 <= ScriptInput.keysMax else {
+            throw .line("ERR a script may name at most \(ScriptInput.keysMax) keys; divide them among several calls")
+        }
+        let keys = (3..<end).map { [UInt8](arguments[$0]) }
+        for key in keys { try requireLength(ofKey: database == .first ? key : database.stored(key)) }
+        if shared.settings.isRedirecting, Set(keys.map { Slot(key: $0) }).count > 1 { throw .crossSlot }
+        let rest = (end..<arguments.count).map { [UInt8](arguments[$0]) }
+        return ScriptInput(keys: keys, arguments: rest, isReadOnly: isReadOnly)
+    }
+
+    /// The order to run a script, or a function of a library, in this client's database and protocol.
+    func order(
+        _ script: CachedScript,
+        function: LibraryFunction? = nil,
+        _ input: ScriptInput
+    ) throws(RESPError) -> ScriptOrder {
+        let flags = function?.flags ?? script.flags
+        guard !flags.contains(.noCluster) || !shared.settings.isRedirecting else {
+            throw .line("ERR Can not run script on cluster, 'no-cluster' flag is set.")
+        }
+        guard function == nil || !input.isReadOnly || flags.contains(.noWrites) else {
+            throw .line("ERR Can not execute a script with write flag using *_ro command.")
+        }
+        return ScriptOrder(
+            script: script,
+            function: function?.name,
+            keys: input.keys,
+            arguments: input.arguments,
+            isReadOnly: input.isReadOnly || flags.contains(.noWrites),
+            database: database,
+            isRESP3: isRESP3,
+            isOfOneSlot: shared.settings.isRedirecting,
+            isOverDataLimit: try session.admission.isOverDataLimit(for: script, flags, isReadOnly: input.isReadOnly),
+            lacksReplicas: try session.admission.lacksReplicas(for: script, flags, isReadOnly: input.isReadOnly),
+            isNamedReadOnly: input.isReadOnly,
+            trackingMark: session.tracking.tracker?.scriptMark
+        )
+    }
+
+    /// Starts a script; later commands wait until it has ended.
+    func start(_ order: ScriptOrder) {
+        let call = ScriptCall(order, session, session.dispatcher.beginExclusive())
+        // Deferred, because this command must first be consumed from the input.
+        loop.eventLoop.execute { call.begin() }
+    }
+
+    /// Adds a script to the transaction that EXEC is building; it will run at the leader.
+    func addToTransaction(_ order: ScriptOrder) throws(RESPError) {
+        // A transaction cannot be asked for the source halfway through.
+        let keys = order.storedKeys
+        let program = try program(order, using: keys, withSource: true)
+        let detail = Aggregate(parts: 1, keepsValues: false)
+        detail.convert = { answer, output, _ in
+            output.writeBytes(session.tracking.extractReply(in: answer.value ?? [], to: order))
+        }
+        let tag = expect(.converted, .write, detail)
+        (keys.first ?? []).withUnsafeBytes { batch.program(program, key: $0, tag: tag) }
+    }
+
+    /// Encodes a script for the leader.
+    ///
+    /// The script delays its group's writes there, so the client must have a right to the stored keys that are known.
+    func program(
+        _ order: ScriptOrder,
+        using keys: [[UInt8]],
+        withSource hasSource: Bool,
+        answerBytesMax: Int? = nil
+    ) throws(RESPError) -> [UInt8] {
+        let isFree = service.isAdministrator
+        guard isFree || keys.allSatisfy({ $0.withUnsafeBytes(service.mayUse) }) else {
+            throw .line(ClientSession.deniedError.respLine)
+        }
+        let isBrief = keys.isEmpty && !service.mayUse(UnsafeRawBufferPointer(start: nil, count: 0))
+        let program = ScriptProgram(order, user: service.principal, isBrief: isBrief, answerBytesMax: answerBytesMax)
+            .encoded(withSource: hasSource)
+        guard program.count <= shared.settings.argumentBytesMax else {
+            throw .overAtomicBytes("the script with its arguments", shared.settings.argumentBytesMax)
+        }
+        return program
+    }
+}

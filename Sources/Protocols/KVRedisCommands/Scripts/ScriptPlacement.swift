@@ -1,0 +1,123 @@
+import KVBase
+import KVRequests
+import KVService
+
+/// Decides where one call of a script runs: on the client's event loop, on the thread for long scripts, or at the leader.
+///
+/// A script only ever moves in that direction. This type does no I/O; `ScriptCall` carries out its decisions.
+/// The parameter `isUpgraded` says whether the leader is known to accept scripts.
+struct ScriptPlacement {
+    /// How often a script may run into a conflicting write before it fails.
+    static let triesMax = 1_000
+    /// How many keys a script may use outside the leader.
+    static let keysMax = 1_024
+
+    /// Why earlier calls of the same script moved to the leader.
+    struct History {
+        var neededLeader = false
+        var wasLong = false
+    }
+
+    enum Place: Equatable {
+        case hereWithoutKeys
+        /// On the event loop, after reading the keys, which are all in this slot.
+        case here(Slot)
+        /// At the leader of this key's group.
+        case leader([UInt8])
+    }
+
+    /// How a run at this node ended; the strings are error lines.
+    enum RunEnd {
+        /// `hasRoom` says whether the answer fits into the memory for replies.
+        case answered(hasRoom: Bool)
+        case interrupted(ScriptInterruption)
+        case failed(String)
+        /// The run hit a limit; `mayRunLonger` says whether it may be repeated with higher limits.
+        case exhausted(String, mayRunLonger: Bool)
+    }
+
+    /// A move to the leader of a key's group.
+    struct Move: Equatable {
+        let key: [UInt8]
+        /// Whether the cause is the amount of work, rather than the keys that the script uses.
+        let isLong: Bool
+    }
+
+    enum Step: Equatable {
+        case commit
+        /// Drop the run, reserve memory for its answer, and start again.
+        case waitForRoom(then: Place)
+        /// Read all keys that the run used, and run again.
+        case readAgain
+        /// Run again on the thread; if the thread is not available, call `moveForLength`.
+        case runOnThread
+        case move(Move)
+        case fail(String)
+        case failAtLimit(String)
+    }
+
+    /// The stored keys that the call names.
+    private let keys: [[UInt8]]
+    private var conflicts = 0
+    private var hasHadThread = false
+    private var isAtLeader = false
+
+    init(keys: [[UInt8]]) { self.keys = keys }
+
+    /// The place of the first run; `hasThread` says whether long scripts may use the thread.
+    mutating func start(_ history: History, isUpgraded: Bool, hasThread: Bool) -> Place {
+        guard let first = keys.first else { return .hereWithoutKeys }
+        let slot = Slot(key: first)
+        let wouldMove = history.neededLeader || (history.wasLong && !hasThread)
+        isAtLeader = (isUpgraded && wouldMove) || keys.count > Self.keysMax || keys.contains { Slot(key: $0) != slot }
+        return isAtLeader ? .leader(first) : .here(slot)
+    }
+
+    /// The step after a run; `hasGuessed` says whether the run assumed that an unread key is absent.
+    mutating func step(after end: RunEnd, hasGuessed: Bool, isUpgraded: Bool) -> Step {
+        switch end {
+        case .answered(let hasRoom):
+            // A script that needed the thread may be too long for the leader, so it is not repeated.
+            if hasRoom || hasHadThread { return .commit }
+            guard let first = keys.first else { return .waitForRoom(then: .hereWithoutKeys) }
+            guard isUpgraded else { return .commit }
+            // Reading the keys here again could wait for the memory that this script has reserved.
+            isAtLeader = true
+            return .waitForRoom(then: .leader(first))
+        case .interrupted(.needsLeader(let key)): return .move(move(to: keys.first ?? key, isLong: false))
+        case .interrupted(.crossSlot): return .fail(RESPError.crossSlot.text)
+        case .exhausted(_, mayRunLonger: true):
+            if hasGuessed || hasHadThread { return .move(moveForLength()) }
+            hasHadThread = true
+            return .runOnThread
+        // After a guess, the cause of a failure may be a key that does exist.
+        case .failed(let line): return hasGuessed ? .readAgain : .fail(line)
+        case .exhausted(let line, _): return hasGuessed ? .readAgain : .failAtLimit(line)
+        }
+    }
+
+    /// The move after a request has failed; nil if the error ends the script.
+    mutating func move(after error: ServiceError) -> Move? {
+        if error == GatheringSink.overflow { return moveForLength() }
+        // Only the leader runs scripts on collections.
+        guard error.code == .wrongType, !isAtLeader, let first = keys.first else { return nil }
+        return move(to: first, isLong: false)
+    }
+
+    /// The move of a script whose changes are too large for one transaction; nil if they fit.
+    mutating func move(forChangedBytes count: Int) -> Move? { count > Limits.valueBytesMax ? moveForLength() : nil }
+
+    mutating func moveForLength() -> Move { move(to: keys.first ?? [], isLong: true) }
+
+    /// Counts a commit that found a key changed; returns the error line, or nil if the script should run again.
+    mutating func failureAfterConflict() -> String? {
+        conflicts += 1
+        guard conflicts >= Self.triesMax else { return nil }
+        return "TRYAGAIN the script's keys changed \(conflicts) times while it ran; nothing was done"
+    }
+
+    private mutating func move(to key: [UInt8], isLong: Bool) -> Move {
+        isAtLeader = true
+        return Move(key: key, isLong: isLong)
+    }
+}

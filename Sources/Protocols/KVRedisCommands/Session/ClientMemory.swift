@@ -1,0 +1,63 @@
+/// Charges a client's buffers to the listener's input budget and to `maxmemory-clients`.
+struct ClientMemory: SessionPart {
+    struct State {
+        /// This client's share of the listener's input budget.
+        fileprivate var heldBytes = 0
+        /// The memory that was last reported to `maxmemory-clients`.
+        fileprivate var chargedBytes = 0
+        /// False after CLIENT NO-EVICT ON.
+        fileprivate var isEvictable = true
+    }
+
+    let session: RedisSession
+    private var state: State {
+        get { session.memoryState }
+        nonmutating _modify { yield &session.memoryState }
+    }
+
+    /// Less than this every client may have; many do for a moment.
+    private static let inputBytesCounted = 4 * 1024
+
+    func setEvictable(_ isEvictable: Bool) { state.isEvictable = isEvictable }
+
+    /// Reports a change of this client's memory to `maxmemory-clients`.
+    @inline(__always)
+    func charge() {
+        if state.heldBytes + session.backlog.unreadBytes + state.chargedBytes > 0 { chargeChangedMemory() }
+    }
+
+    private func chargeChangedMemory() {
+        let (limit, bytes) = (
+            shared.oversight.clientMemory,
+            session.isClosed || !state.isEvictable ? 0 : state.heldBytes + session.backlog.unreadBytes
+        )
+        guard exchange(&state.chargedBytes, with: bytes) != bytes, limit.isOn else { return }
+        for client in limit.charge(session, bytes, dataBytesMax: shared.oversight.dataLimit.bytesMax) {
+            // Deferred, because a command may be running on this client's input.
+            client.loop.eventLoop.execute { client.memory.evict() }
+        }
+    }
+
+    private func evict() {
+        guard !session.isClosed else { return }
+        (session.backlog.unreadBytes > state.heldBytes ? shared.outputOverflows : shared.inputOverflows).add()
+        shared.logger.warning(
+            "client disconnected: it held the most memory when all clients exceeded maxmemory-clients",
+            metadata: .keys([.client: "\(info.id)"])
+        )
+        session.closeNow()
+    }
+
+    /// Counts what the client sent of commands that did not run yet: a part of one, those that wait for EXEC, and the keys of WATCH.
+    ///
+    /// - Returns: false where this one brings that of all clients past its bound.
+    @discardableResult
+    func countInput() -> Bool {
+        let bytes = session.reader.inputBytes + session.transaction.byteCount
+        let held = bytes > Self.inputBytesCounted ? bytes : 0
+        guard held != state.heldBytes else { return true }
+        let growth = held - state.heldBytes
+        state.heldBytes = held
+        return shared.heldBytes.add(growth) || growth <= 0
+    }
+}

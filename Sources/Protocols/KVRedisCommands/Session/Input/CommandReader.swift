@@ -1,0 +1,162 @@
+import KVAccess
+import NIOCore
+
+/// Buffers a client's input, parses it, and passes each complete command to the `Dispatcher`.
+///
+/// It pauses if a command must wait for earlier ones, if too many are unanswered, or if the client reads no replies.
+struct CommandReader: SessionPart {
+    final class State {
+        fileprivate var parser: RequestParser
+        fileprivate var input = ByteBuffer()
+        fileprivate var isProcessing = false
+        fileprivate var isPaused = false
+        /// Whether the client must back off because the node was overloaded.
+        fileprivate var isResting = false
+        fileprivate var inputHasEnded = false
+        fileprivate var partSince: UInt64?
+
+        init(_ shared: RESPShared) {
+            parser = RequestParser(shared.settings, valueBytesMax: shared.limits.valueBytesMax)
+        }
+    }
+
+    let session: RedisSession
+    private var state: State { session.readerState }
+
+    private static let restTime = TimeAmount.milliseconds(500)
+
+    var isPaused: Bool { state.isPaused }
+    var isProcessing: Bool { state.isProcessing }
+    var inputHasEnded: Bool { state.inputHasEnded }
+    var inputBytes: Int { state.input.readableBytes }
+    var inputCapacity: Int { state.input.capacity }
+    /// When an incomplete command began to arrive, in nanoseconds of uptime; nil if there is none.
+    var partSince: UInt64? { state.partSince }
+
+    func read(_ bytes: ByteBuffer) {
+        if state.input.readableBytes == 0 {
+            state.input = bytes
+        } else {
+            if state.input.readerIndex > 64 * 1024 { state.input.discardReadBytes() }
+            state.input.writeImmutableBuffer(bytes)
+        }
+        if !state.isPaused { process() } else if session.blocking.blockedSequence != nil { boundInputWhileBlocked() }
+    }
+
+    func noteEndOfInput() { state.inputHasEnded = true }
+
+    func discardInput() { state.input = ByteBuffer() }
+
+    func resume() {
+        state.isPaused = false
+        process()
+        session.pipeline.submitBatch()
+        if !state.isPaused, !session.isClosing { session.transport?.resumeReading() }
+    }
+
+    /// Runs the command that the parser found in `bytes`, and returns false if it must wait.
+    private func run(parsed bytes: UnsafeRawBufferPointer) -> Bool {
+        state.parser.ranges.withUnsafeBufferPointer { ranges in
+            guard let base = bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 1) else { return true }
+            return session.dispatcher.execute(Arguments(base: base, ranges: ranges))
+        }
+    }
+
+    /// Runs all complete commands until one has to wait.
+    private func process() {
+        guard !session.isClosed, !state.isProcessing else { return }
+        state.isProcessing = true
+        defer { state.isProcessing = false }
+        guard !session.hasMuchUnread, !state.isResting else {
+            state.isPaused = true
+            return
+        }
+        session.dispatcher.beginBurst()
+        var end: RequestParser.Step = .incomplete
+        let consumed = state.input.withUnsafeReadableBytes { all in
+            var consumed = 0
+            while !session.isClosing {
+                guard session.pipeline.hasRoom(isAtEnd: consumed == all.count) else {
+                    state.isPaused = true
+                    break
+                }
+                let bytes = UnsafeRawBufferPointer(rebasing: all[consumed...])
+                end = state.parser.parse(bytes)
+                let isTaken: Bool
+                let size: Int
+                switch end {
+                case .incomplete, .malformed: return consumed
+                case .oversized(let reason):
+                    (size, isTaken) = (0, session.dispatcher.refuseOversized(reason))
+                    if isTaken { state.parser.skipCommand() }
+                case .skipped(let count): (size, isTaken) = (count, true)
+                case .command(let count):
+                    size = count
+                    isTaken = state.parser.ranges.isEmpty || run(parsed: bytes)
+                case .inlineCommand(let count):
+                    size = count
+                    isTaken = state.parser.inlineBytes.withUnsafeBytes { run(parsed: $0) }
+                }
+                state.parser.reset()
+                guard isTaken else {
+                    state.isPaused = true
+                    break
+                }
+                consumed += size
+                session.pipeline.submitIfFull()
+            }
+            return consumed
+        }
+        if session.isClosing {
+            state.input = ByteBuffer()
+        } else if consumed == state.input.readableBytes {
+            state.input = ByteBuffer()
+        } else {
+            state.input.moveReaderIndex(forwardBy: consumed)
+        }
+        if consumed > 0 || state.partSince == nil {
+            state.partSince = state.input.readableBytes > 0 ? session.dispatcher.current.startedAt : nil
+        }
+        if case .malformed(let text) = end { session.dispatcher.refuse("Protocol error: \(text)") }
+        if state.input.readableBytes > shared.settings.unauthenticatedBytesMax, !state.isPaused, !session.isClosing,
+            service.isLocked
+        {
+            session.dispatcher.refuse("Protocol error: too many bytes before authentication")
+        }
+        boundInput()
+        session.memory.charge()
+        if consumed > 0 { session.statistics.noteBurst() }
+        if state.isPaused { session.pipeline.submitBatch() }
+    }
+
+    /// Takes no commands for a while from a client whose large requests were refused for lack of room.
+    ///
+    /// Clients that retry at once would otherwise keep the node busy with reading and refusing, so that it never catches up.
+    func rest() {
+        guard !state.isResting else { return }
+        state.isResting = true
+        loop.eventLoop.assumeIsolated().scheduleTask(in: Self.restTime) { [weak session] in
+            session?.readerState.isResting = false
+            session?.markDirty()
+        }
+    }
+
+    /// Refuses a client that brings what all of them sent of commands that did not run yet past its bound.
+    private func boundInput() {
+        guard !session.memory.countInput(), !session.isClosing else { return }
+        shared.inputOverflows.add()
+        session.dispatcher.refuse("the server's buffer for incomplete commands is full; try again later")
+        discardInput()
+        session.transaction.reset()
+        session.memory.countInput()
+    }
+
+    /// Ends the wait of a client that has sent too many commands behind it.
+    private func boundInputWhileBlocked() {
+        let bytesMax = shared.settings.queuedBytesMax
+        guard !session.memory.countInput() || state.input.readableBytes > bytesMax else { return }
+        session.blocking.interrupt(
+            "UNBLOCKED too many commands wait behind this one; send at most \(bytesMax) bytes of them"
+        )
+    }
+}

@@ -1,0 +1,252 @@
+import KVAccess
+import KVRequests
+import KVTelemetry
+import NIOCore
+import Synchronization
+
+/// Which commands are answered.
+enum ReplyMode {
+    case on
+    case off
+    /// All but the next.
+    case skip
+}
+
+/// Looks a command up, checks that it may run now, and then queues it for EXEC or calls its handler.
+struct Dispatcher: SessionPart {
+    struct State {
+        fileprivate var current: (command: CommandTable.Index, startedAt: UInt64) = (0, 0)
+        /// Whether later commands wait for a script or for another command that takes several steps.
+        fileprivate var holdsCommands = false
+        fileprivate var replyMode = ReplyMode.on
+        fileprivate var isSilent = false
+    }
+
+    let session: RedisSession
+    private var state: State {
+        get { session.dispatcherState }
+        nonmutating _modify { yield &session.dispatcherState }
+    }
+
+    /// The command that is being dispatched, and when its bytes were read.
+    var current: (command: CommandTable.Index, startedAt: UInt64) { state.current }
+    var replyMode: ReplyMode { state.replyMode }
+    /// Whether CLIENT REPLY drops the reply of the current command, which still runs like any other.
+    var isSilent: Bool { state.isSilent }
+    private var isHeld: Bool {
+        session.login.isAuthenticating || state.holdsCommands || session.pipeline.isTakenByLoneCommand
+    }
+
+    func beginBurst() { state.current.startedAt = loop.turnTime() }
+
+    /// Counts the following replies towards this command in the statistics.
+    func attribute(to index: Int) { state.current.command = CommandTable.Index(index) }
+
+    func holdCommands() { state.holdsCommands = true }
+
+    func releaseCommands() { state.holdsCommands = false }
+
+    /// Runs the command that the parser found.
+    /// - Returns: false if the command must wait for earlier ones; nothing was done in that case.
+    func execute(_ arguments: Arguments) -> Bool {
+        guard !session.databases.hasTentativeSelection || session.databases.settleSelection() else { return false }
+        return state.replyMode == .on ? dispatch(arguments) : dispatchSilently(arguments)
+    }
+
+    private func dispatch(_ arguments: Arguments) -> Bool {
+        let table = shared.table
+        guard let index = table.find(arguments[0]) else {
+            state.current.command = CommandTable.Index(table.commands.count)
+            if isWord(arguments[0], "POST") || isWord(arguments[0], "HOST:") {
+                refuseForeignProtocol(arguments)
+            } else {
+                session.transaction.markRefused()
+                session.destination.replyError(unknownCommandLine(arguments))
+            }
+            return true
+        }
+        let entry = table.entries[index]
+        if isHeld { return false }
+        if let refusal = session.login.refusal(of: entry) {
+            if !service.isLocked { session.auditor.noteDenial(.command, of: index) }
+            reject(index, refusal)
+            return true
+        }
+        if entry.flags.contains(.container), let refusal = refusalOfPart(table.commands[index], arguments) {
+            reject(index, refusal.text)
+            return true
+        }
+        if session.subscriber.isListening, let isTaken = session.subscriber.intercept(index) { return isTaken }
+        if shared.oversight.restraints.isAny, let isTaken = session.admission.restrain(index, arguments) {
+            return isTaken
+        }
+        // EXEC runs a survey without further ordering, so earlier commands must end before it is queued.
+        if session.transaction.isOpen, !session.replies.isEmpty, session.transaction.isSurvey(index) { return false }
+        if entry.flags.contains(.write), session.admission.isOverDataLimit,
+            session.admission.isRefusedByDataLimit(index, arguments)
+        {
+            return true
+        }
+        if entry.flags.contains(.admin) { session.auditor.audit(table.commands[index], arguments) }
+        if session.transaction.isOpen, !entry.flags.contains(.transaction) {
+            if entry.flags.contains(.publishes), session.pipeline.hasWritesInFlight { return false }
+            session.transaction.enqueue(index, entry, arguments)
+            return true
+        }
+        let turn = session.pipeline.turn(of: entry, arguments)
+        if turn == .later { return false }
+        state.current.command = CommandTable.Index(index)
+        guard entry.accepts(argumentCount: arguments.count) else {
+            refuseArity(of: index)
+            return true
+        }
+        if session.statistics.isTiming { session.statistics.startTiming(index, entry, arguments) }
+        if shared.oversight.monitors.count > 0 { session.monitoring.showToMonitors(index, arguments) }
+        if session.subscriber.isListening { session.tracking.trackReads(index, arguments) }
+        do throws(RESPError) {
+            if turn == .behindWrite {
+                try session.destination.readBehindWrite(index, arguments)
+            } else {
+                try session.databases.invoke(index, arguments)
+            }
+            if session.subscriber.isListening { session.tracking.trackWrites(index, arguments) }
+        } catch {
+            session.destination.replyError(error.text)
+        }
+        return true
+    }
+
+    /// Refuses a command before it runs, which also makes an open transaction fail.
+    func reject(_ index: Int, _ line: String) {
+        state.current.command = CommandTable.Index(index)
+        session.transaction.markRefused()
+        shared.oversight.extraCalls.noteRejection(of: index)
+        session.destination.replyError(line)
+    }
+
+    /// Answers a command that is too large to be read; returns false if it must wait for earlier ones.
+    func refuseOversized(_ reason: String) -> Bool {
+        if isHeld { return false }
+        guard !service.isLocked else {
+            refuse("Protocol error: too many bytes before authentication")
+            return true
+        }
+        state.current.command = CommandTable.Index(shared.table.commands.count)
+        session.transaction.markRefused()
+        if state.replyMode == .on {
+            session.destination.replyError("ERR \(reason)")
+        } else if state.replyMode == .skip {
+            state.replyMode = .on
+        }
+        return true
+    }
+
+    /// Records the subcommand for CLIENT LIST, and returns an error if it is unknown or has the wrong arity.
+    private func refusalOfPart(_ command: Command, _ arguments: Arguments) -> RESPError? {
+        let part = arguments.count > 1 ? command.indexOfSubcommand(arguments[1]) : nil
+        info.usage.part.store(UInt8(part ?? Int(UInt8.max)), ordering: .relaxed)
+        guard arguments.count > 1 else { return nil }
+        guard let found = part.map({ command.subcommands[$0] }) else {
+            let word = String(decoding: arguments[1].prefix(32), as: UTF8.self).lowercased()
+            if let line = shared.table.refusalLine("\(command.name)|\(word)") { return .line(line) }
+            let asked = String(decoding: arguments[1].prefix(128), as: UTF8.self)
+            return .line("ERR unknown subcommand '\(asked)'. Try \(command.name.uppercased()) HELP.")
+        }
+        return found.accepts(argumentCount: arguments.count) ? nil : .wrongArity("\(command.name)|\(found.name)")
+    }
+
+    private func unknownCommandLine(_ arguments: Arguments) -> String {
+        let name = arguments.shown(0, bytesMax: 128)
+        if let line = shared.table.unsupportedLine(name.lowercased()) {
+            guard session.transaction.isOpen, ["save", "shutdown", "sync", "psync"].contains(name.lowercased()) else {
+                return line
+            }
+            return "ERR Command not allowed inside a transaction. Outside one, \(line.dropFirst("ERR ".count))"
+        }
+        var shown = ""
+        for index in 1..<max(1, arguments.count) where shown.utf8.count < 128 {
+            shown += "'\(arguments.shown(index, bytesMax: 128 - shown.utf8.count))' "
+        }
+        return "ERR unknown command '\(name)', with args beginning with: \(shown)"
+    }
+
+    /// CLIENT REPLY ON|OFF|SKIP.
+    func setReplyMode(_ arguments: Arguments) throws(RESPError) {
+        if arguments.matches(2, "ON") {
+            resumeReplies()
+            session.destination.replyOK()
+        } else if arguments.matches(2, "OFF") {
+            state.replyMode = .off
+        } else if arguments.matches(2, "SKIP") {
+            if state.replyMode != .off { state.replyMode = .skip }
+        } else {
+            throw .syntax
+        }
+    }
+
+    /// Answers the present command and all later ones.
+    func resumeReplies() { (state.replyMode, state.isSilent) = (.on, false) }
+
+    /// Like `dispatch`, but without a reply.
+    private func dispatchSilently(_ arguments: Arguments) -> Bool {
+        let mode = state.replyMode
+        if mode == .skip { state.replyMode = .on }
+        // Confirmations of subscriptions are pushed like messages, whatever the mode.
+        let ending = arguments[0].suffix("SUBSCRIBE".utf8.count)
+        state.isSilent = !isWord(UnsafeRawBufferPointer(rebasing: ending), "SUBSCRIBE")
+        defer { state.isSilent = false }
+        let isTaken = dispatch(arguments)
+        if !isTaken { state.replyMode = mode }
+        return isTaken
+    }
+
+    /// Answers a protocol error and closes.
+    func refuse(_ text: String) {
+        shared.protocolErrors.add()
+        state.current.command = CommandTable.Index(shared.table.commands.count)
+        session.destination.replyError("ERR \(text)")
+        session.closeAfterError()
+    }
+
+    /// A web page made a browser send this: the connection ends, and nothing more is done or answered, as in Redis.
+    private func refuseForeignProtocol(_ arguments: Arguments) {
+        shared.foreignProtocols.add()
+        shared.logger.warning(
+            "security: closed a Redis connection that sent HTTP; a web page may be trying to reach this node",
+            metadata: .keys([
+                .client: "\(info.id)", .address: info.remoteAddress, .action: arguments.text(0).uppercased(),
+            ])
+        )
+        session.pipeline.batch.removeAll()
+        session.transaction.reset()
+        session.replies.discardOutput()
+        session.abort()
+    }
+
+    /// Answers a command with too few arguments or too many.
+    func refuseArity(of index: Int) {
+        rejectOrAbort(index, RESPError.wrongArity(shared.table.commands[index].name).text)
+    }
+
+    /// Like `reject`, but an EXEC ends its transaction, as in Redis.
+    func rejectOrAbort(_ index: Int, _ line: String) {
+        guard shared.table.commands[index].name == "exec" else { return reject(index, line) }
+        session.transaction.reset()
+        reject(index, "EXECABORT Transaction discarded because of: \(line.dropFirst(line.hasPrefix("ERR ") ? 4 : 0))")
+    }
+
+    /// Takes the slot for a reply that `endExclusive` writes; later commands wait until then.
+    func beginExclusive() -> UInt64 {
+        state.holdsCommands = true
+        return session.pipeline.expectCustom(.write)
+    }
+
+    func endExclusive(
+        _ sequence: UInt64,
+        _ outcome: OperationOutcome = .ok,
+        _ write: @escaping @Sendable (inout ByteBuffer) -> Void
+    ) {
+        state.holdsCommands = false
+        session.replies.finish(sequence, outcome) { output, _ in write(&output) }
+    }
+}

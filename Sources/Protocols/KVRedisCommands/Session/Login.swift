@@ -1,0 +1,107 @@
+import KVAccess
+import KVBase
+import KVRequests
+import KVService
+import NIOCore
+import Synchronization
+
+/// Checks passwords, and limits a client that has not authenticated.
+struct Login: SessionPart {
+    struct State {
+        fileprivate var isAuthenticating = false
+        /// Closes the session unless the client authenticates in time.
+        fileprivate var timer: Scheduled<Void>?
+    }
+
+    let session: RedisSession
+    private var state: State {
+        get { session.loginState }
+        nonmutating _modify { yield &session.loginState }
+    }
+
+    private static let noAuthentication = "NOAUTH Authentication required."
+
+    private static let wrongPassword = "WRONGPASS invalid username-password pair or user is disabled."
+
+    /// Whether a password is being checked; later commands wait for the result.
+    var isAuthenticating: Bool { state.isAuthenticating }
+
+    private func timerFired() {
+        state.timer = nil
+        // A client whose password is being checked gets more time.
+        if state.isAuthenticating { startTimeout() } else if service.isLocked { session.closeNow() }
+    }
+
+    /// The error if the client's user may not run the command, or nil.
+    func refusal(of entry: CommandTable.Entry) -> String? {
+        guard let control = shared.authenticator?.control, control.isRequired else { return nil }
+        if service.isLocked {
+            // This also covers a user who was removed after logging in.
+            startTimeout()
+            return entry.flags.contains(.open) ? nil : Self.noAuthentication
+        }
+        guard entry.flags.contains(.admin), !service.isAdministrator else { return nil }
+        return "NOPERM only administrators may run this command"
+    }
+
+    /// Starts the timer that closes an unauthenticated connection, unless the timer is already running.
+    func startTimeout() {
+        guard state.timer == nil, let control = shared.authenticator?.control, control.isRequired, service.isLocked
+        else { return }
+        let timeout = TimeAmount.nanoseconds(Int64(shared.settings.authenticationTimeout / .nanoseconds(1)))
+        state.timer = loop.eventLoop.assumeIsolated().scheduleTask(in: timeout) { [weak session] in
+            session?.login.timerFired()
+        }
+    }
+
+    /// Checks a password; the client's next commands wait for the result.
+    ///
+    /// On success, `answer` is called on the event loop after the user has been set.
+    func prove(
+        _ name: String,
+        _ password: [UInt8],
+        _ answer: @escaping @Sendable (inout ByteBuffer, Bool) -> Void
+    ) throws(RESPError) {
+        guard let authenticator = shared.authenticator else { throw .line(Self.wrongPassword) }
+
+        state.isAuthenticating = true
+        let sequence = session.pipeline.expectCustom()
+        authenticator.prove(name, password: password, from: info.remoteHost) { result in
+            if case .failure = result {
+                shared.logger.notice(
+                    "authentication failed",
+                    metadata: .keys([
+                        .client: "\(info.id)", .address: info.remoteHost, .user: authenticator.knownName(name),
+                    ])
+                )
+            }
+            // Deferred, because the command must first be consumed from the input.
+            loop.eventLoop.execute {
+                if case .failure = result {
+                    session.auditor.noteDenial(.auth, of: 0, user: authenticator.knownName(name))
+                }
+                settle(result, sequence, answer)
+            }
+        }
+    }
+
+    private func settle(
+        _ result: Result<Principal, ServiceError>,
+        _ sequence: UInt64,
+        _ answer: @escaping @Sendable (inout ByteBuffer, Bool) -> Void
+    ) {
+        state.isAuthenticating = false
+        switch result {
+        case .success(let principal):
+            service.begin(as: principal)
+            session.subscriber.notePermissions()
+            state.timer?.cancel()
+            state.timer = nil
+            info.names.withLock { $0.user = principal.name }
+            session.replies.finish(sequence, .ok, answer)
+        case .failure(let error):
+            let line = error.code == .unauthenticated ? Self.wrongPassword : error.respLine
+            session.replies.finish(sequence, .failed) { output, _ in output.writeError(line) }
+        }
+    }
+}

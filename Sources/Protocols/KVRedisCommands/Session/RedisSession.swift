@@ -1,0 +1,251 @@
+import KVAccess
+import KVBase
+package import KVRequests
+import KVService
+package import NIOCore
+
+/// One Redis client, without its socket: takes the bytes of commands, and passes the bytes of replies to a transport.
+///
+/// 1. `receive` gives the input to the `CommandReader`, which parses it in place.
+/// 2. The `Dispatcher` calls each command's handler, which adds requests to the batch of the `Pipeline`.
+/// 3. `endBurst` submits that batch, however many commands it holds.
+/// 4. The `ReplyQueue` orders the service's replies. They are sent once, at the end of the event loop's turn.
+///
+/// The session itself owns only the client's options and its lifecycle. See `SessionPart` for all other state.
+///
+/// SENDABLE: used only on its event loop, except for constants and the `ReplySink` methods, which use locks.
+package final class RedisSession: ReplySink, @unchecked Sendable {
+    private enum Ending {
+        /// Closes when all commands are answered.
+        case orderly
+        /// The same, but the last reply is an error that the client needs time to read.
+        case afterError
+        /// Sends nothing more.
+        case aborted
+    }
+
+    /// Larger buffers are freed after use, because no budget counts the memory of an idle client.
+    static let keptBytesMax = 32 << 10
+
+    package let shared: RESPShared
+    let loop: LoopContext
+    let info: ClientInfo
+    /// The service, restricted to this client's permissions.
+    let service: ClientSession
+
+    var isRESP3 = false
+    var consistency = Consistency.linearizable
+    var database = Database.first
+
+    /// Set between `open` and `transportClosed`; the latter breaks the retain cycle with the transport.
+    package private(set) var transport: (any SessionTransport)?
+    /// Kept up to date by the transport.
+    package var backlog = OutputBacklog() {
+        didSet { replies.charges?.noteUnread(bytes: backlog.unreadBytes) }
+    }
+    /// Whether the session has stopped taking commands.
+    package private(set) var isClosing = false
+    private(set) var isClosed = false
+    private(set) var hasOverflowed = false
+    private var ending = Ending.orderly
+    private var isDirty = false
+
+    // Only the part that declares a state can see its fields.
+    let readerState: CommandReader.State
+    let pipelineState: Pipeline.State
+    let repliesState: ReplyQueue.State
+    var dispatcherState = Dispatcher.State()
+    var destinationState = Destination.State()
+    var transactionState = Transaction.State()
+    var databasesState = Databases.State()
+    var loginState = Login.State()
+    var blockingState = Blocking.State()
+    var subscriberState = Subscriber.State()
+    var pushesState = PushQueue.State()
+    var trackingState = Tracking.State()
+    var monitoringState = Monitoring.State()
+    var memoryState = ClientMemory.State()
+    var statisticsState: ClientStatistics.State
+
+    init(_ shared: RESPShared, _ loop: LoopContext, _ info: ClientInfo) {
+        self.shared = shared
+        self.loop = loop
+        self.info = info
+        service = ClientSession(shared.service, shared.authenticator?.control)
+        readerState = CommandReader.State(shared)
+        pipelineState = Pipeline.State(shared)
+        repliesState = ReplyQueue.State(shared.settings)
+        statisticsState = ClientStatistics.State(shared.settings)
+    }
+
+    /// A session without a client, which only runs commands into a `Capture` and may do so on another thread.
+    convenience init(detachedFrom shared: RESPShared, _ loop: LoopContext, user: Principal?) {
+        self.init(shared, loop, ClientInfo(id: 0, remoteAddress: "", localAddress: "", connectedAt: 0, commandCount: 0))
+        service.begin(as: user)
+    }
+
+    package var eventLoop: any EventLoop { loop.eventLoop }
+    package var activity: ClientActivity { statistics.activity }
+
+    /// Whether the client waits for the node, so that its silence is not idleness.
+    package var isWaiting: Bool {
+        !replies.isEmpty || reader.isPaused || login.isAuthenticating || monitoring.isMonitor || isClosing
+    }
+
+    func onLoop(_ job: @escaping @Sendable () -> Void) {
+        if eventLoop.inEventLoop { job() } else { eventLoop.execute(job) }
+    }
+
+    // MARK: Input
+
+    /// Starts the session; the transport must later call `transportClosed`.
+    package func open(on transport: any SessionTransport) {
+        self.transport = transport
+        shared.attach(self)
+    }
+
+    /// Closes the session unless the client authenticates in time, if the node requires a login.
+    package func startLoginTimeout() { login.startTimeout() }
+
+    /// Whether the transport should keep reading.
+    ///
+    /// A blocked client is still read, because its disconnect could otherwise stay hidden behind its later commands.
+    package var wantsInput: Bool { !isClosing && (!reader.isPaused || blocking.isBlocked) }
+
+    /// Runs the commands that these bytes complete; a closing session drops the bytes.
+    package func receive(_ bytes: ByteBuffer) {
+        shared.receivedBytes.add(UInt64(bytes.readableBytes))
+        if !isClosing { reader.read(bytes) }
+    }
+
+    /// Submits the requests of the commands received so far.
+    package func endBurst() { pipeline.submitBatch() }
+
+    /// Answers the complete commands and then closes, because the client will send nothing more.
+    package func endInput() {
+        reader.noteEndOfInput()
+        blocking.interrupt(Blocking.inputEndedLine)
+        markDirty()
+    }
+
+    // MARK: Output
+
+    package func complete(_ tag: UInt64, _ reply: borrowing Reply) { replies.complete(tag, reply) }
+
+    package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand {
+        replies.charges?.demand(for: tag, bytes: bytes) ?? .ready
+    }
+
+    package func keep(_ charge: ReplyCharge, for tag: UInt64) { replies.charges?.keep(charge, for: tag) }
+
+    /// Whether the client must read replies before more of its commands run.
+    var hasMuchUnread: Bool {
+        (!backlog.isWritable || backlog.queuedBytes > 0) && transport?.isCongested(adding: replies.outputBytes) == true
+    }
+
+    /// Shows the current backlog in CLIENT LIST, and charges it to `maxmemory-clients`.
+    package func reportBacklog() { statistics.noteLoad() }
+
+    /// Continues the work that waited for the transport to become writable.
+    package func resumeOutput() { if reader.isPaused || replies.hasWaitingParts { markDirty() } }
+
+    /// Schedules `turnEnded` for the end of the event loop's turn.
+    package func markDirty() {
+        if isDirty || isClosed { return }
+        isDirty = true
+        loop.flushLater(self)
+    }
+
+    /// Flushes the output, and resumes paused commands.
+    func turnEnded() {
+        isDirty = false
+        guard !isClosed, !isAborted else { return }
+        if subscriber.isListening {
+            tracking.redirectInvalidations()
+            pushes.releasePushes()
+        }
+        replies.flushTurn()
+        pipeline.startLoneCommand()
+        if reader.isPaused, !isClosing, pipeline.mayResume { reader.resume() }
+        if isClosed { return }
+        pipeline.shrinkIfIdle()
+        guard isClosing || (reader.inputHasEnded && !reader.isPaused) else { return }
+        if replies.isEmpty, replies.outputBytes == 0, pipeline.batch.items.isEmpty {
+            transport?.finish(lingering: ending == .afterError && !reader.inputHasEnded)
+        }
+    }
+
+    // MARK: Closing
+
+    var isAborted: Bool { ending == .aborted }
+
+    /// Takes no more commands, and closes once the earlier ones are answered.
+    func closeWhenAnswered() {
+        isClosing = true
+        markDirty()
+    }
+
+    /// Like `closeWhenAnswered`, and gives the client time to read a final error.
+    func closeAfterError() {
+        ending = .afterError
+        closeWhenAnswered()
+    }
+
+    /// Like `closeWhenAnswered`, and also ends a blocking command, because the node is stopping.
+    package func drain() {
+        guard !isClosed else { return }
+        if transport?.isLingering == true { return closeNow() }
+        isClosing = true
+        blocking.interrupt("UNBLOCKED the node is stopping; connect to another node")
+        pipeline.submitBatch()
+        markDirty()
+    }
+
+    /// Passes no more output to the transport.
+    package func stopOutput() { ending = .aborted }
+
+    /// Closes without running or answering anything more.
+    func abort() {
+        isClosing = true
+        stopOutput()
+        closeSoon()
+    }
+
+    /// Disconnects a client that is over an output limit; returns false if that is already under way.
+    package func closeForOverflow() -> Bool {
+        guard !exchange(&hasOverflowed, with: true) else { return false }
+        closeSoon()
+        return true
+    }
+
+    /// Like `closeForOverflow`, and takes no more commands; for a client that would miss replies or pushes.
+    @discardableResult
+    func abandon() -> Bool {
+        guard closeForOverflow() else { return false }
+        isClosing = true
+        return true
+    }
+
+    /// Closes in a later task, because closing frees the input that a running command still reads.
+    func closeSoon() { eventLoop.execute { self.closeNow() } }
+
+    package func closeNow() { transport?.close() }
+
+    /// Releases the session's memory and registrations; replies that arrive later are dropped.
+    package func transportClosed() {
+        guard !isClosed else { return }
+        (isClosed, isClosing, transport) = (true, true, nil)
+        reader.discardInput()
+        pipeline.discardRequests()
+        blocking.interrupt(nil)
+        replies.discardReplies()
+        transaction.reset()
+        memory.countInput()
+        memory.charge()
+        statistics.noteAnswers(now: NIODeadline.now().uptimeNanoseconds)
+        monitoring.stopMonitoring()
+        shared.oversight.pause.forget(self)
+        subscriber.stopListening()
+        shared.remove(info)
+    }
+}

@@ -1,0 +1,234 @@
+import KVAccess
+import KVBase
+import KVRequests
+import KVTelemetry
+import NIOCore
+
+/// Decides where the requests and the reply of a handler go; no other type knows.
+///
+/// Normally a command takes a slot in the `ReplyQueue`, and the `Pipeline` submits its requests. EXEC, KV.SESSION and
+/// scripts instead call `run` with a `Capture`, which records the replies, and then use the requests themselves.
+struct Destination: SessionPart {
+    struct State {
+        /// Nil while commands are answered directly.
+        fileprivate var capture: Capture?
+    }
+
+    let session: RedisSession
+    private var state: State {
+        get { session.destinationState }
+        nonmutating _modify { yield &session.destinationState }
+    }
+
+    /// Whether one command is being captured on its own, as by a script, rather than as part of a transaction.
+    var capturesOneCommand: Bool { state.capture?.isSingle == true }
+
+    private var batch: RequestBatch {
+        get { session.pipeline.batch }
+        nonmutating _modify { yield &session.pipeline.batch }
+    }
+
+    // MARK: Calls of handlers
+
+    /// Takes a slot for a command of one request.
+    /// - Returns: the tag for that request.
+    func expect(_ shape: ReplyShape, _ access: PendingReply.Access) -> UInt64 {
+        if let capture = state.capture { return capture.expect(shape, 1, nil) }
+        session.pipeline.countBatched(1, access)
+        return session.replies.takeSlot(shape, access) << 20
+    }
+
+    /// Takes a slot for a command of several requests.
+    /// - Returns: the tag for the first; the others follow it.
+    func expect(parts: Int, _ shape: ReplyShape, _ access: PendingReply.Access) -> UInt64 {
+        if let capture = state.capture { return capture.expect(shape, parts, nil) }
+        session.pipeline.countBatched(parts, access)
+        let sequence = session.replies.takeSlot(shape, access)
+        session.replies[sequence].aggregate = Aggregate(parts: parts, keepsValues: shape == .values || shape == .chain)
+        return sequence << 20
+    }
+
+    /// Takes a slot for a command of one request whose reply is written with more than its shape.
+    /// - Returns: the tag for that request.
+    func expect(_ shape: ReplyShape, _ access: PendingReply.Access, _ detail: Aggregate) -> UInt64 {
+        if let capture = state.capture { return capture.expect(shape, 1, detail) }
+        let tag = expect(shape, access)
+        session.replies[tag >> 20].aggregate = detail
+        return tag
+    }
+
+    /// Replies without asking the service; the reply is sent after all earlier ones.
+    func reply(_ outcome: OperationOutcome = .ok, _ write: (inout ByteBuffer, _ isRESP3: Bool) -> Void) {
+        if let capture = state.capture { return capture.reply(write, isRESP3: isRESP3) }
+        loop.record(session.dispatcher.current.command, outcome, startedAt: session.dispatcher.current.startedAt)
+        if !session.dispatcher.isSilent { session.replies.writeInOrder(outcome, write: { write(&$0, isRESP3) }) }
+    }
+
+    func replyOK() {
+        reply { output, _ in output.writeStaticString("+OK\r\n") }
+    }
+
+    func replyError(_ line: String) {
+        reply(.failed) { output, _ in output.writeError(line) }
+    }
+
+    /// Calls `wait`, which must arrange the reply; a captured command cannot wait, so `write` answers it immediately.
+    func replyAfterWaiting(_ write: (inout ByteBuffer, Bool) -> Void, wait: () -> Void) {
+        if state.capture == nil { wait() } else { reply(.ok, write) }
+    }
+
+    /// Submits the batch's last request separately from all others, unless it is captured.
+    func isolateLast() { if state.capture == nil { session.pipeline.sendLastAlone() } }
+
+    /// Notes that a request goes through the log although it only reads.
+    func markLoggedRead(_ tag: UInt64) { if state.capture == nil { session.replies[tag >> 20].isLoggedRead = true } }
+
+    /// Lets the reply to the batch's last request arrive in parts, unless it is captured.
+    func allowLongReply(_ tag: UInt64) {
+        if state.capture == nil {
+            session.replies.expectParts(
+                of: tag >> 20,
+                from: batch.items[batch.items.count - 1].slot
+            )
+        }
+    }
+
+    /// Sends the batch's last request to the leader's lane; inside a transaction or a script it is only marked.
+    func spanSlots() {
+        batch.makeLastSpanSlots()
+        isolateLast()
+    }
+
+    /// Runs an action now or, inside a transaction or a script, once that has taken effect.
+    func afterCommit(_ action: @escaping @Sendable () -> Void) {
+        if let capture = state.capture { capture.actions.append(action) } else { action() }
+    }
+
+    // MARK: Capturing
+
+    /// Runs a read as a transaction, so that the log orders it after the connection's earlier writes.
+    func readBehindWrite(_ index: Int, _ arguments: Arguments) throws(RESPError) {
+        let first = batch.items.count
+        let capture = Capture()
+        capture.isSingle = true
+        run(index, arguments, capture)
+        try submitCapture(capture, from: first, in: nil, mayBeView: false)
+    }
+
+    /// Runs a command into a capture; an error becomes the command's reply.
+    func run(_ command: CommandQueue.Queued, _ capture: Capture) {
+        command.withArguments { run(command.index, $0, capture) }
+    }
+
+    func run(_ index: Int, _ arguments: Arguments, _ capture: Capture) {
+        state.capture = capture
+        defer { state.capture = nil }
+        do throws(RESPError) {
+            try session.databases.invoke(shared.table.commands[index].nestedHandler, index, arguments)
+        } catch {
+            let line = error.text
+            capture.reply({ output, _ in output.writeError(line) }, isRESP3: isRESP3)
+        }
+    }
+
+    /// Joins the batch's items from `first` on into one request; with `mayBeView`, pure reads bypass the log.
+    func submitCapture(
+        _ capture: Capture,
+        from first: Int,
+        in stamp: SessionStamp?,
+        mayBeView: Bool
+    ) throws(RESPError) {
+        let count = batch.items.count - first
+        guard count > 0 || capture.actions.isEmpty else {
+            // The actions follow the connection's earlier writes, like those of any transaction.
+            let sequence = session.pipeline.expectCustom()
+            let detail = Aggregate(parts: 1, keepsValues: false)
+            detail.capture = capture
+            (session.replies[sequence].shape, session.replies[sequence].aggregate) = (.transaction, detail)
+            return session.pipeline.runAlone(sequence) {
+                session.replies.complete(sequence << 20, Reply(.done))
+            }
+        }
+        guard count > 0 else {
+            return reply { output, isRESP3 in
+                let empty = Reply(.done)
+                output.write(empty, capture, isRESP3: isRESP3, now: shared.settings.now)
+            }
+        }
+        let isLong = batch.outgrowsTransaction(from: first)
+        guard !isLong || stamp == nil else {
+            batch.removeItems(from: first)
+            let limits = "\(SessionLimits.transactionRequestsMax) requests or \(Limits.valueBytesMax) bytes"
+            throw .line("EXECABORT a session cannot hold a transaction of over \(limits)")
+        }
+        let (slot, items) = (batch.items[first].slot, batch.items.indices[first...])
+        let hasOneSlot = items.allSatisfy { batch.items[$0].slot == slot }
+        let isSimple = items.allSatisfy { batch.items[$0].operation.mayBeInTransaction }
+        guard hasOneSlot && isSimple || stamp == nil, hasOneSlot || !shared.settings.isRedirecting else {
+            batch.removeItems(from: first)
+            throw hasOneSlot
+                ? .line("EXECABORT a session cannot hold scripts, MSETNX or keys of several slots") : .crossSlot
+        }
+        capture.changesNothing = stamp == nil && batch.onlyReads(from: first)
+        let layout = !hasOneSlot && isSimple && !isLong && capture.checks == 0 ? service.shardLayout : nil
+        if let layout, batch.mayChain(from: first, in: layout) {
+            let tag = expect(parts: batch.chainLength(from: first), .chain, .write)
+            session.replies[tag >> 20].aggregate?.capture = capture
+            return batch.joinAsChain(from: first, tag: tag)
+        }
+        let detail = Aggregate(parts: 1, keepsValues: false)
+        detail.capture = capture
+        guard hasOneSlot, isSimple, !isLong else {
+            let tag = expect(.transaction, .write, detail)
+            if layout?.hasLeaderExecutor == true {
+                batch.joinForExecutor(from: first, tag: tag)
+            } else {
+                batch.joinAcrossSlots(from: first, tag: tag)
+            }
+            if isLong { batch.requireForLast(FeatureLevel.largeWrites) }
+            return session.pipeline.sendLastAlone()
+        }
+        let isView = mayBeView && capture.changesNothing
+        let tag = expect(.transaction, isView ? .read : .write, detail)
+        // All slots are equal, so they can be joined.
+        _ = batch.joinAsTransaction(from: first, flags: isView ? .allOrNothing : [], tag: tag)
+        if let stamp { batch.putLastInSession(stamp) }
+    }
+
+    // MARK: Long commands
+
+    // A command that is too long for one log entry runs in the leader's lane, which logs it in parts.
+
+    /// Sends the batch's last request to the lane if it is too long, and returns whether it was.
+    ///
+    /// Inside a transaction or a script, the length of the whole decides instead.
+    @discardableResult
+    func sendLastIfLong() -> Bool {
+        guard state.capture == nil,
+            batch.outgrowsTransaction(from: batch.items.count - 1)
+        else { return false }
+        batch.makeLastSpanSlots()
+        batch.requireForLast(FeatureLevel.largeWrites)
+        session.pipeline.sendLastAlone()
+        return true
+    }
+
+    /// Adds the joined writes of MSET or DEL; if they are too long to be joined, they become a transaction.
+    func addJoinedWrites(of arguments: Arguments, _ add: () -> Void) throws(RESPError) {
+        let bytes = arguments.ranges.reduce(0) { $0 + $1.count }
+        // No request adds this much to its key and value, so short commands need no trial.
+        guard state.capture == nil, bytes + 128 * arguments.count > Limits.batchBytesMax else { return add() }
+        let (first, whole) = (batch.items.count, Capture())
+        whole.isSingle = true
+        state.capture = whole
+        add()
+        state.capture = nil
+        let isLong = batch.outgrowsJoining(from: first)
+        if isLong, bytes <= shared.settings.argumentBytesMax {
+            return try submitCapture(whole, from: first, in: nil, mayBeView: false)
+        }
+        batch.removeItems(from: first)
+        guard !isLong else { throw .overAtomicBytes("the command", shared.settings.argumentBytesMax) }
+        add()
+    }
+}

@@ -1,0 +1,251 @@
+import KVAccess
+import KVBase
+import KVListening
+import KVRequests
+import KVService
+
+/// A command that starts when all earlier commands are answered; later commands wait for its answer.
+struct LoneCommand {
+    let sequence: UInt64
+    /// Nil once it has started.
+    var start: (() -> Void)?
+}
+
+/// Batches a client's requests, counts those in flight, and keeps them in order.
+///
+/// Each command sees the effects of the client's earlier commands and of no later one. Batches may overtake each other
+/// in the node, so a read waits for the writes of earlier batches, and a write waits for their reads.
+struct Pipeline: SessionPart {
+    final class State {
+        fileprivate var batch = RequestBatch()
+        fileprivate var window: PipelineWindow
+        /// Requests that were added and not yet answered; one command can have many.
+        fileprivate var requestsInFlight = 0
+        /// Unanswered reads and writes of submitted batches.
+        fileprivate var submitted = (reads: 0, writes: 0)
+        fileprivate var batched = (reads: 0, writes: 0)
+        fileprivate var sendsMuch = false
+        fileprivate var loneCommand: LoneCommand?
+
+        init(_ shared: RESPShared) {
+            window = PipelineWindow(shared.pipelineBytes)
+            batch.redirects = shared.settings.isRedirecting
+        }
+    }
+
+    let session: RedisSession
+    private var state: State { session.pipelineState }
+
+    /// The most batched requests that a command is compared with.
+    private static let lookedAtMax = 512
+
+    /// The requests that have not been submitted yet.
+    var batch: RequestBatch {
+        get { state.batch }
+        nonmutating _modify { yield &state.batch }
+    }
+
+    /// Whether the last batch was large.
+    var sendsMuch: Bool { state.sendsMuch }
+    var hasWritesInFlight: Bool { state.submitted.writes + state.batched.writes > 0 }
+    /// Whether enough requests were answered for a paused client to continue.
+    var mayResume: Bool { state.requestsInFlight <= shared.settings.requestsInFlightMax / 2 || session.replies.isEmpty }
+
+    /// Whether the limits allow another command; at the end of the input, the window is not widened.
+    @inline(__always)
+    func hasRoom(isAtEnd: Bool) -> Bool {
+        state.requestsInFlight < shared.settings.requestsInFlightMax
+            && session.replies.count < shared.settings.requestsInFlightMax
+            && (session.replies.count < state.window.count || isAtEnd || state.window.widen())
+            && session.replies.outputBytes < shared.settings.turnOutputBytesMax
+            && session.replies.stashedBytes <= shared.settings.unreadBytesMax
+    }
+
+    @inline(__always)
+    func submitIfFull() {
+        if state.batch.items.count >= shared.settings.batchRequestsMax
+            || state.batch.bytes.count >= shared.settings.batchBytesMax
+        {
+            submitBatch()
+        }
+    }
+
+    func countBatched(_ count: Int, _ access: PendingReply.Access) {
+        state.requestsInFlight += count
+        if access == .write { state.batched.writes += count } else { state.batched.reads += count }
+    }
+
+    /// Returns the memory of a long pipeline if the client is idle and memory is scarce.
+    func shrinkIfIdle() { if session.replies.isEmpty, state.window.narrow() { session.replies.freeBuffers() } }
+
+    func discardRequests() {
+        state.batch.removeAll()
+        state.loneCommand = nil
+    }
+
+    /// Submits the batch to the service.
+    ///
+    /// Replies may arrive before this returns.
+    func submitBatch() {
+        guard !state.batch.items.isEmpty else { return }
+        state.submitted.reads += state.batched.reads
+        state.submitted.writes += state.batched.writes
+        state.batched = (0, 0)
+        state.sendsMuch = state.batch.bytes.count > RedisSession.keptBytesMax
+        service.submit(state.batch, to: session)
+        state.batch.removeAll(keepingAtMost: RedisSession.keptBytesMax)
+    }
+
+    // MARK: Lone commands
+
+    // Some commands have their connection to themselves: the lane does not keep them in order with other writes, or they block.
+
+    /// Whether a command must not be taken yet, because a lone command is unanswered.
+    @inline(__always)
+    var isTakenByLoneCommand: Bool { state.loneCommand.map { session.replies.contains($0.sequence) } ?? false }
+
+    /// Calls `start` once the command with this reply slot is the oldest.
+    func runAlone(_ sequence: UInt64, _ start: @escaping () -> Void) {
+        submitBatch()
+        state.loneCommand = LoneCommand(sequence: sequence, start: start)
+        startLoneCommand()
+        // `start` retains the session, and a closed session would never release it.
+        if session.isClosed { state.loneCommand = nil }
+    }
+
+    func startLoneCommand() {
+        guard state.loneCommand?.sequence == session.replies.head, let start = state.loneCommand?.start.take() else {
+            return
+        }
+        start()
+    }
+
+    func sendLastAlone() {
+        let lone = state.batch.takeLast()
+        let sequence = lone.items[0].tag >> 20
+        if session.replies[sequence].access == .write {
+            (state.batched.writes, state.submitted.writes) = (state.batched.writes - 1, state.submitted.writes + 1)
+        } else {
+            (state.batched.reads, state.submitted.reads) = (state.batched.reads - 1, state.submitted.reads + 1)
+        }
+        runAlone(sequence) { service.submit(lone, to: session) }
+    }
+
+    // MARK: Order
+
+    /// When a command may run.
+    enum Turn {
+        case now
+        /// After earlier commands are answered, because the service does not order concurrent reads and writes.
+        case later
+        /// Now, but through the log, which orders it after the earlier write.
+        case behindWrite
+    }
+
+    /// When a command may run, so that it does not overtake an earlier one.
+    func turn(of entry: CommandTable.Entry, _ arguments: Arguments) -> Turn {
+        if entry.flags.contains(.waitsForWatch), session.transaction.isAskingVersions { return .later }
+        if entry.flags.contains(.mayBeLong), !session.replies.hasRoomForLongReply { return .later }
+        // A read-only EXEC goes through the log if writes precede it, and reads need no order among themselves.
+        if entry.flags.isSuperset(of: [.write, .transaction]), session.transaction.queue?.onlyReads == true {
+            return .now
+        }
+        if entry.flags.contains(.readOnly) || entry.flags.contains(.mayOnlyRead) {
+            if state.submitted.writes > 0 { return .later }
+            if state.batched.writes > 0 {
+                if entry.flags.contains(.waitsForWrites) { return .later }
+                if meets(writes: true, entry, arguments) { return follows(entry, arguments) ? .behindWrite : .later }
+            }
+        }
+        guard entry.flags.contains(.write) else { return .now }
+        // FLUSHALL, its kind and KV.SESSION CLOSE bypass the batch, and would overtake a write that waits for memory.
+        let bypasses =
+            entry.flags.contains(.alone)
+            || (entry.flags.contains(.transaction) && arguments.count == 3 && arguments.matches(1, "CLOSE"))
+        if bypasses, session.replies.charges != nil, hasWritesInFlight { return .later }
+        return state.submitted.reads > 0 || (state.batched.reads > 0 && meets(writes: false, entry, arguments))
+            ? .later : .now
+    }
+
+    /// Whether the batched writes (or reads) share a slot with the command's keys.
+    ///
+    /// Also true if the command has no keys, or if the check would take too long.
+    private func meets(writes: Bool, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
+        guard entry.firstKey > 0, state.batch.items.count <= Self.lookedAtMax, arguments.count <= 64 else {
+            return true
+        }
+        let last =
+            entry.lastKey < 0 ? arguments.count + Int(entry.lastKey) : min(Int(entry.lastKey), arguments.count - 1)
+        for index in stride(from: Int(entry.firstKey), through: last, by: max(1, Int(entry.keyStep))) {
+            let slot = Slot(key: arguments[index])
+            if state.batch.items.contains(where: { $0.isWrite == writes && $0.slot == slot }) { return true }
+        }
+        return false
+    }
+
+    /// Whether the command reads one key that a batched write sets, so that no replica has to read the disk.
+    private func follows(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
+        guard entry.flags.contains(.readOnly), entry.flags.isDisjoint(with: [.alone, .mayBeLong]), entry.firstKey == 1,
+            entry.lastKey == 1 || arguments.count == 2, entry.accepts(argumentCount: arguments.count),
+            state.batch.items.count <= Self.lookedAtMax,
+            // The largest value must fit a transaction's reply, including the framing.
+            shared.limits.valueBytesMax <= SessionLimits.transactionReplyBytesMax / 2
+        else { return false }
+        let key = arguments[1]
+        let slot = Slot(key: key)
+        return state.batch.bytes.withUnsafeBytes { bytes in
+            state.batch.items.contains { item in
+                guard item.isWrite, item.slot == slot else { return false }
+                let start = Int(item.offset)
+                let request = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
+                // This connection encoded the request, so decoding succeeds.
+                guard let written = (try? Request(request))?.key else { return false }
+                return written.dropFirst(database == .first ? 0 : Database.prefixCount).elementsEqual(key)
+            }
+        }
+    }
+
+    // MARK: Requests outside the batch
+
+    /// Takes a slot for a reply that `finish` will write.
+    ///
+    /// For a write, the batch is submitted first: the caller uses the service directly and would overtake the batch.
+    func expectCustom(_ access: PendingReply.Access = .none) -> UInt64 {
+        if access == .write { submitBatch() }
+        state.requestsInFlight += 1
+        switch access {
+        case .none: break
+        case .read: state.submitted.reads += 1
+        case .write: state.submitted.writes += 1
+        }
+        return session.replies.takeSlot(.custom, access)
+    }
+
+    func countAnswered(_ access: PendingReply.Access) {
+        state.requestsInFlight -= 1
+        switch access {
+        case .none: break
+        case .read: state.submitted.reads -= 1
+        case .write: state.submitted.writes -= 1
+        }
+    }
+
+    /// Sends a batch, and calls `next` with all replies or the first failure in a later turn of the event loop.
+    func gather(
+        _ batch: borrowing RequestBatch,
+        from service: any KeyValueService,
+        bytesMax: Int = .max,
+        _ next: @escaping @Sendable (Result<[OwnedReply], ServiceError>) -> Void
+    ) {
+        let sink = GatheringSink(count: batch.items.count, bytesMax: bytesMax) {
+            [shared, eventLoop = loop.eventLoop] results in
+            let replies = Result { () throws(ServiceError) in
+                try results.map { one throws(ServiceError) in try one.get() }
+            }
+            let charge = shared.settings.replies?.charge(for: (try? replies.get()) ?? [])
+            // Never inside `submit`: a service that answers immediately would nest a call for each try.
+            eventLoop.executeFairly { withExtendedLifetime(charge) { next(replies) } }
+        }
+        service.submit(batch, to: sink)
+    }
+}

@@ -1,0 +1,61 @@
+package import NIOCore
+
+/// Carries a session's replies to its client: over a socket, or into a buffer.
+///
+/// The session calls it on its event loop, once for each flush rather than for each command.
+package protocol SessionTransport: AnyObject {
+    func send(_ bytes: ByteBuffer)
+
+    /// Closes once the output has been delivered; with `lingering`, the client first gets time to read a final error.
+    func finish(lingering: Bool)
+
+    /// Closes without waiting, and calls `RedisSession.transportClosed`.
+    func close()
+
+    /// Whether the transport only waits for the client to read a final error.
+    var isLingering: Bool { get }
+
+    /// Reads again after `RedisSession.wantsInput` was false.
+    func resumeReading()
+
+    /// Whether the session should pause, given that it holds `bytes` of output in addition to the backlog.
+    func isCongested(adding bytes: Int) -> Bool
+
+    /// Adds bytes to the backlog that were sent while the transport was not writable.
+    func countUnread(_ bytes: Int)
+
+    /// Removes from the backlog the bytes that the client has read meanwhile.
+    func recountUnread()
+}
+
+// The defaults suit a transport that takes all output immediately.
+extension SessionTransport {
+    package var isLingering: Bool { false }
+    package func finish(lingering: Bool) { close() }
+    package func resumeReading() {}
+    package func isCongested(adding bytes: Int) -> Bool { false }
+    package func countUnread(_ bytes: Int) {}
+    package func recountUnread() {}
+}
+
+/// The output that a transport has accepted but not yet delivered.
+package struct OutputBacklog {
+    package var isWritable = true
+    /// Bytes that were sent while the transport was not writable.
+    package var unreadBytes = 0
+    /// All undelivered bytes; counted only if the node limits the memory of replies.
+    package var queuedBytes = 0
+}
+
+/// The facts from which a transport decides on timeouts; times are nanoseconds of uptime.
+package struct ClientActivity {
+    /// When the last complete command arrived, or else when the client connected.
+    package let commandAt: UInt64
+    /// When the client last got output; until then it was waiting, not idle.
+    package let answeredAt: UInt64
+    /// When an incomplete command began to arrive; nil if there is none.
+    package let incompleteSince: UInt64?
+    /// Whether the client waits for the node.
+    package let isWaiting: Bool
+    package let expectsPushes: Bool
+}

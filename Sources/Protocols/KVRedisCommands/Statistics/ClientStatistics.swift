@@ -1,0 +1,136 @@
+import KVAccess
+import KVBase
+import KVRequests
+import NIOCore
+import Synchronization
+
+/// Records a client's activity for CLIENT LIST, for the timeouts and for the node's list of slow requests.
+struct ClientStatistics: SessionPart {
+    struct State {
+        fileprivate var times: CommandTimes
+        /// Whether the load last recorded for CLIENT LIST was above zero.
+        fileprivate var isLoaded = false
+        fileprivate var commandAt = NIODeadline.now().uptimeNanoseconds
+        fileprivate var answeredAt: UInt64 = 0
+
+        init(_ settings: RESPSettings) { times = CommandTimes(settings) }
+    }
+
+    let session: RedisSession
+    private var state: State {
+        get { session.statisticsState }
+        nonmutating _modify { yield &session.statisticsState }
+    }
+
+    var isTiming: Bool { state.times.slowNanoseconds > 0 }
+
+    var activity: ClientActivity {
+        ClientActivity(
+            commandAt: state.commandAt,
+            answeredAt: state.answeredAt,
+            incompleteSince: session.reader.inputBytes > 0 ? session.reader.partSince ?? state.commandAt : nil,
+            isWaiting: session.isWaiting,
+            expectsPushes: session.subscriber.expectsPushes
+        )
+    }
+
+    /// Keeps the latest command out of the slow requests, because it blocks on purpose.
+    func excuseLastCommand() { state.times.excuseLast() }
+
+    /// Notes what the burst did: some plain stores, unless the connection keeps more than most do.
+    func noteBurst() {
+        state.commandAt = session.dispatcher.current.startedAt
+        // Without a reply, nothing else would stop the timing of these commands.
+        if session.replies.isEmpty || session.dispatcher.replyMode != .on { session.markDirty() }
+        let usage = info.usage
+        usage.command.store(session.dispatcher.current.command, ordering: .relaxed)
+        usage.burstAt.store(session.dispatcher.current.startedAt, ordering: .relaxed)
+        usage.outputCapacity.store(session.replies.outputCapacity, ordering: .relaxed)
+        if state.isLoaded || session.reader.inputBytes > 0 || session.transaction.isOpen
+            || session.transaction.watchedCount > 0
+        {
+            noteLoad()
+        }
+    }
+
+    /// Notes what the connection keeps.
+    func noteLoad() {
+        let hasInput = session.reader.inputBytes > 0
+        let load = ClientUsage.Load(
+            queued: session.transaction.queue?.commands.count ?? -1,
+            queuedBytes: session.transaction.queue?.byteCount ?? 0,
+            watched: session.transaction.watchedCount,
+            inputBytes: session.reader.inputBytes,
+            inputCapacity: hasInput ? session.reader.inputCapacity : 0,
+            outputBytes: session.replies.outputBytes,
+            unreadBytes: session.backlog.unreadBytes + session.replies.stashedBytes
+        )
+        state.isLoaded =
+            hasInput || session.transaction.isOpen || load.watched + load.outputBytes + load.unreadBytes > 0
+        info.usage.load.withLock { $0 = load }
+        session.memory.charge()
+    }
+
+    /// Starts timing the command that is about to run.
+    func startTiming(_ index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) {
+        let key = entry.firstKey == 1 && arguments.count > 1 ? KeyStart(arguments[1]) : subject(index, arguments)
+        state.times.append(
+            .init(
+                sequence: session.replies.tail,
+                startedAt: session.dispatcher.current.startedAt,
+                key: key,
+                command: session.dispatcher.current.command
+            )
+        )
+    }
+
+    /// Reports the slow commands that were answered, or whose client has given up on them.
+    func noteAnswers(now: UInt64) {
+        state.answeredAt = now
+        guard !state.times.isEmpty else { return }
+        for (entry, count) in state.times.takeSlow(
+            before: session.replies.isEmpty || session.isClosed ? .max : session.replies.head,
+            now: now
+        ) {
+            let name = shared.table.commands[Int(entry.command)].name
+            var request = ServedRequest(
+                .resp,
+                name,
+                key: entry.key,
+                user: service.name,
+                nanoseconds: now - entry.startedAt
+            )
+            request.count = count
+            service.noteSlow(request)
+        }
+    }
+
+    /// The first key, pattern or channel; never another argument, which could be a value or a password.
+    @inline(never)
+    private func subject(_ index: Int, _ arguments: Arguments) -> KeyStart {
+        guard shared.table.entries[index].flags.contains(.transaction) else {
+            return ownSubject(index, arguments) ?? KeyStart()
+        }
+        var key: KeyStart?
+        for queued in session.transaction.queue?.commands ?? [] {
+            queued.withArguments { key = ownSubject(queued.index, $0) }
+            if key != nil { break }
+        }
+        return key ?? KeyStart()
+    }
+
+    private func ownSubject(_ index: Int, _ arguments: Arguments) -> KeyStart? {
+        let entry = shared.table.entries[index]
+        guard arguments.count > 1, !entry.flags.isDisjoint(with: [.readOnly, .write, .script, .container, .publishes])
+        else { return nil }
+        if entry.firstKey == 1 { return KeyStart(arguments[1]) }
+        let command = shared.table.commands[index]
+        let position: Int? =
+            switch command.name {
+            case "keys", "publish", "spublish": 1
+            case "scan": stride(from: 3, to: arguments.count, by: 2).first { arguments.matches($0 - 1, "MATCH") }
+            default: (try? command.keyIndices(in: arguments))?.first
+            }
+        return position.flatMap { $0 < arguments.count ? KeyStart(arguments[$0]) : nil }
+    }
+}

@@ -1,0 +1,258 @@
+import KVAccess
+import KVBase
+import KVRequests
+
+/// CLIENT TRACKING for one client: remembers the keys that it reads, and sends their invalidations.
+struct Tracking: CommandHandlers {
+    struct State {
+        fileprivate var tracker: Tracker?
+    }
+
+    let session: RedisSession
+    private var state: State {
+        get { session.trackingState }
+        nonmutating _modify { yield &session.trackingState }
+    }
+
+    /// More redirected invalidations than this are replaced by one for all keys.
+    static let redirectedInvalidationsMax = 4_096
+
+    /// Nil while tracking is off.
+    var tracker: Tracker? { state.tracker }
+    private var trackedKeys: TrackedKeys { session.subscriber.subscribers.tracked }
+
+    /// Runs a subcommand of CLIENT that is about tracking.
+    /// - Returns: false if it is another subcommand.
+    func runTrackingSubcommand(_ arguments: Arguments) throws(RESPError) -> Bool {
+        if arguments.matches(1, "TRACKING") {
+            try setTracking(arguments)
+        } else if arguments.matches(1, "CACHING") {
+            try setCaching(arguments)
+        } else if arguments.matches(1, "GETREDIR") {
+            reply { [redirect = state.tracker?.redirect ?? -1] output, _ in output.writeNumber(redirect) }
+        } else if arguments.matches(1, "TRACKINGINFO") {
+            describeTracking()
+        } else {
+            return false
+        }
+        return true
+    }
+
+    private func setTracking(_ arguments: Arguments) throws(RESPError) {
+        var options = try TrackingOptions(arguments, keyBytesMax: shared.limits.keyBytesMax)
+        if let id = options.redirect { try checkRedirect(to: id) }
+        guard arguments.matches(2, "ON") else {
+            guard arguments.matches(2, "OFF") else { throw .syntax }
+            stopTracking()
+            return replyOK()
+        }
+        if session.subscriber.closeIfCutOff() { throw .line(ServiceError.cutOff.respLine) }
+        guard !shared.messages.hub.hasOlderPeer else {
+            throw .line("ERR a node runs an older version that does not report changes; finish the upgrade first")
+        }
+        session.subscriber.expectPushes()
+        let before = state.tracker?.options
+        try options.follow(before)
+        let tracker = state.tracker ?? Tracker(session, options)
+        if state.tracker == nil {
+            // The client must not hear of earlier changes.
+            session.subscriber.subscribers.drain()
+            do { try trackedKeys.add(tracker) } catch { throw .line(error.respLine) }
+        }
+        (tracker.options, tracker.isRedirectBroken, state.tracker) = (options, false, tracker)
+        shared.messages.tracking.change { $0.prefixes += options.prefixes.count - (before?.prefixes.count ?? 0) }
+        session.subscriber.noteListening()
+
+        session.subscriber.replyWhenSettled(holdingCommands: true) { output, _ in output.writeSimple("OK") }
+    }
+
+    /// A client may not send pushes to another user's connection.
+    private func checkRedirect(to id: UInt64) throws(RESPError) {
+        guard let target = shared.session(id), service.isAdministrator || target.service.name == service.name else {
+            throw .line("ERR The client ID you want redirect to does not exist")
+        }
+    }
+
+    func stopTracking() {
+        guard let tracker = state.tracker else { return }
+        state.tracker = nil
+        trackedKeys.remove(tracker)
+        shared.messages.tracking.change { $0.prefixes -= tracker.options.prefixes.count }
+        session.subscriber.noteListening()
+    }
+
+    private func setCaching(_ arguments: Arguments) throws(RESPError) {
+        guard let tracker = state.tracker else {
+            throw .line(
+                "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"
+            )
+        }
+        let isYes = arguments.matches(2, "YES")
+        guard isYes || arguments.matches(2, "NO") else { throw .syntax }
+        guard isYes ? tracker.options.isOptIn : tracker.options.isOptOut else {
+            let (answer, mode) = isYes ? ("YES", "OPTIN") : ("NO", "OPTOUT")
+            throw .line("ERR CLIENT CACHING \(answer) is only valid when tracking is enabled in \(mode) mode.")
+        }
+        tracker.hasException = true
+        replyOK()
+    }
+
+    private func describeTracking() {
+        let tracker = state.tracker
+        reply { output, isRESP3 in
+            let words = tracker?.words ?? ["off"]
+            output.writeMapHead(3, isRESP3: isRESP3)
+            output.writeBulk("flags")
+            output.writeSetHead(words.count, isRESP3: isRESP3)
+            for word in words { output.writeBulk(word) }
+            output.writeBulk("redirect")
+            output.writeNumber(tracker?.redirect ?? -1)
+            output.writeBulk("prefixes")
+            output.writeBulks(tracker?.options.prefixes ?? [])
+        }
+    }
+
+    /// Remembers the keys that a command reads, before it is sent; for EXEC, those of the queued commands.
+    func trackReads(_ index: Int, _ arguments: Arguments) {
+        guard let tracker = state.tracker else { return }
+        if session.replies.isEmpty { tracker.ownWrites.confirm() }
+        tracker.scriptMark = nil
+        let remembers = tracker.remembersReads
+        let flags = shared.table.entries[index].flags
+        let isExec = flags.isSuperset(of: [.transaction, .write])
+        // As in Redis, CLIENT CACHING lasts through a transaction and through other subcommands of CLIENT.
+        if !flags.contains(.transaction) || isExec, shared.table.commands[index].name != "client" {
+            tracker.hasException = false
+        }
+        guard remembers else { return }
+        guard isExec else { return remember(index, arguments, for: tracker) }
+        for queued in session.transaction.queue?.commands ?? [] {
+            queued.withArguments { remember(queued.index, $0, for: tracker) }
+        }
+    }
+
+    private func remember(_ index: Int, _ arguments: Arguments, for tracker: Tracker) {
+        guard !shared.table.entries[index].flags.contains(.script) else {
+            (tracker.scriptMark, tracker.mayHaveCached) = (trackedKeys.recent.mark(), true)
+            return
+        }
+        for key in keysRead(by: index, arguments) where key.withUnsafeBytes(isTrackable) {
+            trackedKeys.remember(key, for: tracker)
+        }
+    }
+
+    /// For NOLOOP, notes the events that a command will cause, after its handler has accepted it.
+    func trackWrites(_ index: Int, _ arguments: Arguments) {
+        guard let tracker = state.tracker, tracker.options.skipsOwnWrites else { return }
+        let command = shared.table.commands[index]
+        let count = OwnWrites.eventCount(of: command.name, arguments)
+        guard count > 0, let positions = try? command.keyIndices(in: arguments) else { return }
+        for key in Set(positions.map { Array(arguments[$0]) }) {
+            trackedKeys.expect(count, for: key, from: tracker)
+        }
+    }
+
+    func send(_ invalidations: [Invalidation], of tracker: Tracker) {
+        shared.messages.invalidations.add(UInt64(invalidations.count))
+        guard tracker.options.redirect != nil else { return invalidations.forEach(deliver) }
+        tracker.redirected += invalidations.map { (session.replies.tail, $0) }
+        redirectInvalidations()
+        if tracker.redirected.count > Self.redirectedInvalidationsMax {
+            tracker.redirected = [(session.replies.tail, .all)]
+        }
+    }
+
+    /// Passes on the invalidations that can no longer overtake a reply.
+    func redirectInvalidations() {
+        guard let tracker = state.tracker, !tracker.redirected.isEmpty else { return }
+        let ready = tracker.redirected.prefix { !session.pushes.hasRepliesDue(before: $0.sequence) }.map(\.invalidation)
+        guard !ready.isEmpty else { return }
+        tracker.redirected.removeFirst(ready.count)
+        guard let id = tracker.options.redirect else { return ready.forEach(deliver) }
+        if let target = shared.session(id) {
+            return target.onLoop { ready.forEach(target.tracking.deliver) }
+        }
+        tracker.isRedirectBroken = true
+        session.subscriber.noteListening()
+        guard isRESP3 else { return }
+        let notice = Pushes { array in
+            array.writeArrayHead(2)
+            array.writeBulk("tracking-redir-broken")
+            array.writeNumber(Int64(clamping: id))
+        }
+        session.pushes.push(notice)
+    }
+
+    /// In RESP2, only a subscriber can tell an invalidation from a reply.
+    private func deliver(_ invalidation: Invalidation) {
+        guard isRESP3 || session.subscriber.isSubscriber else { return }
+        let words = isRESP3 ? ["invalidate"] : ["message", Invalidation.channel]
+        let message = Pushes { array in
+            array.writeArrayHead(words.count + 1)
+            for word in words { array.writeBulk(word) }
+            switch invalidation {
+            case .keys(let keys): array.writeBulks(keys)
+            case .all: array.writeNull(isRESP3: isRESP3)
+            }
+        }
+        session.pushes.push(message)
+    }
+
+    /// A failed write causes no event, so an event that NOLOOP has skipped may have been another client's.
+    func distrustOwnWrites() {
+        guard let tracker = state.tracker else { return }
+        let keys = tracker.ownWrites.abandon()
+        if !keys.isEmpty { send([.keys(keys)], of: tracker) }
+    }
+
+    // MARK: Scripts
+
+    // A script's keys are known only when it has ended. A key that has changed since the script began is then invalidated
+    // behind the reply, and the other keys are remembered.
+
+    /// Returns the reply in a script's answer, and tracks the keys that the script has read.
+    func extractReply(in answer: [UInt8], to order: ScriptOrder) -> [UInt8] {
+        guard let mark = order.trackingMark else { return answer }
+        guard let (reads, reply) = try? ScriptReads.split(answer) else {
+            return Array("-ERR internal: the leader's answer to the script cannot be decoded\r\n".utf8)
+        }
+        // Deferred, because the reply may be in the middle of being written.
+        loop.eventLoop.execute { track(reads ?? ScriptReads(order.keys), since: mark) }
+        return reply
+    }
+
+    private func track(_ reads: ScriptReads, since mark: UInt64) {
+        guard let tracker = state.tracker else { return }
+        guard reads.isComplete else { return send([.all], of: tracker) }
+        var changed: [Invalidation] = []
+        for key in reads.keys where key.withUnsafeBytes(isTrackable) {
+            if trackedKeys.recent.mayHaveChanged(key, since: mark) {
+                changed.append(.keys([key]))
+            } else {
+                trackedKeys.remember(key, for: tracker)
+            }
+        }
+        if !changed.isEmpty { send(changed, of: tracker) }
+    }
+
+    /// For NOLOOP, notes that a script at this node is about to set these stored keys.
+    func trackWrites(to keys: [[UInt8]]) {
+        guard let tracker = state.tracker, tracker.options.skipsOwnWrites else { return }
+        for key in keys {
+            trackedKeys.expect(1, for: Array(Database.name(of: key)), from: tracker)
+        }
+    }
+
+    /// The keys that a command reads; a command that can write reads none, as in Redis.
+    func keysRead(by index: Int, _ arguments: Arguments) -> [[UInt8]] {
+        let command = shared.table.commands[index]
+        guard command.flags.contains(.readOnly), !command.flags.contains(.transaction),
+            let positions = try? command.keyIndices(in: arguments)
+        else { return [] }
+        return positions.map { Array(arguments[$0]) }
+    }
+
+    private func isTrackable(_ key: UnsafeRawBufferPointer) -> Bool {
+        key.count <= shared.limits.keyBytesMax && service.mayRead(key)
+    }
+}

@@ -1,0 +1,194 @@
+import KVAccess
+import KVBase
+import KVRequests
+
+/// A client's watched keys, and its queued commands between MULTI and EXEC.
+struct Transaction: CommandHandlers {
+    struct State {
+        fileprivate var queue: CommandQueue?
+        fileprivate var watch = WatchedKeys()
+    }
+
+    let session: RedisSession
+    private var state: State {
+        get { session.transactionState }
+        nonmutating _modify { yield &session.transactionState }
+    }
+
+    private static let surveyNames: Set = [
+        "cluster", "dbsize", "flushall", "flushdb", "info", "keys", "randomkey", "scan", "wait",
+    ]
+
+    /// Nil outside MULTI.
+    var queue: CommandQueue? { state.queue }
+    var watch: WatchedKeys { state.watch }
+    var isOpen: Bool { state.queue != nil }
+    var isAskingVersions: Bool { state.watch.isAsking }
+    var watchedCount: Int { state.watch.count }
+    /// The approximate memory of the queued commands and the watched keys.
+    var byteCount: Int { (state.queue?.byteCount ?? 0) + state.watch.byteCount }
+
+    /// Makes the next EXEC fail, if a transaction is open.
+    func markRefused() { state.queue?.isRefused = true }
+
+    /// Drops the queued commands and the watched keys.
+    func reset() { state = State() }
+
+    func noteVersions(_ aggregate: Aggregate) { state.watch.take(aggregate) }
+
+    /// Takes over the keys that an earlier session has watched.
+    func restore(_ keys: WatchedKeys) { state.watch = keys }
+
+    func multi(_ arguments: Arguments) throws(RESPError) {
+        guard !isOpen else { throw .line("ERR MULTI calls can not be nested") }
+        var queue = CommandQueue()
+        if !shared.settings.isRedirecting {
+            queue.group = TransactionGroup(service.shardLayout, watching: watch)
+        }
+        state.queue = queue
+        replyOK()
+    }
+
+    func discard(_ arguments: Arguments) throws(RESPError) {
+        guard isOpen else { throw .line("ERR DISCARD without MULTI") }
+        reset()
+        replyOK()
+    }
+
+    func unwatch(_ arguments: Arguments) throws(RESPError) {
+        state.watch.removeAll()
+        replyOK()
+    }
+
+    func watchKeys(_ arguments: Arguments) throws(RESPError) {
+        guard !isOpen else { throw .line("ERR WATCH inside MULTI is not allowed") }
+        let parts = arguments.count - 1
+        guard watchedCount + parts <= shared.settings.watchedKeysMax else {
+            throw .line("ERR at most \(shared.settings.watchedKeysMax) keys can be watched; see limits.watched_keys")
+        }
+        var keys: [[UInt8]] = []
+        for index in 1...parts { keys.append(Array(try key(arguments, index))) }
+        let slots = Set((state.watch.keys.prefix(1).map(\.key) + keys).map { Slot(key: $0) })
+        if slots.count > 1 { try requireSpanning() }
+        let tag = expect(parts: parts, .watched, .read)
+        session.replies[tag >> 20].aggregate?.versions = Array(repeating: 0, count: parts)
+        state.watch.ask(keys)
+        for part in 0..<parts { batch.head(arguments[part + 1], tag: tag + UInt64(part)) }
+    }
+
+    func exec(_ arguments: Arguments) throws(RESPError) { try exec(in: nil) }
+
+    /// Submits the queued commands as one request, in a session if there is a stamp.
+    func exec(in stamp: SessionStamp?) throws(RESPError) {
+        guard let queue = state.queue else { throw .line("ERR EXEC without MULTI") }
+        let watched = state.watch
+        reset()
+        guard !queue.isRefused else {
+            throw .line("EXECABORT Transaction discarded because of previous errors.")
+        }
+        if session.admission.isOverDataLimit { try session.admission.refuseIfGrowing(queue) }
+        if session.admission.lacksReplicas, queue.commands.contains(where: { session.admission.isPlainWrite($0.index) })
+        {
+            throw .line("EXECABORT Transaction discarded because of: \(ReplicaMinimum.refusal.text)")
+        }
+        if let survey = queue.commands.first, isSurvey(survey.index) {
+            guard stamp == nil else { throw .line("EXECABORT a session cannot hold this command; send it on its own") }
+            return runSurveys(queue)
+        }
+        guard !watched.isBroken else { throw .line("EXECABORT a watched key could not be read; nothing was done") }
+        let first = batch.items.count
+        let capture = Capture()
+        for (key, version) in watched.keys {
+            key.withUnsafeBytes { batch.check($0, .version(version), tag: 0) }
+        }
+        capture.checks = watched.keys.count
+        for command in queue.commands { session.destination.run(command, capture) }
+        let mayBeView = queue.onlyReads && stamp == nil && !session.pipeline.hasWritesInFlight
+        try session.destination.submitCapture(capture, from: first, in: stamp, mayBeView: mayBeView)
+    }
+
+    /// Keeps a command for EXEC.
+    func enqueue(_ index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) {
+        let command = shared.table.commands[index]
+        session.dispatcher.attribute(to: index)
+        guard command.accepts(argumentCount: arguments.count) else { return session.dispatcher.refuseArity(of: index) }
+        if let refusal = refusalAmongSurveys(index) {
+            markRefused()
+            return session.destination.replyError(refusal)
+        }
+        guard !entry.flags.contains(.alone) || isSurvey(index) else {
+            markRefused()
+            return session.destination.replyError("ERR '\(command.name)' is not supported in a transaction")
+        }
+        if state.queue?.group != nil {
+            for key in (try? command.keyIndices(in: arguments)) ?? [] {
+                if let refusal = state.queue?.group?.admit(arguments[key]) {
+                    return session.dispatcher.reject(index, refusal.respLine)
+                }
+            }
+        }
+        let bytes = (state.queue?.byteCount ?? 0) + CommandQueue.size(arguments)
+        guard bytes <= shared.settings.queuedBytesMax else {
+            markRefused()
+            return session.destination.replyError(
+                RESPError.overAtomicBytes("the transaction", shared.settings.queuedBytesMax).text
+            )
+        }
+        state.queue?.append(
+            index,
+            arguments,
+            mayWrite: entry.flags.contains(.write) || entry.flags.contains(.publishes)
+        )
+        if command.flags.contains(.script), command.name.hasPrefix("fcall") {
+            session.catalog.refreshCatalogForTransaction()
+        }
+        if entry.flags.contains(.script) || entry.flags.contains(.container),
+            ScriptingCommands(session: session).prepareScripts(forQueued: command.name, arguments)
+        {
+            return
+        }
+        reply { output, _ in output.writeSimple("QUEUED") }
+    }
+
+    // MARK: Surveys
+
+    // A survey is a command that concerns all shards or the node, such as DBSIZE. It cannot join the log entry of a transaction. But
+    // clients wrap pipelines in MULTI by default, so a transaction of nothing but surveys runs them as if they had come one by one.
+
+    /// How many surveys a transaction may hold; all of them run together.
+    static let surveysMax = 16
+
+    /// Whether the transaction so far consists of surveys.
+    private var isSurveying: Bool { state.queue?.commands.first.map { isSurvey($0.index) } ?? false }
+
+    func isSurvey(_ index: Int) -> Bool {
+        shared.table.entries[index].flags.contains(.alone)
+            && Self.surveyNames.contains(shared.table.commands[index].name)
+    }
+
+    /// The error if a command cannot join the transaction because it or a queued command is a survey; otherwise nil.
+    private func refusalAmongSurveys(_ index: Int) -> String? {
+        guard let queue = state.queue, isSurvey(index) || isSurveying else { return nil }
+        let onlyReads = queue.onlyReads && !shared.table.entries[index].flags.contains(.write)
+        let fits = isSurvey(index) && isSurveying && onlyReads && queue.commands.count < Self.surveysMax
+        if watchedCount == 0, queue.commands.isEmpty || fits { return nil }
+        let survey = shared.table.commands[isSurvey(index) ? index : queue.commands[0].index].name
+        if isSurvey(index), isSurveying, queue.commands.count >= Self.surveysMax {
+            return "ERR a transaction may have at most \(Self.surveysMax) commands such as '\(survey)'; split it"
+        }
+        return "ERR '\(survey)' cannot share a transaction with WATCH or other commands; send it outside MULTI"
+    }
+
+    /// Runs the surveys of a transaction, and answers with the array of their replies.
+    private func runSurveys(_ queue: CommandQueue) {
+        reply { output, _ in output.writeArrayHead(queue.commands.count) }
+        for queued in queue.commands {
+            session.dispatcher.attribute(to: queued.index)
+            queued.withArguments { arguments in
+                do throws(RESPError) { try session.databases.invoke(queued.index, arguments) } catch {
+                    session.destination.replyError(error.text)
+                }
+            }
+        }
+    }
+}

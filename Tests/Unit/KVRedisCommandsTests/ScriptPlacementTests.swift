@@ -1,0 +1,89 @@
+import KVBase
+import KVRequests
+import Testing
+
+@testable import KVRedisCommands
+
+@Suite struct `where a script runs` {
+    private let key = Array("{a}1".utf8)
+    private let other = Array("{b}1".utf8)
+    private let tooLong = ScriptPlacement.RunEnd.exhausted("ERR limit", mayRunLonger: true)
+
+    private func start(
+        _ keys: [[UInt8]],
+        _ history: ScriptPlacement.History = .init(),
+        isUpgraded: Bool = true,
+        hasThread: Bool = false
+    ) -> ScriptPlacement.Place {
+        var placement = ScriptPlacement(keys: keys)
+        return placement.start(history, isUpgraded: isUpgraded, hasThread: hasThread)
+    }
+
+    private func steps(
+        _ keys: [[UInt8]],
+        after ends: ScriptPlacement.RunEnd...,
+        hasGuessed: Bool = false,
+        isUpgraded: Bool = true
+    ) -> [ScriptPlacement.Step] {
+        var placement = ScriptPlacement(keys: keys)
+        return ends.map { placement.step(after: $0, hasGuessed: hasGuessed, isUpgraded: isUpgraded) }
+    }
+
+    @Test func `a script starts here only with up to 1024 keys of one slot`() {
+        #expect(start([]) == .hereWithoutKeys)
+        #expect(start(Array(repeating: key, count: 1_024)) == .here(Slot(key: key)))
+        #expect(start(Array(repeating: key, count: 1_025)) == .leader(key))
+        #expect(start([key, other]) == .leader(key))
+    }
+
+    @Test func `a script that moved before starts at a leader that accepts scripts`() {
+        #expect(start([key], .init(neededLeader: true)) == .leader(key))
+        #expect(start([key], .init(neededLeader: true), isUpgraded: false) == .here(Slot(key: key)))
+        #expect(start([key], .init(wasLong: true)) == .leader(key))
+        #expect(start([key], .init(wasLong: true), hasThread: true) == .here(Slot(key: key)))
+    }
+
+    @Test func `a long script gets the thread once, and not after a guess`() {
+        let move = ScriptPlacement.Step.move(.init(key: key, isLong: true))
+        #expect(steps([key], after: tooLong, tooLong) == [.runOnThread, move])
+        #expect(steps([key], after: tooLong, hasGuessed: true) == [move])
+    }
+
+    @Test func `a failure is final only if no key was guessed`() {
+        let limit = ScriptPlacement.RunEnd.exhausted("ERR b", mayRunLonger: false)
+        #expect(steps([key], after: .failed("ERR a"), limit) == [.fail("ERR a"), .failAtLimit("ERR b")])
+        #expect(steps([key], after: .failed("ERR a"), limit, hasGuessed: true) == [.readAgain, .readAgain])
+    }
+
+    @Test func `the first named key chooses the leader, or else the key that was needed`() {
+        #expect(steps([key], after: .interrupted(.needsLeader(other))) == [.move(.init(key: key, isLong: false))])
+        #expect(steps([], after: .interrupted(.needsLeader(other))) == [.move(.init(key: other, isLong: false))])
+    }
+
+    @Test func `an answer without room waits if the script can be repeated`() {
+        let large = ScriptPlacement.RunEnd.answered(hasRoom: false)
+        #expect(steps([key], after: .answered(hasRoom: true)) == [.commit])
+        #expect(steps([], after: large) == [.waitForRoom(then: .hereWithoutKeys)])
+        #expect(steps([key], after: large) == [.waitForRoom(then: .leader(key))])
+        #expect(steps([key], after: large, isUpgraded: false) == [.commit])
+        #expect(steps([key], after: tooLong, large) == [.runOnThread, .commit])
+    }
+
+    @Test func `a collection moves a script to the leader only once`() {
+        var placement = ScriptPlacement(keys: [key])
+        let moves = [ServiceError(.timeout, ""), .wrongType, .wrongType].map { placement.move(after: $0) }
+        #expect(moves == [nil, .init(key: key, isLong: false), nil])
+    }
+
+    @Test func `changes that exceed a transaction move to the leader`() {
+        var placement = ScriptPlacement(keys: [key])
+        let moves = [0, 1].map { placement.move(forChangedBytes: Limits.valueBytesMax + $0) }
+        #expect(moves == [nil, .init(key: key, isLong: true)])
+    }
+
+    @Test func `a script fails at its thousandth conflict`() {
+        var placement = ScriptPlacement(keys: [key])
+        let last = (1...2_000).first { _ in placement.failureAfterConflict() != nil }
+        #expect(last == 1_000)
+    }
+}
