@@ -56,6 +56,14 @@ private final class HeldHasher: PasswordHashing {
         #expect(try harness.call("EVAL", "while true do end", "0").contains("limit of 2000000 steps"))
     }
 
+    @Test(arguments: ["FUNCTION FLUSH", "FUNCTION FLUSH ASYNC"])
+    func `only administrators may flush functions, even if there are none`(_ line: String) throws {
+        _ = try send("AUTH app appappapp")
+        #expect(try send(line) == "-NOPERM only administrators may change libraries\r\n")
+        _ = try send("AUTH root rootroot")
+        #expect(try send(line) == "+OK\r\n")
+    }
+
     @Test func `a script finds out what its client may do`() throws {
         #expect(try send("AUTH app appappapp") == "+OK\r\n")
         let script =

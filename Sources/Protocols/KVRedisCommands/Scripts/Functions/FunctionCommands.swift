@@ -128,8 +128,7 @@ struct FunctionCommands: CommandHandlers {
         guard arguments.count == 2 || arguments.matches(2, "SYNC") || arguments.matches(2, "ASYNC") else {
             throw .line("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
         }
-        // Test suites send this before they start, so anybody may flush an empty catalog.
-        let refusal = Result { () throws(RESPError) in try permitChange("FLUSH") }
+        try permitChange("FLUSH")
         let isLazy = arguments.count == 3 && arguments.matches(2, "ASYNC")
         let free: @Sendable (FunctionCatalog) -> Void = { [shared] replaced in
             guard isLazy else { return shared.scripts.functionEngine.removeAll() }
@@ -137,10 +136,7 @@ struct FunctionCommands: CommandHandlers {
                 shared.scripts.functionEngine.takeIdleStates() + replaced.libraries.map(\.script)
             }
         }
-        replyAfterChange(cleanUp: free) { known throws(RESPError) in
-            if known.isDamaged || !known.catalog.libraries.isEmpty { try refusal.get() }
-            return FunctionCatalog()
-        }
+        replyAfterChange(cleanUp: free) { _ in FunctionCatalog() }
     }
 
     /// FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE].
