@@ -9,10 +9,9 @@ package import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Serves the Redis protocol on one address: RESP2 and RESP3, pipelined or not.
+/// Accepts Redis connections, and gives each one a `RedisSession`.
 ///
-/// It decodes, calls the service and encodes; it holds no data. A connection stays on the event loop that accepted it. Bounds are in
-/// `RESPSettings`. Any thread may call it.
+/// A connection stays on the event loop that accepted it. The limits are in `RESPSettings`. Thread-safe.
 package final class RESPServer: Sendable {
     /// Adds TLS to a new connection.
     package typealias Securing = @Sendable (any Channel) throws -> Void
@@ -37,7 +36,8 @@ package final class RESPServer: Sendable {
         unexpectedTLS = UnexpectedTLS.Notice(logger, "resp.tls")
     }
 
-    /// A runner for the scripts that any node's listener sends to this node's leaders; it never uses the event loop's thread.
+    /// A runner for the scripts that any node's listener sends to this node's leaders; it never uses the event loop's
+    /// thread.
     package func makeScriptRunner(_ eventLoop: any EventLoop) -> any ProgramRunner {
         shared.makeScriptRunner(eventLoop)
     }
@@ -47,11 +47,10 @@ package final class RESPServer: Sendable {
         shared.makeCommandRunner(eventLoop)
     }
 
-    /// Listens.
+    /// Starts listening; may be called for several addresses.
     ///
-    /// May be called for several addresses.
-    /// - Returns: the address it listens on; the port is the system's choice where `port` is 0.
-    /// - Throws: what the system says where it cannot listen.
+    /// - Returns: the bound address; if `port` is 0, the system chooses the port.
+    /// - Throws: the system's error if the address cannot be bound.
     @discardableResult
     package func start(on group: any EventLoopGroup, host: String, port: Int) async throws -> SocketAddress {
         let bootstrap = ServerBootstrap(group: group)
@@ -71,13 +70,13 @@ package final class RESPServer: Sendable {
         listeners.withLock { $0.append(channel) }
         let limits = ClientTimeouts(shared.settings)
         if let interval = limits.interval {
-            // Ends with the listener's loop.
+            // The task ends when the server or its event loop stops.
             channel.eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [shared] task in
                 if shared.isStopping { task.cancel() } else { limits.enforce(on: shared) }
             }
         }
         if shared.settings.isRedirecting {
-            // Ends with the listener's loop.
+            // The task ends when the server or its event loop stops.
             channel.eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { [shared] task in
                 if shared.isStopping { task.cancel() } else { shared.refreshClusterMap() }
             }
@@ -87,13 +86,13 @@ package final class RESPServer: Sendable {
         return address
     }
 
-    /// Takes no more connections and commands, answers what was taken, and closes; what is not done after the settings'
-    /// deadline is cut off.
+    /// Stops accepting connections and commands, answers the accepted commands, and waits until all connections are
+    /// closed.
     ///
-    /// Returns when all connections are closed.
+    /// Connections that are still open after `stopDeadline` are closed by force.
     package func stop() async {
         for listener in listeners.withLock({ exchange(&$0, with: []) }) {
-            // It may be closed already; there is nothing else to do about a listener.
+            // An error is harmless here, because the listener may already be closed.
             try? await listener.close()
         }
         await shared.stopScripts()
@@ -108,9 +107,7 @@ package final class RESPServer: Sendable {
         }
     }
 
-    /// Puts the protocol on a channel.
-    ///
-    /// On the channel's event loop.
+    /// Serves the Redis protocol on a channel; call it on the channel's event loop.
     package func adopt(_ channel: any Channel) throws {
         try KeepAlive.start(on: channel, after: shared.settings.keepAliveDelay)
         if let secure {
@@ -147,10 +144,9 @@ package final class RESPServer: Sendable {
         session.startLoginTimeout()
     }
 
-    /// How many clients are connected.
     package var connectionCount: Int { shared.clientCount }
 
-    /// Changes how many clients may be connected at once; those that are stay.
+    /// Changes the connection limit; existing connections stay open.
     package func limitConnections(to count: Int) { shared.connectionsMaxChange(count) }
 
     /// Whether `stop` was called.

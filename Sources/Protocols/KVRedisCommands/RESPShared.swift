@@ -40,7 +40,7 @@ final class ClientInfo: Sendable {
     }
 }
 
-/// What all connections of a listener share.
+/// The state that all sessions of one listener share.
 package final class RESPShared: Sendable {
     struct Member: Sendable {
         var info: ClientInfo
@@ -53,24 +53,24 @@ package final class RESPShared: Sendable {
         var loops: [ObjectIdentifier: LoopContext] = [:]
         var isStopping = false
         var whenEmpty: [@Sendable () -> Void] = []
-        /// Where Cluster clients reach each node, as last heard.
+        /// The last known address of each node for Redis Cluster clients.
         var addresses: [NodeID: ClientAddress] = [:]
-        /// The cluster as it was when somebody last looked: on a listener for Cluster clients a second ago at most.
+        /// The latest map; the cluster listener refreshes it every second.
         var map: ClusterMap?
     }
 
     let service: any KeyValueService
-    /// Who finds out whether clients are who they say; nil where nobody is asked.
+    /// Checks passwords; nil if the server has no access control.
     let authenticator: Authenticator?
     package let settings: RESPSettings
     let limits: RequestLimits
     package let logger: Logger
     let table: CommandTable
     let slowLog: SlowLog
-    /// How many clients may be connected at once: CONFIG SET maxclients changes it.
+    /// The connection limit, which CONFIG SET maxclients changes.
     let connectionsMax: Atomic<Int>
     let startedAt: UInt64
-    /// By the command's index in the table; the last is for what is no command.
+    /// Indexed like the command table, with one more entry for unknown commands.
     let operations: [OperationMetrics]
     /// Whether operations are counted.
     let isCounting: Bool
@@ -79,25 +79,24 @@ package final class RESPShared: Sendable {
     let protocolErrors: Counter
     /// Clients that spoke HTTP.
     let foreignProtocols: Counter
-    /// Connections that the system had nothing for.
+    /// Connections that could not be accepted for lack of system resources.
     package let acceptFailures: Counter
     package let outputOverflows: Counter
     let inputOverflows: Counter
-    /// Bytes of commands that did not run yet.
+    /// The budget for buffered commands that have not run yet.
     let heldBytes: ByteBudget
     /// Bytes of replies that wait for clients who do not read.
     package let unreadBytes: ByteBudget
     /// The room for the unanswered commands of all clients; nil without a memory limit.
     let pipelineBytes: ByteBudget?
-    /// Clients that were let go since they took too long, by why.
+    /// Clients that were disconnected by a timeout, by the kind of timeout.
     package let timeouts: [String: Counter]
-    /// By the error's code.
+    /// Failed requests, by error code.
     private let rejects: [ServiceError.Code: Counter]
     private let connectionGauge: Gauge
     private let connectionTotal: Counter
     private let connectionRejects: Counter
     let blocked: BlockedClients
-    /// For INFO.
     let keyCount = KeyCount()
     let errors = ErrorCounts()
     let totalsAtReset = Mutex<[CommandTotal]>([])
@@ -231,7 +230,7 @@ package final class RESPShared: Sendable {
         return info
     }
 
-    /// The client's connection, so that `stop` finds it.
+    /// Registers an open session, and drains it if the listener is already stopping.
     func attach(_ session: RedisSession) {
         let isStopping = state.withLock { state in
             state.members[session.info.id]?.session = session
@@ -240,7 +239,7 @@ package final class RESPShared: Sendable {
         if isStopping { session.loop.eventLoop.execute { session.drain() } }
     }
 
-    /// Forgets a client that is gone.
+    /// Unregisters a client that has disconnected.
     func remove(_ info: ClientInfo) {
         let actions = state.withLock { state -> [@Sendable () -> Void]? in
             guard state.members.removeValue(forKey: info.id) != nil else { return nil }
@@ -253,24 +252,24 @@ package final class RESPShared: Sendable {
         for action in actions { action() }
     }
 
-    /// All clients by id.
+    /// All clients, sorted by id.
     var clients: [ClientInfo] {
         state.withLock { $0.members.values.map(\.info).ordered { $0.id < $1.id } }
     }
 
-    /// Changes how many clients may be connected at once.
+    /// A closure that changes the connection limit.
     package var connectionsMaxChange: @Sendable (Int) -> Void {
         { [self] count in connectionsMax.store(count, ordering: .relaxed) }
     }
 
-    /// All connections by id.
+    /// All open sessions, sorted by id.
     package var sessions: [RedisSession] {
         state.withLock { $0.members.values.compactMap(\.session).ordered { $0.info.id < $1.info.id } }
     }
 
     func session(_ id: UInt64) -> RedisSession? { state.withLock { $0.members[id]?.session } }
 
-    /// Remembers who leads, and where nodes are reached.
+    /// Updates the cluster map and the nodes' addresses.
     @discardableResult
     func note(_ status: NodeStatus) -> ClusterMap {
         let map = ClusterMap(status)
@@ -284,7 +283,7 @@ package final class RESPShared: Sendable {
     /// Where Cluster clients reach a node.
     func address(of node: NodeID) -> ClientAddress? { state.withLock { $0.addresses[node] } }
 
-    /// The cluster as Cluster clients see it, about now; nil on the other listener, where every node takes everything, and at the start.
+    /// The latest map; nil on the plain listener, and before the first refresh.
     var clusterMap: ClusterMap? { settings.isRedirecting ? state.withLock { $0.map } : nil }
 
     /// Finds the current map; the cluster listener waits up to 200 ms if some slots have no leader.
@@ -299,9 +298,9 @@ package final class RESPShared: Sendable {
         }
     }
 
-    /// Finds the slots that KEYS, SCAN and their like answer for: nil for all.
+    /// Finds the slots that commands such as KEYS and SCAN cover; nil means all slots.
     ///
-    /// Clients of Redis Cluster ask every master and add the answers up, so each answers for the slots that it leads.
+    /// Redis Cluster clients combine the answers of all masters, so each master covers only the slots that it leads.
     func findScope(_ answer: @escaping @Sendable (SlotSet?) -> Void) {
         guard settings.isRedirecting else { return answer(nil) }
         service.status { [self] status in answer(note(status).ownSlots) }
@@ -309,24 +308,23 @@ package final class RESPShared: Sendable {
 
     package var clientCount: Int { state.withLock { $0.members.count } }
 
-    /// Whether there is a user of this name; who has not said who it is counts as `default`.
+    /// Whether a user exists; `default` always does, because unauthenticated clients have that name.
     func isUser(_ name: String) -> Bool { name == "default" || authenticator?.control.user(name) != nil }
 
-    /// How many clients were turned away.
+    /// The number of refused connections.
     var rejectedTotal: UInt64 { connectionRejects.value }
 
-    /// How many values were asked for with this outcome.
+    /// The number of GET, GETDEL and GETEX calls with this outcome.
     func reads(_ outcome: OperationOutcome) -> UInt64 {
         zip(table.commands, operations).reduce(0) { sum, row in
             ["get", "getdel", "getex"].contains(row.0.name) ? sum + row.1.total(outcome) : sum
         }
     }
 
-    /// How many clients there were since the start.
+    /// The number of connections accepted since the start.
     var clientTotal: UInt64 { connectionTotal.value }
 
-    /// Admits nobody from now on.
-    /// - Returns: the connections that are open.
+    /// Stops admitting clients, and returns the open sessions.
     package func beginStop(whenEmpty: @escaping @Sendable () -> Void) -> [RedisSession] {
         let (sessions, isEmpty) = state.withLock { state in
             state.isStopping = true

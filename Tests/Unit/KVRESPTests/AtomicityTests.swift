@@ -27,7 +27,10 @@ import Testing
         ("SET a 1; GETSET b 1", true), ("SET a 1; LPOP b", true), ("SET a 1; APPEND b x; APPEND b y", true),
         ("SET a 1; SADD b x; SADD {b}2 x", true), ("SET a 1; COPY b {b}2", true),
     ])
-    func `take the lane only if one part of an EXEC could fail alone`(lines: String, needsExecutor: Bool) throws {
+    func `use the leader executor only if one part of an EXEC could fail alone`(
+        lines: String,
+        needsExecutor: Bool
+    ) throws {
         #expect(try send("MULTI; \(lines); EXEC").last?.hasPrefix("*") == true)
         #expect((harness.service.lastItems.map(\.operation) == [.across]) == needsExecutor)
         #expect(harness.service.lastItems.allSatisfy { $0.featureLevel < FeatureLevel.applications })

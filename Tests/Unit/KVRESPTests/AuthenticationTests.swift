@@ -228,7 +228,7 @@ private final class HeldHasher: PasswordHashing {
         #expect(try send("KV.SESSION OPEN").hasPrefix("-NOPERM"))
     }
 
-    @Test func `what was sent before RESET is still the user's`() throws {
+    @Test func `commands sent before RESET still run as the user`() throws {
         _ = try send("AUTH app appappapp")
         let burst =
             encode(line: "SET app1 v") + encode(line: "GET app1") + encode(line: "RESET") + encode(line: "GET app1")
@@ -242,7 +242,7 @@ private final class HeldHasher: PasswordHashing {
         #expect(try send("GET app1").hasPrefix("-NOAUTH"))
     }
 
-    @Test func `a stranger may not fill memory with a command that does not end`() throws {
+    @Test func `an unauthenticated client may not fill memory with a command that does not end`() throws {
         let begin = Array("*2\r\n$3\r\nGET\r\n$1000000\r\n".utf8)
         _ = try harness.send(begin)
         _ = try harness.send(Array(repeating: 0x61, count: 40 * 1024))
@@ -251,7 +251,7 @@ private final class HeldHasher: PasswordHashing {
         #expect(!harness.channel.isActive)
     }
 
-    @Test func `a stranger who says nothing is let go after ten seconds`() throws {
+    @Test func `a silent unauthenticated client is disconnected after ten seconds`() throws {
         harness.channel.embeddedEventLoop.advanceTime(by: .seconds(11))
         #expect(!harness.channel.isActive)
     }

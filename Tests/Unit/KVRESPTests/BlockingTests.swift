@@ -1,8 +1,9 @@
 import Testing
 
-// The fake service never waits, so these tests cover arguments and replies. The waiting is tested in KVNodeTests and end to end.
+// The fake service never waits, so these tests cover arguments and replies. The waiting is tested in KVNodeTests and
+// end to end.
 
-@Suite struct `blocking commands at the edge` {
+@Suite struct `blocking commands in the protocol server` {
     private func run(_ lines: [String], isRedirecting: Bool = false) throws -> String {
         let harness = try RESPHarness { $0.isRedirecting = isRedirecting }
         for line in ["RPUSH list x y", "ZADD zset 1.5 m", "SET text t"] { _ = try harness.send(encode(line: line)) }

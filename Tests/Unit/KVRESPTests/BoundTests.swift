@@ -4,13 +4,13 @@ import Testing
 
 @testable import KVRedisCommands
 
-/// Commands of few bytes that ask for much: each is bounded by what it takes, and not by what it says.
+/// Short commands that ask for much work or memory are limited by their cost, not by their length.
 @Suite struct BoundTests {
     /// Replies of more than these bytes are refused.
     private static let bytesMax = SessionLimits.transactionReplyBytesMax
 
     @Test(arguments: [
-        // One string many times over, one table many times over within itself, and the same as a map and a set of RESP3.
+        // A repeated string, a table that is nested many times, and the same nesting as a RESP3 map and set.
         "local s = string.rep('x', 1000000) local t = {} for i = 1, 5000 do t[i] = s end return t",
         "local t = {('x'):rep(1000)} for i = 1, 30 do t = {t, t, t, t} end return t",
         "local t = {('x'):rep(1000)} for i = 1, 30 do t = {map = {a = t, b = t, c = t}} end return t",

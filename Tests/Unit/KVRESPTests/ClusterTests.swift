@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVRedisCommands
 
-/// What clients of Redis Cluster are told where several nodes lead.
+/// The replies to Redis Cluster clients if several nodes are leaders.
 @Suite struct `several masters` {
     /// Node 1 leads the first third of the slots, node 2 the second, and node 1 the last; node 3 leads nothing.
     private func harness() throws -> RESPHarness {
@@ -14,7 +14,7 @@ import Testing
         return harness
     }
 
-    /// As `harness`, with so many keys; returns those of the slots that node 1 leads.
+    /// Writes `count` keys, and returns the keys in the slots that node 1 leads.
     private func fill(_ harness: RESPHarness, _ count: Int) throws -> Set<String> {
         let keys = (0..<count).map { "key:\($0)" }
         for key in keys { _ = try harness.call("SET", key, "v") }
@@ -150,7 +150,7 @@ import Testing
         var counting = KeyCounting()
         #expect(counting.ask(moment(1), now: 0) == .present)
         #expect(counting.present == moment(1))
-        // Who comes with something newer meanwhile has to wait for the next.
+        // A caller with a newer moment must wait for the next count.
         #expect(counting.ask(moment(1), now: 1) == .present)
         #expect(counting.ask(moment(2), now: 2) == .next)
         counting.end(KeyCensus(total: 10), now: 3)
@@ -171,7 +171,7 @@ import Testing
         #expect(counting.ask(moment(2), now: 101_000_000_000) == .known(KeyCensus(total: 10)))
         #expect(counting.present == moment(2))
         #expect(counting.ask(moment(3), now: 101_000_000_001) == .known(KeyCensus(total: 10)))
-        // Where it fails the last one stays.
+        // After a failure, the previous count is kept.
         counting.end(nil, now: 101_500_000_000)
         #expect(counting.last?.count.total == 10)
     }

@@ -407,7 +407,7 @@ import Testing
         #expect(try harness.call("INFO", "keyspace").contains("db0:keys=3,expires=0"))
     }
 
-    @Test func `INFO tells what the process takes, and nothing where that is not known`() throws {
+    @Test func `INFO shows the usage of the process only if it is known`() throws {
         let harness = try RESPHarness {
             $0.processUsage = {
                 ProcessUsage(

@@ -60,14 +60,14 @@ private let expected: Set<String> = [
         #expect(known != nil)
         let isDifferent = row.says.hasPrefix("differs: ")
         #expect(isDifferent || row.says.hasPrefix("supported"))
-        // After QUIT nobody is there to be asked for more.
+        // QUIT closes the connection, so no further command can follow.
         if row.command == "QUIT" {
             #expect(try harness.call("QUIT") == "+OK\r\n")
             return
         }
         for step in try #require(RedisExamples().blocks[row.command]) {
             let answer = try harness.send(encode(step.words))
-            // Pages and listings have no order that Redis promises; here they have, and the examples are of one key.
+            // Redis promises no order for listings, but the examples list only one key.
             #expect(RedisExamples.notation(answer) == step.answer, "\(step.words)")
         }
         #expect((Self.differences[row.command] != nil) == isDifferent)
@@ -78,7 +78,7 @@ private let expected: Set<String> = [
         }
     }
 
-    /// What has no row: transactions and what tools ask.
+    /// Commands without a row in the page: transactions, and the commands that tools send.
     @Test(arguments: [
         "CLUSTER", "COMMAND", "CONFIG", "FLUSHALL", "MEMORY", "MULTI", "SLOWLOG", "HASH", "LIST", "SETS", "ZSET",
         "BITS",
@@ -113,7 +113,7 @@ private let expected: Set<String> = [
         }
     }
 
-    /// How the rows that say *differs* differ: commands, and how the last answer begins.
+    /// For each row marked *differs*: commands that show the difference, and the start of the last answer.
     static let differences: [String: [(words: String, answer: String)]] = [
         "CLIENT": [("CLIENT LIST TYPE master", "$0"), ("CLIENT TRACKING ON REDIRECT 99", "-ERR ")],
         "INCRBYFLOAT": [

@@ -19,7 +19,7 @@ import Testing
         #expect(harness.registry.counter(.rejectedTotal, "resp", "protocol_error").value == 0)
     }
 
-    @Test func `what waits for an answer gets none, and what was queued is not done`() throws {
+    @Test func `pending commands get no reply, and queued commands do not run`() throws {
         let harness = try RESPHarness()
         harness.service.hold()
         _ = try harness.send("SET a 1\r\n")

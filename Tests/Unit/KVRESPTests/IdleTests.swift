@@ -13,14 +13,14 @@ import Testing
         return ClientTimeouts(settings)
     }()
 
-    /// So many seconds after now, as the connection's clock counts.
+    /// The uptime in nanoseconds, `seconds` from now.
     private func later(_ seconds: UInt64) -> UInt64 { NIODeadline.now().uptimeNanoseconds + seconds * 1_000_000_000 }
 
     private func connection(of harness: RESPHarness) throws -> RESPConnection {
         try harness.channel.pipeline.syncOperations.handler(type: RESPConnection.self)
     }
 
-    @Test func `a client that says nothing is let go after its time, and not before`() throws {
+    @Test func `an idle client is disconnected at its timeout, and not before`() throws {
         let harness = try RESPHarness()
         let connection = try connection(of: harness)
         #expect(connection.exceededTimeout(limits, now: later(90)) == nil)
@@ -61,7 +61,7 @@ import Testing
         #expect(connection.exceededTimeout(limits, now: later(50)) == nil)
     }
 
-    @Test func `nothing is looked for where nothing is limited`() {
+    @Test func `no checks are scheduled without timeouts`() {
         var settings = RESPSettings(node: .init(1), softwareVersion: "") { 0 }
         (settings.idleTimeout, settings.commandTimeout, settings.writeTimeout) = (.zero, .zero, .zero)
         #expect(ClientTimeouts(settings).interval == nil)

@@ -78,7 +78,7 @@ import Testing
         #expect(try harness.received() == "$1\r\nv\r\n+OK\r\n")
     }
 
-    /// What overtakes what is the service's choice: one that waits is not even submitted.
+    /// The service may reorder requests, so a command that must wait is not submitted at all.
     @Test(arguments: [
         (["SET k v", "GET k"], 2), (["SET {k}a v", "GET k"], 1), (["SET k v", "GET other"], 2),
         (["MSET a 1 b 2", "MGET x b"], 2),
@@ -189,7 +189,7 @@ import Testing
         )
     }
 
-    @Test func `what clients leave of commands that are not complete is bounded for all of them together`() throws {
+    @Test func `the incomplete commands of all clients share one limit`() throws {
         let harness = try RESPHarness { $0.inputBytesTotalMax = 100_000 }
         let part = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$70000\r\n" + String(repeating: "x", count: 60_000)
         #expect(try harness.send(part) == "")
@@ -200,7 +200,7 @@ import Testing
         #expect(
             harness.registry.exposition().contains("kv_rejected_total{transport=\"resp\",reason=\"input_bound\"} 1")
         )
-        // The first goes on, and what it sent counts no more.
+        // The first client completes its command, which releases its share of the budget.
         #expect(try harness.send(String(repeating: "x", count: 10_000) + "\r\n") == "+OK\r\n")
         #expect(try harness.send(part) == "")
     }

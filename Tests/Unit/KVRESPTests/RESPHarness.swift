@@ -47,10 +47,10 @@ final class RESPHarness {
         return channel
     }
 
-    /// Another client.
+    /// Connects another client.
     func connect() throws -> EmbeddedChannel { try Self.connect(to: server) }
 
-    /// Sends bytes as one read and returns what came back by the end of the turn; the first client's, or another's.
+    /// Sends bytes as one read, by default from the first client, and returns the output of that turn.
     func send(_ bytes: [UInt8], on other: EmbeddedChannel? = nil) throws -> String {
         try (other ?? channel).writeInbound(ByteBuffer(bytes: bytes))
         return try received(on: other)
@@ -61,7 +61,7 @@ final class RESPHarness {
     /// Sends a command as an array of bulk strings.
     func call(_ arguments: String...) throws -> String { try send(encode(arguments)) }
 
-    /// What came back until now.
+    /// Takes the output so far.
     func received(on other: EmbeddedChannel? = nil) throws -> String {
         let channel = other ?? channel
         channel.embeddedEventLoop.run()

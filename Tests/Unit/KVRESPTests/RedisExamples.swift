@@ -1,7 +1,7 @@
 import Foundation
 import KVTestSupport
 
-/// What Redis answered to commands, by the command that they are about: Tests/Fixtures/redis-examples.txt.
+/// Recorded replies of Redis, grouped by command, from Tests/Fixtures/redis-examples.txt.
 struct RedisExamples {
     struct Step {
         var words: [String]
@@ -28,7 +28,7 @@ struct RedisExamples {
         self.blocks = blocks
     }
 
-    /// The words of a line as a shell has them; single quotes only.
+    /// Splits a line into words like a shell, with single quotes only.
     private static func words(_ line: Substring) -> [String] {
         var words: [String] = []
         var word: String?

@@ -19,10 +19,10 @@ struct ScriptPaceTests {
             let log = Log()
             for number in 0..<8 {
                 pace.run {
-                    // Longer than the stretch of any others.
+                    // Longer than scripts may run without a pause.
                     Self.spin(2_000_000)
                     log.events.append("script")
-                    // What arrives while it runs.
+                    // A task that arrives while the script runs.
                     loop.execute { log.events.append("other") }
                     if number == 7 { loop.execute { events.succeed(log.events) } }
                 }

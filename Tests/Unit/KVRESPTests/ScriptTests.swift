@@ -23,7 +23,7 @@ private func isLong(_ harness: RESPHarness, _ script: String) throws -> Bool {
     return try connection.session.shared.scripts.compile(Array(script.utf8)).isLong.load(ordering: .relaxed)
 }
 
-/// Takes replies that nobody asks for.
+/// Discards replies.
 private final class Nobody: ReplySink {
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {}
 }
@@ -45,7 +45,7 @@ private final class Nobody: ReplySink {
         ("#!lua flags=no-writes\nreturn 1", ":1\r\n"),
         ("#!js\nreturn 1", "-ERR Unexpected engine in script shebang: js\r\n"),
         ("return #KEYS + #ARGV", ":0\r\n"), ("return redis.replicate_commands()", ":1\r\n"),
-    ]) func `what a script gives back becomes a reply`(_ script: String, _ answer: String) throws {
+    ]) func `the return value of a script becomes a reply`(_ script: String, _ answer: String) throws {
         #expect(try eval(RESPHarness(), script) == answer)
     }
 
@@ -188,7 +188,7 @@ private final class Nobody: ReplySink {
         let script =
             "local n = math.random(3) redis.call('GET', KEYS[1] .. n) return redis.call('SET', KEYS[1] .. n, n, 'GET')"
         for _ in 0..<20 { #expect(try eval(harness, script, ["{k}"]).hasPrefix("$1\r\n")) }
-        // Each reads its key, takes the other for absent, finds that it is not, and reads it.
+        // Each script reads its key, wrongly assumes that the other key is absent, and then reads both.
         #expect(harness.service.counts.requests <= 3 + 20 * 6)
     }
 
@@ -207,7 +207,7 @@ private final class Nobody: ReplySink {
         let harness = try RESPHarness { $0.connectionsMax = 50_000 }
         harness.service.hold()
         #expect(try eval(harness, "return redis.call('SET', KEYS[1], 'v')", ["a"]) == "")
-        // Each one's end brings the next one's turn.
+        // Each script starts the next one as it ends.
         let others = try (0..<5_000).map { _ in
             let channel = EmbeddedChannel(loop: harness.channel.embeddedEventLoop)
             try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
@@ -224,7 +224,7 @@ private final class Nobody: ReplySink {
         }
     }
 
-    @Test func `a script begins again where a key changed under it`() throws {
+    @Test func `a script runs again if a key changed under it`() throws {
         let harness = try RESPHarness()
         _ = try harness.call("SET", "n", "1")
         harness.service.hold()
@@ -239,7 +239,7 @@ private final class Nobody: ReplySink {
         #expect(harness.service.value("n") == Array("50".utf8))
     }
 
-    @Test func `what comes behind a script in one burst waits for it`() throws {
+    @Test func `commands after a script in one burst wait for it`() throws {
         let harness = try RESPHarness()
         let script = "redis.call('SET', KEYS[1], 'by script') return 1"
         let burst =
@@ -280,7 +280,7 @@ private final class Nobody: ReplySink {
         // A read, and a transaction.
         #expect(harness.service.counts.requests == 2)
         #expect(try eval(harness, script, ["{k}"]) == "$1\r\n2\r\n")
-        // An error that comes of what was taken for absent is none.
+        // An error caused by wrongly assuming a key to be absent does not reach the client.
         #expect(try eval(harness, "return #redis.call('GET', '{k}' .. 7)", ["{k}"]) == ":1\r\n")
         let wrong = try eval(harness, "return #redis.call('GET', '{k}x')", ["{k}"])
         #expect(wrong.hasPrefix("-ERR user_script:1: attempt to get length of"))

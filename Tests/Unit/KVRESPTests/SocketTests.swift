@@ -41,7 +41,7 @@ import Testing
             service.hold()
             let commands = (0..<500).flatMap { encode(["SET", "k\($0)", "v"]) } + encode(line: "PING")
             client.send(commands)
-            // Reads wait for what was held only once all of it has arrived.
+            // Wait until the service holds all 500 requests.
             while service.heldCount < 500 { await Task.yield() }
             service.release(reversed: true)
             let answer = String(repeating: "+OK\r\n", count: 500) + "+PONG\r\n"
@@ -51,7 +51,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `a client that ends at once still gets replies larger than its socket`(quits: Bool) async throws {
+    func `a client that ends immediately still gets replies larger than its socket`(quits: Bool) async throws {
         try await withClient { _, _, client in
             let value = String(repeating: "v", count: 4_000_000)
             client.send(encode(["SET", "k", value]))
@@ -90,7 +90,7 @@ import Testing
         }
     }
 
-    @Test func `a value over the limit that is sent at once is answered with the reason, not with a reset`()
+    @Test func `a value over the limit that is sent whole is answered with the reason, not with a reset`()
         async throws
     {
         try await withClient { service, _, client in
@@ -106,7 +106,7 @@ import Testing
         }
     }
 
-    @Test func `who goes on sending after the error is cut off`() async throws {
+    @Test func `a client that keeps sending after the error is disconnected`() async throws {
         let isShort: (inout RESPSettings) -> Void = { $0.lingerBytesMax = 100 }
         try await withClient(keepsHalf: true, change: isShort) { _, server, client in
             client.send(Array("*x\r\n".utf8))
@@ -129,7 +129,7 @@ private final class Client: ChannelInboundHandler, @unchecked Sendable {
 
     init(_ channel: any Channel) { self.channel = channel }
 
-    /// A client that ends when the server does, or goes on alone.
+    /// Connects a client, which may keep its side open after the server has closed.
     static func connect(
         to address: SocketAddress,
         on group: any EventLoopGroup,
@@ -163,7 +163,7 @@ private final class Client: ChannelInboundHandler, @unchecked Sendable {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { self.error = error }
 
-    /// What went wrong until the connection ended.
+    /// Waits for the connection to end, and returns its error, if any.
     func failure() async throws -> String? {
         try await channel.closeFuture.get()
         return try await channel.eventLoop.submit { [self] in error.map { "\($0)" } }.get()

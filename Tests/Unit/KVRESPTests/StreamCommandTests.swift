@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVRedisCommands
 
-/// The parts of stream commands that the edge decides: shapes of replies, error prefixes and subcommands.
+/// The protocol server's part in stream commands: shapes of replies, error prefixes and subcommands.
 struct StreamCommandTests {
     private static let entries = "*1\r\n*2\r\n$3\r\n1-0\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n"
 

@@ -144,7 +144,7 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         (["UNWATCH", "SET {k}a 2"], "*1\r\n+OK\r\n"), (["SET {k}absent 1"], "*-1\r\n"),
         (["DEL {k}a", "SET {k}a 1"], "*-1\r\n"),
     ])
-    func `EXEC after WATCH is done only where no watched key changed`(between: [String], answer: String) throws {
+    func `EXEC after WATCH is done only if no watched key changed`(between: [String], answer: String) throws {
         let harness = try RESPHarness()
         _ = try last(harness, "SET {k}a 1", "WATCH {k}a {k}absent")
         for line in between { _ = try last(harness, line) }
@@ -246,7 +246,7 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
 }
 
 @Suite struct RedirectTests {
-    @Test func `a node that does not lead sends the client where the leader is`() throws {
+    @Test func `a node that does not lead redirects the client to the leader`() throws {
         let harness = try RESPHarness { $0.isRedirecting = true }
         #expect(try last(harness, "SET foo 1") == "+OK\r\n")
         harness.service.follow(NodeID(2))

@@ -7,7 +7,7 @@ final class BlockedClients: Sendable {
         var clientCount = 0
         /// The number of waiting clients for each key, by the key's hash.
         var keys: [Int: Int] = [:]
-        /// The same for XREADGROUP, which also ends when its key is deleted.
+        /// The number of clients in XREADGROUP for each key; their wait also ends when the key is deleted.
         var groupKeys: [Int: Int] = [:]
     }
 
@@ -16,7 +16,7 @@ final class BlockedClients: Sendable {
 
     init(_ registry: MetricRegistry) { gauge = registry.gauge(.blockedClients) }
 
-    /// Notes that a client has begun or ceased to wait.
+    /// Records that a client has started or stopped waiting.
     func note(isBlocked: Bool, keyHashes: [Int], isGroupRead: Bool) {
         let change = isBlocked ? 1 : -1
         func count(_ hash: Int, in keys: inout [Int: Int]) {

@@ -86,7 +86,7 @@ struct Blocking: CommandHandlers {
         }
     }
 
-    /// Shows in CLIENT LIST, INFO and the metrics that the client has begun or ceased to wait.
+    /// Shows in CLIENT LIST, INFO and the metrics whether the client is blocked.
     func noteBlocked(_ isBlocked: Bool, keyHashes: [Int] = [], isGroupRead: Bool = false) {
         if isBlocked { session.statistics.excuseLastCommand() }
         info.names.withLock { $0.isBlocked = isBlocked }
@@ -121,14 +121,16 @@ struct Blocking: CommandHandlers {
         }
     }
 
-    /// Answers a wait with an error; a node that is cut off also closes, or the client would try again here.
+    /// Answers a blocked command with an error.
+    ///
+    /// If the node is cut off, the connection also closes, so that the client retries at another node.
     func failWait(_ sequence: UInt64, _ error: ServiceError) {
         shared.reject(error)
         fail(sequence, error)
         if error.isRetryable || error.code == .unknownOutcome { session.subscriber.closeIfCutOff() }
     }
 
-    /// Ends the wait, with an error or else as if its time were up; returns whether the client was blocked.
+    /// Ends the wait with `errorLine`, or like a timeout if that is nil; returns whether the client was blocked.
     @discardableResult
     func interrupt(_ errorLine: String?) -> Bool {
         guard isBlocked else { return false }
@@ -138,7 +140,7 @@ struct Blocking: CommandHandlers {
         return true
     }
 
-    /// Adds a command on collections to a batch, as a request for the lane if its keys are in several slots.
+    /// Adds a command on collections to a batch; with `spans`, the leader executor runs it across slots.
     func addRequest(
         _ command: CollectionCommand,
         _ words: [[UInt8]],
@@ -150,7 +152,7 @@ struct Blocking: CommandHandlers {
         if spans { batch.makeLastSpanSlots() }
     }
 
-    /// The keys at these positions, checked for their number, their length and their slots.
+    /// Validates the keys at these positions, and returns them and whether they span several slots.
     func blockingKeys(
         _ arguments: Arguments,
         _ indices: some Collection<Int>

@@ -2,7 +2,7 @@ import KVAccess
 import KVRequests
 import KVService
 
-/// A read of several streams, taken apart.
+/// The parsed arguments of XREAD or XREADGROUP.
 private struct StreamRead: Sendable {
     let command: CollectionCommand
     /// The arguments up to and including STREAMS.
@@ -111,10 +111,10 @@ struct StreamReads: CommandHandlers {
 
     // MARK: Idle consumers
 
-    // An XREADGROUP that finds no entry changes no row, and the effect of a logged command must stay the same in all versions.
-    // An XCLAIM of an impossible id therefore follows it, which changes only the time at which the consumer was last seen.
+    // An XREADGROUP that finds no entry changes no row, and a logged command must have the same effect in all versions.
+    // To update the consumer's last-seen time, it is followed by an XCLAIM of an impossible id.
 
-    /// Names no reply slot, so the replies are dropped.
+    /// A tag that matches no reply slot, so the replies are dropped.
     private static let unansweredTag = UInt64.max
 
     /// Adds the requests that reset a consumer's idle time; none unless XREADGROUP asks only for new entries.

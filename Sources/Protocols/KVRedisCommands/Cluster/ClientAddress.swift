@@ -1,9 +1,9 @@
-/// Where clients reach a node, as it announced it: `host:port`, IPv6 addresses in brackets.
+/// The address that a node announces for clients: `host:port`, with IPv6 addresses in brackets.
 struct ClientAddress: Sendable, Equatable, CustomStringConvertible {
     let host: String
     let port: Int
 
-    /// Reads what a node announced; nil where it has no port.
+    /// Parses an announced address; returns nil if it has no port.
     init?(_ announced: String) {
         guard let colon = announced.lastIndex(of: ":"), let port = Int(announced[announced.index(after: colon)...])
         else { return nil }
@@ -12,6 +12,6 @@ struct ClientAddress: Sendable, Equatable, CustomStringConvertible {
         (self.host, self.port) = (String(host), port)
     }
 
-    /// As Redis writes it for its clients, which cut at the last colon: an IPv6 address has no brackets (`::1:6379`).
+    /// The address in Redis's format: IPv6 has no brackets (`::1:6379`), because clients split at the last colon.
     var description: String { "\(host):\(port)" }
 }

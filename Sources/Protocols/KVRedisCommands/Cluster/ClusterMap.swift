@@ -3,11 +3,11 @@ import KVBase
 import KVRequests
 import KVService
 
-/// The cluster as clients of Redis Cluster know one: masters, which have slots, and each master's replicas.
+/// The cluster as Redis Cluster clients see it: masters that own slots, and the replicas of each master.
 ///
-/// A master is a node that leads a group. In Redis a node is either master or replica, and clients take what they were told last: so a
-/// node that leads anything is nobody's replica, and any other node is the replica of one master whose data it holds. A node that
-/// holds no master's data is a master without slots, like a new node in Redis.
+/// In Redis, a node is either a master or a replica. Here, a node that leads any group is a master. Any other node is
+/// the replica of one master whose data it holds. A node that holds no master's data is a master without slots, like a
+/// new node in Redis.
 struct ClusterMap: Sendable {
     struct Node: Sendable {
         var id: NodeID
@@ -17,7 +17,7 @@ struct ClusterMap: Sendable {
 
     struct Master: Sendable {
         var node: Node
-        /// Its slots, ascending; neighbours are one range.
+        /// The master's slots in ascending order, with adjacent ranges merged.
         var ranges: [ClosedRange<Int>] = []
         var replicas: [Node] = []
         /// The groups that own its slots.
@@ -28,7 +28,7 @@ struct ClusterMap: Sendable {
     let ownID: NodeID
     /// All nodes whose address is known, this one first.
     let nodes: [Node]
-    /// By their first slots; those without slots come last.
+    /// Sorted by first slot; masters without slots come last.
     private(set) var masters: [Master] = []
     private let locations: [GroupID: NodeStatus.GroupLocation]
 
@@ -67,10 +67,10 @@ struct ClusterMap: Sendable {
         locations[group]?.nodes.contains(node.description) ?? true
     }
 
-    /// Gives each node that leads nothing to a master whose data it holds.
+    /// Assigns each node that leads no group to a master whose data it holds.
     ///
-    /// It prefers the master of which it lacks the fewest groups, and then the one with the fewest replicas. The nodes take
-    /// turns by id, so that every node computes the same result.
+    /// The best master has the fewest groups that the node lacks, and then the fewest replicas. Nodes are assigned in
+    /// order of id, so that every node computes the same result.
     private mutating func assignReplicas() {
         for node in nodes.ordered(by: { $0.id < $1.id }) where !masters.contains(where: { $0.node.id == node.id }) {
             let choices = masters.enumerated().compactMap { index, master in
@@ -95,7 +95,7 @@ struct ClusterMap: Sendable {
     /// How many slots have a known leader.
     var ledSlotCount: Int { masters.flatMap(\.ranges).reduce(0) { $0 + $1.count } }
 
-    /// Where Cluster clients reach a node: its listener for them, or the other one.
+    /// The address of a node's cluster listener, or else of its plain Redis listener.
     static func address(_ addresses: [String: String]) -> ClientAddress? {
         (addresses["resp_redirect"] ?? addresses["resp"]).flatMap { ClientAddress($0) }
     }
@@ -103,15 +103,15 @@ struct ClusterMap: Sendable {
     /// The node that was asked, as a master; nil if it is a replica.
     var own: Master? { masters.first { $0.node.id == ownID } }
 
-    /// The slots that the node that was asked leads.
+    /// The slots that this node leads.
     var ownSlots: SlotSet { SlotSet(own?.ranges ?? []) }
 
-    /// Whose replica a node is; nil for a master, and where no master is known.
+    /// The master of a replica; nil if the node is a master itself, or if no master is known.
     func master(of node: NodeID) -> Node? {
         masters.first { master in master.replicas.contains { $0.id == node } }?.node
     }
 
-    /// Forty hexadecimal digits, as Redis's: 24 of the cluster, 16 of the node.
+    /// A Redis node id of 40 hexadecimal digits: 24 from the cluster id, and 16 from the node id.
     func id(of node: NodeID) -> String {
         let cluster = status.cluster.filter(\.isHexDigit).lowercased()
         let padded = String(cluster.prefix(24)) + String(repeating: "0", count: max(0, 24 - cluster.count))
@@ -148,7 +148,7 @@ struct ClusterMap: Sendable {
         }.joined()
     }
 
-    /// INFO replication, but for the groups.
+    /// The section `replication` of INFO, without the lines for groups.
     var replication: [(String, String)] {
         if let own {
             let replicas = own.replicas.filter(\.isConnected)

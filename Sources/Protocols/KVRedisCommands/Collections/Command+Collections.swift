@@ -1,10 +1,10 @@
 import KVBase
 import KVRequests
 
-// Commands on collections have no handlers of their own here. Their arguments go to `KVCollections` as they came.
+// Commands on collections share one handler, which passes their arguments unchanged to `KVCollections`.
 
 extension Command {
-    /// The entry of a command that `KVCollections` runs; `shape` says how its moments are shown.
+    /// The entry of a command that `KVCollections` runs; `shape` says how expiry times appear in its reply.
     init(_ command: CollectionCommand, named name: String? = nil, shape: ReplyShape = .result, _ summary: String? = nil)
     {
         let summary = summary ?? command.row.summary ?? ""
@@ -80,7 +80,7 @@ struct CollectionCommands: CommandHandlers {
         let indices = command.keyIndices(count: arguments.count - 1) { arguments[$0 + 1] }
         let slots = try indices.map { index throws(RESPError) in Slot(key: try key(arguments, index + 1)) }
         guard slots.contains(where: { $0 != slots[0] }) else {
-            // On the cluster listener, the engine refuses such a pattern with its reason.
+            // On the cluster listener, the engine itself refuses a SORT pattern that reaches into other slots.
             guard let slot = slots.first, !shared.settings.isRedirecting else { return false }
             return command.hasPattern(outside: slot, count: arguments.count - 1) { arguments[$0 + 1] }
         }

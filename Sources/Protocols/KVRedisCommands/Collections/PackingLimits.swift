@@ -2,9 +2,9 @@ import KVBase
 import KVRequests
 import Synchronization
 
-/// Redis's settings for compact encodings, which decide when a collection leaves its key's row.
+/// Redis's settings for compact encodings, which limit how large a collection can be and still fit in one row.
 ///
-/// The limit travels with each request, so replicas agree even if their nodes' settings differ.
+/// Each request carries the limit, so replicas agree even if their nodes' settings differ.
 final class PackingLimits: Sendable {
     /// The settings that count elements, in the order of `ValueType`.
     private static let effective = [
@@ -20,7 +20,7 @@ final class PackingLimits: Sendable {
     ]
 
     private let settings = Mutex(defaults)
-    /// One byte for each of `effective`.
+    /// The values of the settings in `effective`, packed as one byte each.
     private let limits = Atomic<UInt64>(packed(defaults))
 
     /// Older clients say `ziplist` for `listpack`.
@@ -47,7 +47,7 @@ final class PackingLimits: Sendable {
 
     private static func packed(_ settings: [String: Int64]) -> UInt64 {
         effective.reversed().reduce(0) { packed, name in
-            // A negative size of lists means bytes.
+            // A negative list size is a limit in bytes in Redis; here it becomes the largest element count.
             packed << 8 | min(UInt64(bitPattern: settings[name] ?? -1), UInt64(CollectionLimits.packedElementsMax))
         }
     }

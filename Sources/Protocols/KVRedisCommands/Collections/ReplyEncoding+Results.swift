@@ -39,7 +39,7 @@ extension ByteBuffer {
         case .table(let count): if isRESP3 { writeMapHead(count, isRESP3: true) } else { writeArrayHead(count) }
         case .row: if !isRESP3 { writeArrayHead(2) }
         case .pairs(let count): writeArrayHead(isRESP3 ? count : 2 * count)
-        // Redis rounds the seconds of fields up.
+        // Redis rounds a hash field's expiry up to whole seconds.
         case .moment(let milliseconds): writeNumber(shape.show(milliseconds, now: now, halfway: 1))
         }
     }

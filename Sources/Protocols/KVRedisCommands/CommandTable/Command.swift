@@ -9,7 +9,7 @@ struct Command: Sendable {
         static let loading = Flags(rawValue: 1 << 4)
         /// Waits for all earlier writes of the connection, including those of the same burst.
         static let waitsForWrites = Flags(rawValue: 1 << 5)
-        /// Runs immediately after MULTI instead of being queued.
+        /// Inside MULTI, runs immediately instead of being queued.
         static let transaction = Flags(rawValue: 1 << 6)
         /// Waits until the versions that WATCH asked for are known.
         static let waitsForWatch = Flags(rawValue: 1 << 7)
@@ -19,7 +19,7 @@ struct Command: Sendable {
         static let open = Flags(rawValue: 1 << 9)
         /// Has subcommands; set by the initializer.
         static let container = Flags(rawValue: 1 << 10)
-        /// A write that only reads with some arguments, so it also waits for earlier writes.
+        /// A write command that some arguments turn into a read, so it also waits for earlier writes.
         static let mayOnlyRead = Flags(rawValue: 1 << 11)
         /// Runs a script; the second argument is the number of keys that follow.
         static let script = Flags(rawValue: 1 << 12)

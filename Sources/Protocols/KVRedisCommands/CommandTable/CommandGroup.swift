@@ -1,7 +1,7 @@
 /// One of Redis's command groups.
 ///
-/// Each group has one file in Commands/, with its entries, subcommands, refusals and handlers.
-/// To add a command, add its entry and its handler to that file. To add a group, also list it in `all`.
+/// Each group has a file in Commands/ with its entries, subcommands and refusals, and usually with its
+/// `CommandHandlers`. A new group must be listed in `all`.
 struct CommandGroup: Sendable {
     static let all: [CommandGroup] = [
         .string, .hash, .list, .set, .sortedSet, .blockingList, .blockingSortedSet, .bitmap, .hyperLogLog, .geo,

@@ -56,7 +56,7 @@ extension CommandHandlers {
 
     // MARK: Checks of arguments
 
-    /// The most requests of one command, because a tag has 20 bits for them.
+    /// The most requests that one command may make, because a tag numbers them in 20 bits.
     private static var partsMax: Int { 1 << 20 }
 
     /// Returns an argument as a key, or throws if it is too long.

@@ -2,7 +2,7 @@ import KVRequests
 
 /// Which arguments of a command are keys, and what the command does with them.
 struct CommandKeys: Sendable {
-    /// What a command does with a key; the raw value holds the flags of Redis's key specification.
+    /// How a command uses a key; the raw value holds the flags of Redis's key specification.
     enum Use: String {
         case inspect = "RO"
         case read = "RO access"
@@ -29,7 +29,7 @@ struct CommandKeys: Sendable {
     var readingOption: StaticString?
     /// The command that finds the keys, if their positions depend on the arguments.
     var movable: CollectionCommand?
-    /// How many arguments come before those of that command.
+    /// The number of extra arguments in front of the arguments of `movable`, such as the timeout of BLMPOP.
     var movableOffset = 0
 
     static let none = CommandKeys(first: 0, last: 0, step: 0, uses: [])
@@ -50,7 +50,7 @@ struct CommandKeys: Sendable {
         CommandKeys(first: 1, last: -1, step: step, uses: [use])
     }
 
-    /// The uses in one particular call.
+    /// How one call uses its keys, which can depend on its options.
     func uses(in arguments: Arguments) -> [Use] {
         guard let readingOption else { return uses }
         let options = (0..<arguments.count).dropFirst(last + 2)
@@ -88,7 +88,7 @@ extension Command {
 }
 
 extension Arguments {
-    /// The number of keys that follow the second argument.
+    /// The validated key count of EVAL or FCALL.
     func scriptKeyCount() throws(RESPError) -> Int {
         let count = try self.integer(2)
         guard count <= self.count - 3 else {

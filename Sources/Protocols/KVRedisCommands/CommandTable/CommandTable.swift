@@ -1,9 +1,10 @@
 /// All commands that the server runs.
 let commandTable = CommandTable(CommandGroup.all)
 
-/// Finds commands by name in an open hash table, keyed by the upper-cased name as two words.
+/// Finds commands by name in an open-addressing hash table, whose key is the upper-case name packed into 128 bits.
 ///
-/// A lookup of up to 16 letters creates no string. This is a class, so holding it costs one retain instead of one for each array.
+/// Looking up a name of up to 16 letters creates no string. The table is a class, so that holding it costs one retain
+/// instead of one for each array.
 final class CommandTable: Sendable {
     /// A position in `commands`; one past the last stands for an unknown command.
     typealias Index = UInt16
@@ -42,7 +43,7 @@ final class CommandTable: Sendable {
     let entries: [Entry]
     let handlers: [Command.Handler]
     private let buckets: [Bucket]
-    /// The commands whose names do not fit two words, by their names in lower case.
+    /// The commands with names of over 16 letters, by lower-case name.
     private let longNames: [String: Int]
     /// The reason for each refused command, by a name such as `dump` or `client|pause`.
     private let refusals: [String: String]
@@ -108,8 +109,7 @@ final class CommandTable: Sendable {
         refusals[name].map { "ERR '\(name)' is refused: \($0)" }
     }
 
-    /// Up to 16 bytes as two words, lower-case letters folded to capitals; nil for other lengths or a byte that is neither a letter
-    /// nor one of `._-`.
+    /// Packs a name into 128 bits in upper case; returns nil unless it has 1 to 16 letters or characters of `._-`.
     private static func fold(_ name: UnsafeRawBufferPointer) -> (low: UInt64, high: UInt64)? {
         guard name.count > 0, name.count <= shortNameBytesMax else { return nil }
         var low: UInt64 = 0

@@ -118,7 +118,7 @@ enum DescribedCommand {
 
     // MARK: As replies
 
-    /// Writes it as COMMAND INFO does.
+    /// Writes the command's entry in COMMAND INFO.
     func write(to output: inout ByteBuffer, isRESP3: Bool) {
         output.writeArrayHead(10)
         output.writeBulk(name)
@@ -168,7 +168,7 @@ enum DescribedCommand {
         }
     }
 
-    /// Writes it as COMMAND DOCS does.
+    /// Writes the command's entry in COMMAND DOCS.
     func writeDocumentation(to output: inout ByteBuffer, isRESP3: Bool) {
         output.writeBulk(name)
         output.writeMapHead(3, isRESP3: isRESP3)
@@ -182,7 +182,7 @@ enum DescribedCommand {
 }
 
 extension ByteBuffer {
-    /// A set of words without spaces.
+    /// Writes a set of simple strings.
     mutating func writeWords(_ words: [String], isRESP3: Bool) {
         writeSetHead(words.count, isRESP3: isRESP3)
         for word in words {

@@ -2,7 +2,8 @@ import KVBase
 import KVRequests
 import NIOCore
 
-// Each of these commands is LMPOP, ZMPOP or LMOVE that waits. Inside a transaction or a script it does not wait, as in Redis.
+// Each of these commands is LMPOP, ZMPOP or LMOVE that waits. Inside a transaction or a script it does not wait, as in
+// Redis.
 
 extension CommandGroup {
     static let blockingList = CommandGroup("list", category: .list, commands: listEntries)
@@ -61,7 +62,7 @@ private func blocking(
     }
 }
 
-/// `name key… timeout`.
+/// A blocking pop with the syntax `name key… timeout`.
 private func popping(_ name: String, _ command: CollectionCommand, _ end: String, _ summary: String) -> Command {
     blocking(name, -3, keys: CommandKeys(first: 1, last: -2, step: 1, uses: [.readAndDelete]), summary) {
         (commands, arguments) throws(RESPError) in
@@ -70,7 +71,7 @@ private func popping(_ name: String, _ command: CollectionCommand, _ end: String
     }
 }
 
-/// `name timeout count key… end [COUNT n]`.
+/// A blocking pop with the syntax `name timeout count key… end [COUNT n]`.
 private func poppingSeveral(_ name: String, _ command: CollectionCommand, _ summary: String) -> Command {
     let keys = CommandKeys(first: 0, last: 0, step: 0, uses: [.readAndDelete], movable: command, movableOffset: 1)
     return blocking(name, -5, keys: keys, summary) { (commands, arguments) throws(RESPError) in
@@ -135,7 +136,7 @@ struct BlockingCommands: CommandHandlers {
         let milliseconds = try timeout(arguments, arguments.count - 1)
         let (keys, spans) = try session.blocking.blockingKeys(arguments, 1...2)
         guard mayWait else { return runWithoutWaiting(.lmove, keys + ends, spans: spans, Blocking.writeAsResult) }
-        // The leader would compare the groups only once the source has an element.
+        // Check now that both keys are in one group; the leader would check only once the source has an element.
         if spans, var group = TransactionGroup(service.shardLayout, watching: WatchedKeys()) {
             for key in keys {
                 if let refusal = key.withUnsafeBytes({ group.admit($0) }) { throw .line(refusal.respLine) }

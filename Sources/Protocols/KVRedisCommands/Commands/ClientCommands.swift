@@ -53,7 +53,7 @@ struct ClientCommands: CommandHandlers {
         if arguments.matches(1, "REPLY") { throw .line("ERR CLIENT REPLY is not allowed inside MULTI; send it before") }
         try client(arguments)
         guard arguments.matches(1, "TRACKING"), arguments.matches(2, "ON") else { return }
-        // The transaction cannot wait until the leaders know, so its reads are invalidated once they do.
+        // A transaction cannot wait until the leaders report changes, so all cached keys are invalidated once they do.
         shared.messages.hub.whenSettled { [hub = shared.messages.hub] in hub.invalidateAll() }
     }
 
@@ -109,7 +109,7 @@ struct ClientCommands: CommandHandlers {
         replyOK()
     }
 
-    /// Names go into CLIENT LIST's lines: printable ASCII without spaces.
+    /// Validates a client name; it must be printable ASCII without spaces, because it appears in CLIENT LIST.
     static func clientName(_ arguments: Arguments, _ index: Int) throws(RESPError) -> String {
         guard arguments[index].count <= 256, arguments[index].allSatisfy({ $0 >= 0x21 && $0 <= 0x7e }) else {
             throw .line("ERR Client names cannot contain spaces, newlines or special characters.")
@@ -154,7 +154,8 @@ struct ClientCommands: CommandHandlers {
         return { _ in false }
     }
 
-    /// CLIENT KILL address, or CLIENT KILL [ID id] [ADDR address] [LADDR address] [USER name] [TYPE type] [SKIPME yes|no].
+    /// CLIENT KILL address, or CLIENT KILL [ID id] [ADDR address] [LADDR address] [USER name] [TYPE type] [SKIPME
+    /// yes|no].
     private func killClients(_ arguments: Arguments) throws(RESPError) {
         let chosen = try arguments.count == 3 ? ClientChoice(address: arguments.text(2)) : choice(arguments)
         let own = info.id

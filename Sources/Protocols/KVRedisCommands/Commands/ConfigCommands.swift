@@ -13,7 +13,7 @@ struct ConfigCommands: CommandHandlers {
 
     private static let trackingSetting = "tracking-table-max-keys"
 
-    /// Checks a value of `maxmemory`, and returns the change.
+    /// Validates a value of `maxmemory`, and returns a closure that applies it.
     private func dataLimitChange(to value: String) throws(RESPError) -> () -> Void {
         guard let bytes = DataLimit.bytes(in: value) else {
             throw .line(
@@ -43,7 +43,7 @@ struct ConfigCommands: CommandHandlers {
         ]
     }
 
-    /// Checks a value of `notify-keyspace-events`, and returns the change for all nodes.
+    /// Validates a value of `notify-keyspace-events`, and returns a closure that applies it to all nodes.
     private func keyspaceChange(to value: String) throws(RESPError) -> () -> Void {
         guard let flags = KeyspaceFlags(letters: value) else {
             throw .line(
@@ -54,7 +54,7 @@ struct ConfigCommands: CommandHandlers {
         return { [shared] in shared.messages.hub.setKeyspaceFlags(flags, now: shared.settings.now()) }
     }
 
-    /// The change of `tracking-table-max-keys`; 0 leaves only the limit on bytes.
+    /// Returns a closure that sets `tracking-table-max-keys`; with 0, only the limit on bytes applies.
     private func trackingChange(to keysMax: Int64) -> () -> Void {
         { [center = shared.messages] in
             center.tracking.change { $0.keysMax = Int(keysMax) }

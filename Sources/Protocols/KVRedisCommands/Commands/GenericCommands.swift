@@ -230,7 +230,7 @@ struct GenericCommands: CommandHandlers {
         batch.joinLast(parts)
     }
 
-    /// TYPE, TTL, PTTL, EXPIRETIME, PEXPIRETIME: what the service knows of a key without its value.
+    /// TYPE, TTL, PTTL, EXPIRETIME and PEXPIRETIME, which read only a key's metadata.
     fileprivate func head(_ arguments: Arguments, _ shape: ReplyShape) throws(RESPError) {
         let key = try key(arguments, 1)
         batch.head(key, tag: expect(shape, .read), consistency: consistency)
@@ -241,7 +241,7 @@ struct GenericCommands: CommandHandlers {
         batch.expire(key, .none, rule: .ifSome, tag: expect(.number, .write))
     }
 
-    /// EXPIRE and its kin.
+    /// EXPIRE and its variants.
     ///
     /// A time that is not in the future removes the key, as in Redis.
     fileprivate func expire(
@@ -256,11 +256,11 @@ struct GenericCommands: CommandHandlers {
         let (milliseconds, overflowed) = time.multipliedReportingOverflow(by: millisecondsPerUnit)
         guard !overflowed else { throw .invalidExpire(name) }
         if !isAbsolute {
-            // Redis refuses a moment that does not fit 64 bits of milliseconds.
+            // Redis refuses an expiry time whose milliseconds overflow 64 bits.
             let (_, tooLate) = milliseconds.addingReportingOverflow(Int64(clamping: shared.settings.now()))
             guard !tooLate else { throw .invalidExpire(name) }
         }
-        // The first millisecond of 1970 is past for every clock; 0 would read as "never".
+        // A time in the past becomes 1, because 0 means "never expires".
         let expiry: Expiry =
             if milliseconds <= 0 {
                 .at(milliseconds: 1)
@@ -296,13 +296,13 @@ struct GenericCommands: CommandHandlers {
         if isGT && isLT { throw .line("ERR GT and LT options at the same time are not compatible") }
         if isXX && isLT { return .ifSomeAndEarlier }
         if isNX { return .ifNone }
-        // No expiry counts as the latest expiry, so GT implies XX.
+        // A key without an expiry counts as expiring last, so GT implies XX.
         if isGT { return .ifLater }
         if isXX { return .ifSome }
         return isLT ? .ifEarlier : .always
     }
 
-    /// RENAME, RENAMENX and COPY.
+    /// RENAME and RENAMENX.
     fileprivate func rename(_ arguments: Arguments, _ options: RenameOptions, _ shape: ReplyShape) throws(RESPError) {
         try rename(try key(arguments, 1), to: try key(arguments, 2), options, shape)
     }
@@ -365,7 +365,7 @@ struct GenericCommands: CommandHandlers {
         reply { output, _ in output.writeNumber(0) }
     }
 
-    /// WAIT replicas timeout: every acknowledged write is on a majority of its group, the leader's storage not counted.
+    /// WAIT: answers with the size of a majority minus the leader, because a majority has every acknowledged write.
     fileprivate func wait(_ arguments: Arguments) throws(RESPError) {
         _ = try arguments.integer(1)
         _ = try arguments.timeout(2)
@@ -387,7 +387,7 @@ struct GenericCommands: CommandHandlers {
         try transfer(try key(arguments, 1), as: arguments[1], to: target, .onlyIfAbsent)
     }
 
-    /// Moves or copies a key to another database; `destination` is a stored key of the selected one.
+    /// Moves or copies a key to the database `target`; `destination` has the prefix of the selected database.
     private func transfer(
         _ source: UnsafeRawBufferPointer,
         as destination: UnsafeRawBufferPointer,

@@ -84,7 +84,7 @@ struct InspectionCommands: CommandHandlers {
         }
     }
 
-    /// The buckets that have calls; the last one has no bound, and is shown at twice the greatest.
+    /// The cumulative counts of the non-empty buckets; the unbounded last bucket is shown at twice the largest bound.
     private func cumulativeBuckets(_ histogram: Histogram) -> [(microseconds: Int64, calls: Int64)] {
         let bounds = histogram.bounds + [2 * (histogram.bounds.last ?? 1)]
         var calls: Int64 = 0

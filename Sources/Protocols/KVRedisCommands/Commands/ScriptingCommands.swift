@@ -190,7 +190,8 @@ struct ScriptingCommands: CommandHandlers {
 
     private var scriptStore: ScriptStore { ScriptStore(session: session) }
 
-    /// Holds back later commands until the returned completion answers this one; an error also fails an open transaction.
+    /// Holds back later commands until the returned completion answers this one; an error also fails an open
+    /// transaction.
     private func replyLater(_ write: @escaping @Sendable (inout ByteBuffer) -> Void) -> ScriptStore.Completion {
         let sequence = session.dispatcher.beginExclusive()
         return { error in

@@ -210,12 +210,12 @@ struct ServerCommands: CommandHandlers {
                 shared: shared,
                 port: info.localPort
             )
-            // Without the count the section is empty; the reason is in the metrics.
+            // If counting fails, the keyspace section stays empty; the metrics show the reason.
             let answer: KeyCount.Answer = { keys in
                 let text = writer.text(sections, keys: keys)
                 finish(sequence) { output, isRESP3 in output.writeText(text, isRESP3: isRESP3) }
             }
-            // As DBSIZE: monitors of Redis Cluster add up what the masters say.
+            // Count only this node's slots, as DBSIZE does, because Redis Cluster tools add up the masters' counts.
             let slots = shared.settings.isRedirecting ? map.ownSlots : nil
             if sections.contains("keyspace") {
                 service.census(.stale, of: nil, in: slots) { answer(try? $0.get()) }
@@ -334,9 +334,9 @@ struct ServerCommands: CommandHandlers {
 }
 
 extension ByteBuffer {
-    /// An entry as Redis gives it.
+    /// Writes an entry of SLOWLOG GET.
     ///
-    /// Arguments are not kept: keys and values never get into logs.
+    /// The arguments are left out, because keys and values must never appear in logs.
     fileprivate mutating func write(_ entry: SlowLog.Entry, _ names: [String]) {
         writeArrayHead(6)
         writeNumber(Int64(clamping: entry.id))

@@ -3,15 +3,16 @@ import KVBase
 import KVRequests
 import NIOCore
 
-// KV.SESSION: writes that take effect once however often they are sent.
+// KV.SESSION: writes that take effect once, however often they are sent.
 //
-//   KV.SESSION OPEN [milliseconds [key]]                              the session's number; with a key, only for its slot
-//   KV.SESSION KEEP session                                           1, or 0 where it is unknown or has expired
-//   KV.SESSION CLOSE session                                          likewise
-//   KV.SESSION DO session sequence lowest command [argument …]        what the command answers; EXEC after MULTI as well
+//   KV.SESSION OPEN [milliseconds [key]]   returns a session id; with a key, the session covers only that key's slot
+//   KV.SESSION KEEP session                renews the session; returns 1, or 0 if it is unknown or has expired
+//   KV.SESSION CLOSE session               ends the session; returns 1 or 0 like KEEP
+//   KV.SESSION DO session sequence lowest command [argument …]   runs a write, or EXEC, and returns its reply
 //
-// A retry sends the same session and sequence and gets the first answer. `lowest` is the lowest sequence that the client still waits
-// for. An unknown or expired session is answered -UNKNOWN and nothing is done.
+// A retry sends the same session and sequence, and gets the first reply. `lowest` is the lowest sequence that the
+// client still waits for. An unknown or expired session gets -UNKNOWN, and nothing is done.
+// These sessions are stored in the cluster, and are unrelated to `RedisSession`.
 
 extension CommandGroup {
     /// KV.SESSION, which COMMAND DOCS lists as a server command.
@@ -67,7 +68,7 @@ struct SessionCommands: CommandHandlers {
             }
             life = asked
         }
-        // Redis's numbers are signed; 0 is no session.
+        // The id must fit Redis's signed integers, and 0 means no session.
         let id = UInt64.random(in: 1...UInt64(Int64.max))
         let sequence = expectCustom(.write)
         let answer: @Sendable (Result<Bool, ServiceError>) -> Void = { result in

@@ -55,7 +55,7 @@ private func container(_ name: String, _ flags: Command.Flags, _ summary: String
     return Command(name, -2, allFlags, keys: keys, subcommands: subcommands + [.help], summary) {
         (session, arguments) throws(RESPError) in
         if StreamCommands(session: session).isHelp(arguments) { return }
-        // Scripts get here without the checks that a connection makes.
+        // A script's commands bypass the dispatcher, so the subcommand is checked again here.
         let word = arguments.shown(1, bytesMax: 128)
         guard let command = commands[word.lowercased()] else {
             throw .line("ERR unknown subcommand '\(word)'. Try \(name.uppercased()) HELP.")

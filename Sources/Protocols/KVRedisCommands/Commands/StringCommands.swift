@@ -234,7 +234,7 @@ struct StringCommands: CommandHandlers {
         }
     }
 
-    /// MSETNX: one transaction.
+    /// MSETNX, which runs as one transaction.
     fileprivate func setManyIfAbsent(_ arguments: Arguments) throws(RESPError) {
         guard arguments.count % 2 == 1 else { throw .wrongArity("msetnx") }
         let parts = (arguments.count - 1) / 2

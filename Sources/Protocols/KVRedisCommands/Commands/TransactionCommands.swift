@@ -3,9 +3,10 @@ import KVRequests
 import NIOCore
 
 // Commands between MULTI and EXEC are queued. EXEC runs them into a `Capture` and submits one request, which becomes
-// one log entry. The entry applies atomically, or not at all if a watched key has changed. If its parts for several slots
-// depend on each other or could fail alone, the leader's lane decides them first. A transaction that only reads one
-// slot needs no log entry, unless earlier writes of the connection are in flight.
+// one log entry. The entry applies atomically, or not at all if a watched key has changed.
+//
+// If commands on different slots depend on each other or could fail separately, the leader executor runs them first. A
+// transaction that only reads one slot needs no log entry, unless the client has earlier writes in flight.
 
 extension CommandGroup {
     /// Commands that make several commands atomic.

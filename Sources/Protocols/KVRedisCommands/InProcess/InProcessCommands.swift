@@ -62,7 +62,7 @@ struct InProcessCommands: CommandRunner {
         }
         session.receive(input)
         session.endBurst()
-        // The connection answers everything that it has read, and then closes.
+        // The session answers all commands that it has received, and then closes.
         session.endInput()
     }
 
@@ -96,7 +96,7 @@ struct InProcessCommands: CommandRunner {
                 return nil
             }
             return "CLIENT \(part) needs a lasting connection; \(remedy)"
-        // The connection would take these for an attack, and close.
+        // The dispatcher would treat these words as a cross-protocol attack, and close the session.
         case "POST", "HOST:": return "\(name) is not a command; see COMMAND LIST"
         case "KV.CHANGES": return "\(name) needs a lasting connection; use GET /v1/changes/page"
         case "XREAD", "XREADGROUP":
@@ -110,7 +110,7 @@ struct InProcessCommands: CommandRunner {
         }
     }
 
-    /// Gives a new connection the state that HELLO, AUTH, SELECT and WATCH would.
+    /// Sets a new session up as if the client had sent HELLO, AUTH, SELECT and WATCH.
     private func prepare(_ session: RedisSession, for series: CommandSeries) {
         session.service.begin(as: series.user)
         (session.isRESP3, session.database) = (true, series.database)

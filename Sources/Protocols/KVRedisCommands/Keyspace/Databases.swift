@@ -70,10 +70,10 @@ struct Databases: CommandHandlers {
         if let failure { throw failure }
     }
 
-    /// The arguments that need the prefix, ascending; none if they are so malformed that the handler will refuse them.
+    /// The sorted positions of the arguments that need the database's prefix; empty if the command is malformed.
     private func storedKeyIndices(_ index: Int, _ arguments: Arguments) -> [Int] {
         let command = shared.table.commands[index]
-        // A script gets names, and its own commands pass through here.
+        // A script's keys get no prefix, because each command that the script calls adds it.
         guard !command.flags.contains(.script), var indices = try? command.keyIndices(in: arguments) else { return [] }
         if command.keys.movable?.keyLayout == .sort {
             let patterns = SortKeys(count: arguments.count - 1) { arguments[$0 + 1] }.patterns
@@ -82,7 +82,7 @@ struct Databases: CommandHandlers {
         return indices.ordered()
     }
 
-    /// The database that an argument names; `refusal` is the cluster listener's error for any but database 0.
+    /// Parses a database number; the cluster listener allows only 0, and names `refusal` in its error.
     func namedDatabase(_ arguments: Arguments, _ index: Int, refusal: String) throws(RESPError) -> Database {
         let number = try arguments.databaseIndex(index)
         guard number == 0 || !shared.settings.isRedirecting else {
@@ -101,7 +101,7 @@ struct Databases: CommandHandlers {
     /// SELECT inside a transaction or a script.
     func selectTentatively(_ arguments: Arguments) throws(RESPError) {
         let chosen = try namedDatabase(arguments, 1, refusal: "SELECT")
-        // A script's choice ends with the script.
+        // A script restores the database when it ends, so only a transaction needs this.
         if !session.destination.capturesOneCommand, state.tentativeSelection == nil {
             let selection = TentativeSelection(previous: database)
             state.tentativeSelection = selection

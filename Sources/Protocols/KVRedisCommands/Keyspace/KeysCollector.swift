@@ -4,9 +4,9 @@ import KVListening
 import KVRequests
 import NIOCore
 
-/// Reads the pages of one KEYS.
+/// Reads the pages of one KEYS command.
 ///
-/// SENDABLE: one page is under way at a time and its completion starts the next, so no two threads are in here at once.
+/// SENDABLE: each page's completion requests the next page, so only one thread uses the object at a time.
 final class KeysCollector: @unchecked Sendable {
     private let session: RedisSession
     private let sequence: UInt64
@@ -16,7 +16,6 @@ final class KeysCollector: @unchecked Sendable {
     private var found: [[UInt8]] = []
     private var bytes = 0
 
-    /// Reads what `request` asks for, from its start on.
     init(session: RedisSession, sequence: UInt64, pattern: GlobPattern, request: ScanRequest, database: Database) {
         self.session = session
         self.sequence = sequence

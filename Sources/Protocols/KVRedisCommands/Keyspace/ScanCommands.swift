@@ -66,7 +66,7 @@ struct ScanCommands: CommandHandlers {
         }
     }
 
-    /// Reads a page and answers with it and the cursor of the next.
+    /// Reads one page, and answers with its keys and the next cursor.
     private func scanPage(
         _ request: ScanRequest,
         in database: Database,
@@ -92,7 +92,7 @@ struct ScanCommands: CommandHandlers {
         }
     }
 
-    /// KEYS pattern: page after page, up to a bound.
+    /// KEYS pattern; fails if more than `keysMax` keys match.
     func keys(_ arguments: Arguments) throws(RESPError) {
         let pattern = try GlobPattern(argument: Array(arguments[1]))
         let sequence = expectCustom(.read)

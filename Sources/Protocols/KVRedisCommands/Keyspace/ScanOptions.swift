@@ -1,10 +1,10 @@
 import KVRequests
 
-/// What follows the cursor in SCAN.
+/// The options of SCAN.
 struct ScanOptions: Sendable {
     var pattern: GlobPattern?
     var count = 10
-    /// The size of a page that passes through an event loop.
+    /// The page size, capped because an event loop handles the page.
     var limit: Int { min(count, 10_000) }
     /// The types that TYPE allows; none if it names a type that this server lacks.
     var types = ValueType.allCases

@@ -6,7 +6,7 @@ import NIOCore
 
 /// Reads the pages for COUNTKEYSINSLOT and GETKEYSINSLOT.
 ///
-/// SENDABLE: one page is under way at a time and its completion starts the next, so no two threads are in here at once.
+/// SENDABLE: each page's completion requests the next page, so only one thread uses the object at a time.
 final class SlotCollector: @unchecked Sendable {
     private let session: RedisSession
     private let sequence: UInt64

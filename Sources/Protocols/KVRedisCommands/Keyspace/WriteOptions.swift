@@ -1,9 +1,9 @@
 import KVBase
 import KVRequests
 
-/// What follows key and value in SET, and the key in GETEX: read whole before the time in it is looked at, as Redis does.
+/// The options of SET and GETEX; as in Redis, their syntax is checked before the expiry time is validated.
 struct WriteOptions {
-    /// In which unit a time is, and from when it counts.
+    /// The unit of an expiry time, and whether the time is relative or absolute.
     enum Unit: Equatable {
         case seconds
         case milliseconds
@@ -15,7 +15,7 @@ struct WriteOptions {
     var returnsPrevious = false
     var keepsExpiry = false
     var removesExpiry = false
-    /// The time's unit and the argument that says it; what is said twice alike counts as it was said last.
+    /// The expiry's unit and the position of its argument; if the option is repeated, the last one wins.
     var time: (unit: Unit, index: Int)?
 
     /// Reads the arguments from `index` on.
@@ -51,7 +51,7 @@ struct WriteOptions {
         return arguments.matches(index, "PXAT") ? .unixMilliseconds : nil
     }
 
-    /// The expiry that they ask for.
+    /// Validates the time argument, and returns the expiry.
     func expiry(_ arguments: Arguments, _ command: String, now: UInt64) throws(RESPError) -> Expiry {
         guard let (unit, index) = time else { return keepsExpiry ? .keep : .none }
         let number = try arguments.integer(index)

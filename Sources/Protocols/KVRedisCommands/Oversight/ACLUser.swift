@@ -54,7 +54,7 @@ struct ACLUser {
         output.writeArrayHead(0)
     }
 
-    /// The pattern for a prefix; a byte that cannot stand in a rule becomes `?`.
+    /// The glob pattern for a prefix; spaces and unprintable bytes become `?`.
     private static func glob(_ prefix: [UInt8]) -> String {
         prefix.map { byte in
             guard (0x21...0x7e).contains(byte) else { return "?" }

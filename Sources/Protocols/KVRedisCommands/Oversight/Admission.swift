@@ -34,7 +34,7 @@ struct Admission: SessionPart {
 
     func mayGrow(_ index: Int, _ arguments: Arguments) -> Bool {
         let command = shared.table.commands[index]
-        // Scripts and transactions are judged by their own commands.
+        // For scripts and transactions, each command inside is checked instead.
         guard command.flags.contains(.write), command.flags.isDisjoint(with: [.script, .transaction]),
             command.accepts(argumentCount: arguments.count)
         else { return false }
@@ -53,7 +53,7 @@ struct Admission: SessionPart {
         if mayGrow(index, arguments) { throw dataLimitRefusal() }
     }
 
-    /// Answers a client's command with an error if it can add data, and returns whether it did.
+    /// Refuses a command that can add data, and returns whether the command was refused.
     func isRefusedByDataLimit(_ index: Int, _ arguments: Arguments) -> Bool {
         guard mayGrow(index, arguments) else { return false }
         session.dispatcher.reject(index, dataLimitRefusal().text)
@@ -67,7 +67,7 @@ struct Admission: SessionPart {
         if grows { throw .line("EXECABORT Transaction discarded because of: \(dataLimitRefusal().text)") }
     }
 
-    /// Whether a script's own commands must be checked; throws if its first line has declared that it writes.
+    /// Whether a script's commands must be checked against `maxmemory`; throws if its shebang line allows writes.
     func isOverDataLimit(for script: CachedScript, _ flags: ScriptFlags, isReadOnly: Bool) throws(RESPError) -> Bool {
         guard isOverDataLimit, !isReadOnly, flags.isDisjoint(with: [.allowOOM, .noWrites]) else { return false }
         if ScriptHeader.begins(script.source) { throw dataLimitRefusal() }
@@ -76,19 +76,19 @@ struct Admission: SessionPart {
 
     var lacksReplicas: Bool { shared.oversight.restraints.contains(.fewReplicas) }
 
-    /// Whether a command writes by itself; scripts and transactions are judged by their own commands.
+    /// Whether a command is a write other than a script or a transaction, whose inner commands are checked instead.
     func isPlainWrite(_ index: Int) -> Bool {
         shared.table.entries[index].flags.intersection([.write, .script, .transaction]) == .write
     }
 
-    /// Whether a script's writes must be refused; throws if its first line has declared that it writes.
+    /// Whether a script's writes must be refused for lack of replicas; throws if its shebang line allows writes.
     func lacksReplicas(for script: CachedScript, _ flags: ScriptFlags, isReadOnly: Bool) throws(RESPError) -> Bool {
         guard lacksReplicas, !isReadOnly, !flags.contains(.noWrites) else { return false }
         if ScriptHeader.begins(script.source) { throw ReplicaMinimum.refusal }
         return true
     }
 
-    /// Whether the present pause holds a command back.
+    /// Whether the current pause holds a command back.
     private func isHeldByPause(_ index: Int, _ arguments: Arguments) -> Bool {
         let command = shared.table.commands[index]
         // An administrator must be able to log in and end the pause.
@@ -115,7 +115,7 @@ struct Admission: SessionPart {
     private func isAllowedWhileBusy(_ index: Int, _ arguments: Arguments) -> Bool {
         func asks(_ word: StaticString) -> Bool { arguments.count > 1 && arguments.matches(1, word) }
         return switch shared.table.commands[index].name {
-        // A client that pipelines a transaction must not lose its MULTI and then have the rest run on its own.
+        // If MULTI were refused, the rest of a pipelined transaction could run outside the transaction.
         case "auth", "hello", "quit", "reset", "multi", "discard", "watch", "unwatch": true
         case "script": asks("KILL")
         case "function": asks("KILL") || asks("STATS")

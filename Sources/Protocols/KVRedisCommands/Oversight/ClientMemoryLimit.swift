@@ -49,7 +49,7 @@ final class ClientMemoryLimit: Sendable {
 
     private struct State {
         var value = Value.bytes(0)
-        /// The clients that hold any memory; at most all connections.
+        /// The clients that hold any memory; bounded by the number of connections.
         var holders: [ObjectIdentifier: (session: RedisSession, bytes: Int)] = [:]
         var byteCount = 0
 
@@ -66,7 +66,7 @@ final class ClientMemoryLimit: Sendable {
     var isOn: Bool { isSet.load(ordering: .relaxed) }
     var text: String { state.withLock { $0.value.text } }
 
-    /// Changes the limit; a client counts from the next change of its memory.
+    /// Changes the limit; each client is counted when its memory use next changes.
     func set(_ value: Value) {
         state.withLock { state in
             if value.isZero { state = State() }

@@ -13,7 +13,7 @@ final class ClientPause: Sendable {
     private struct State {
         var deadline = NIODeadline.distantPast
         var timer: Scheduled<Void>?
-        /// At most all connections.
+        /// Bounded by the number of connections.
         var waiting: [ObjectIdentifier: RedisSession] = [:]
     }
 

@@ -6,7 +6,7 @@ final class DenialLog: Sendable {
         case auth, command, key
     }
 
-    /// Denials that are alike and less than a minute apart.
+    /// Denials with the same reason, command and user that are less than a minute apart.
     struct Entry {
         let id: UInt64
         let reason: Reason
@@ -20,7 +20,7 @@ final class DenialLog: Sendable {
         var updatedAt: UInt64
     }
 
-    /// The oldest entry goes first.
+    /// When the log is full, the oldest entry is dropped.
     static let entriesMax = 128
     private static let groupingMilliseconds: UInt64 = 60_000
 

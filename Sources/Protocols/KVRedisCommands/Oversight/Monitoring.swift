@@ -16,7 +16,6 @@ struct Monitoring: SessionPart {
 
     var isMonitor: Bool { state.isMonitor }
 
-    /// MONITOR.
     func monitor(_ arguments: Arguments) throws(RESPError) {
         session.destination.replyOK()
         guard !state.isMonitor else { return }

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// The reasons for which a node holds back or refuses commands, in one word, so that a command needs only one load.
+/// The reasons for which a node holds back or refuses commands, as bits that one atomic load can check.
 final class Restraints: Sendable {
     enum Kind: UInt8 {
         case pause = 1
@@ -14,7 +14,7 @@ final class Restraints: Sendable {
 
     func contains(_ kind: Kind) -> Bool { bits.load(ordering: .relaxed) & kind.rawValue != 0 }
 
-    /// Call it under the lock of the state that `isOn` reflects.
+    /// The caller must hold the lock of the state from which it computed `isOn`.
     func set(_ kind: Kind, _ isOn: Bool) {
         if isOn {
             bits.bitwiseOr(kind.rawValue, ordering: .relaxed)

@@ -24,13 +24,13 @@ struct Subscriptions {
 
 /// The state of a connection that subscribes, tracks keys or gets pushes; other connections have none.
 ///
-/// Owned by its connection, touched on the connection's event loop only.
+/// Owned by its connection, and used only on its event loop.
 final class Listening {
     var subscriptions = Subscriptions()
     /// The subscriptions as they will be if the transaction that is being put together takes effect.
     var planned: Subscriptions?
 
-    /// The user's permissions at the last look, which show whether a change has taken any away.
+    /// The user's permissions at the last check, kept to detect revoked ones.
     var readablePrefixes: [[UInt8]] = []
     /// Whether further commands wait until the other nodes have caught up.
     var holdsCommands = false

@@ -7,14 +7,15 @@ import NIOCore
 
 /// The subscribers and tracking clients of one event loop.
 ///
-/// The hub queues each message once for a station, however many subscribers it has. The station takes all waiting messages in one
-/// hop, and encodes each of them once. Successive messages on one channel form a *run*, which a subscriber gets in one copy.
+/// The hub queues each message once per event loop, however many subscribers the loop has. One task takes all waiting
+/// messages, and encodes each once. Consecutive messages on one channel form a *run*, which is copied to a subscriber
+/// in one piece.
 ///
-/// SENDABLE: touched on its event loop only, but for the constants.
+/// SENDABLE: used only on its event loop, except for the constants.
 final class LoopSubscribers: @unchecked Sendable {
-    /// Wakes a station that does not exist yet when its outlet is made.
+    /// Lets the outlet's callback reach a `LoopSubscribers` that is initialized after the outlet.
     ///
-    /// SENDABLE: touched on the station's event loop only.
+    /// SENDABLE: used only on the subscribers' event loop.
     private final class Waker: @unchecked Sendable {
         weak var subscribers: LoopSubscribers?
     }
@@ -58,7 +59,7 @@ final class LoopSubscribers: @unchecked Sendable {
     /// Removes subscriptions that the connection has.
     func unsubscribe(_ session: RedisSession, from subscriptions: [Subscription]) {
         center.hub.unsubscribe(subscriptions, at: outlet)
-        // The publishers of the queued messages have counted this subscriber.
+        // Deliver the queued messages first, because PUBLISH has already counted this subscriber.
         if !session.isClosed { drain(batchesMax: .max) }
         for subscription in subscriptions { index.set(0, of: session, for: subscription) }
     }
@@ -71,7 +72,7 @@ final class LoopSubscribers: @unchecked Sendable {
         // Publishers on other threads may refill the queue, so even a complete drain needs an end.
         for _ in 0..<min(batchesMax, center.hub.limits.queueBytesMax / center.hub.limits.batchBytes + 1) {
             guard let batch = center.hub.take(from: outlet) else { return }
-            // The hub wrote these bytes.
+            // Decoding cannot fail, because the hub encoded these bytes.
             try? batch.bytes.withUnsafeBytes { try MessageRecord.read($0, handle) }
             endRun()
             tracked.sendInvalidations()
@@ -90,7 +91,7 @@ final class LoopSubscribers: @unchecked Sendable {
         }
     }
 
-    /// A lost connection is the only sign that tells a subscriber of missed messages.
+    /// Disconnects all subscribers, which is the only way to tell them that they have missed messages.
     private func dismissSubscribers() {
         endRun()
         for subscription in index.subscriptions {
@@ -116,7 +117,8 @@ final class LoopSubscribers: @unchecked Sendable {
         index.visit(channel) { audiences.append(Audience(pattern: $0, shares: $1)) }
         for audience in audiences {
             encoded.append { $0.writeMessage(payload, on: name, kind, matching: audience.pattern) }
-            // A run would reorder the messages of a client in two audiences, and its permission is checked only once.
+            // Start a run only if it is safe. With two audiences it could reorder a client's messages, and permissions
+            // are checked only once per run.
             if audiences.count == 1, KeyspaceChannel.subject(of: name, message: nil) != nil {
                 run = (channel, audience)
             } else {

@@ -12,7 +12,7 @@ final class MessageCenter: Sendable {
     let slowSubscribers: Counter
     let cutOffClients: Counter
     let revokedClients: Counter
-    /// The connections that have a subscription.
+    /// The number of connections that have a subscription.
     let subscriberCount = Atomic(0)
     private let allSubscribers = Mutex<[LoopSubscribers]>([])
 
@@ -41,7 +41,7 @@ final class MessageCenter: Sendable {
 
     func add(_ subscribers: LoopSubscribers) { allSubscribers.withLock { $0.append(subscribers) } }
 
-    /// Has every event loop give up tracked keys until the totals are within their limits.
+    /// Makes every event loop evict tracked keys until the totals are within their limits.
     func trimTrackedKeys() {
         let all = loops
         for subscribers in all { subscribers.eventLoop.execute { subscribers.tracked.trim(sharedBy: all.count) } }

@@ -1,9 +1,9 @@
 import NIOCore
 
-/// Arrays that clients have not asked for, encoded once for both versions of the protocol.
+/// Push messages, encoded once for both RESP2 and RESP3.
 struct Pushes {
     private var bytes = ByteBuffer()
-    /// The offset of each array; RESP3 needs another first byte there.
+    /// The offset of each array, where RESP3 replaces `*` with `>`.
     private var starts: [Int] = []
 
     init() {}
@@ -32,8 +32,9 @@ struct Pushes {
 
 /// Places messages and invalidations among a client's replies.
 ///
-/// A push follows the replies that are due when it arrives. It therefore never lands inside a reply, and an invalidation
-/// never overtakes the value that it is about. Only a blocked command is overtaken, because it may wait forever.
+/// A push follows the replies that are due when it arrives. It therefore never lands inside a reply, and an
+/// invalidation never overtakes the value that it is about. Only a blocked command is overtaken, because it may wait
+/// forever.
 struct PushQueue: SessionPart {
     struct State {
         /// Pushes that wait for the replies in front of a blocked command.
@@ -46,7 +47,7 @@ struct PushQueue: SessionPart {
         nonmutating _modify { yield &session.pushesState }
     }
 
-    /// Pushes are written to the socket before the turn ends once so many bytes wait.
+    /// If this many bytes of output wait, they are sent before the event loop's turn ends.
     private static let earlyWriteBytes = 64 << 10
 
     func push(_ pushes: Pushes) {
@@ -93,7 +94,7 @@ struct PushQueue: SessionPart {
         let limit = shared.settings.pushBytesMax
         let buffered = session.replies.outputBytes + state.heldPushes.readableBytes
         guard session.backlog.unreadBytes + buffered + session.replies.stashedBytes > limit else { return true }
-        // The count of unread bytes falls only when the socket has taken nearly all of them.
+        // The count can be too high, because it is reset only when the transport becomes writable again.
         session.transport?.recountUnread()
         guard session.backlog.unreadBytes + buffered + session.replies.stashedBytes > limit else { return true }
         shared.messages.slowSubscribers.add()

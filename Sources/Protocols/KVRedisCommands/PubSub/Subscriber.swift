@@ -5,7 +5,7 @@ import NIOCore
 import Synchronization
 
 extension RESPShared {
-    /// Has all connections reviewed whenever the users change or the node becomes cut off.
+    /// Rechecks all subscribers, tracking clients and monitors when users change or the node is cut off.
     func superviseListeners() {
         let review: @Sendable () -> Void = { [weak self] in
             for sessions in Dictionary(grouping: self?.sessions ?? [], by: { ObjectIdentifier($0.loop) }).values {
@@ -52,7 +52,7 @@ struct Subscriber: CommandHandlers {
 
     var isSubscriber: Bool { state.listening?.subscriptions.isEmpty == false }
 
-    /// Whether replies and messages look alike, so that only a few commands are allowed.
+    /// Whether the client is a RESP2 subscriber, which may send only a few commands.
     var isInSubscriberMode: Bool { !isRESP3 && isSubscriber }
 
     /// Prepares a command of a listening connection.
@@ -61,7 +61,7 @@ struct Subscriber: CommandHandlers {
         guard let listening = state.listening else { return nil }
         if listening.holdsCommands { return false }
         listening.planned = nil
-        // A client that knows of a change must not get a later reply before the push about it.
+        // Deliver pending pushes first, so that this command's reply cannot overtake a push about an earlier change.
         loop.subscribers?.drain()
         guard isInSubscriberMode, case let name = shared.table.commands[index].name,
             !Self.commandsOfSubscribers.contains(name)
@@ -157,7 +157,7 @@ struct Subscriber: CommandHandlers {
             session.onLoop {
                 guard !session.isClosed else { return }
                 guard isOn else { return unsubscribe(from: asked) }
-                // The confirmation cannot be taken back.
+                // The subscription is already confirmed, so a failure can only close the connection.
                 do { try subscribe(to: asked) } catch { session.abandon() }
             }
         }
@@ -200,13 +200,14 @@ struct Subscriber: CommandHandlers {
         return Subscription(kind, Array(name))
     }
 
-    /// Whether the user may subscribe to a channel; on the channels that carry key names, each message is checked instead.
+    /// Whether the user may subscribe to a channel; on the channels that carry key names, each message is checked
+    /// instead.
     func maySee(channel: UnsafeRawBufferPointer) -> Bool {
         channel.elementsEqual(Invalidation.channel.utf8)
             || KeyspaceChannel.subject(of: channel, message: nil).map(service.mayRead) ?? true
     }
 
-    /// Channels may be as long as those of the notifications about the longest key.
+    /// Throws if a channel name is longer than the keyspace channel of the longest key.
     func checkLength(ofChannel name: UnsafeRawBufferPointer) throws(RESPError) {
         let limit = shared.limits.keyBytesMax + "__keyspace@15__:".utf8.count
         guard name.count <= limit else {
@@ -216,12 +217,12 @@ struct Subscriber: CommandHandlers {
 
     // MARK: Disconnecting
 
-    // Subscribers, tracking clients and monitors take silence for good news. They are disconnected as soon as they would miss
-    // something, because their node is cut off or their user has lost a permission.
+    // Subscribers, tracking clients and monitors cannot detect a missing message. They are therefore disconnected if
+    // they would miss one, because their node is cut off or their user has lost a permission.
 
     var expectsPushes: Bool { isSubscriber || session.tracking.tracker != nil }
 
-    /// Closes after the replies that are due, if the node is cut off; returns whether it is.
+    /// If the node is cut off from the cluster, closes after the pending replies and returns true.
     @discardableResult
     func closeIfCutOff() -> Bool {
         guard shared.messages.hub.isCutOff else { return false }
@@ -258,7 +259,7 @@ struct Subscriber: CommandHandlers {
             }
     }
 
-    /// The station of this connection's event loop; scripts' connections must not use it.
+    /// The subscribers of this session's event loop; a detached session must not use them.
     var subscribers: LoopSubscribers {
         if let subscribers = loop.subscribers { return subscribers }
         let subscribers = LoopSubscribers(loop.eventLoop, shared.messages)

@@ -7,22 +7,24 @@ import NIOCore
 
 /// Replies that come in parts.
 ///
-/// The next part is asked for only when the client has taken the one before, so a reply of any length needs little memory.
+/// The next part is asked for only when the client has taken the one before, so a reply of any length needs little
+/// memory.
 struct LongReplies {
     struct Part {
-        /// The part, encoded, until it is its turn.
+        /// The encoded part, held until all earlier replies are written.
         var bytes: ByteBuffer
         /// The number of the next part; 0 after the last one.
         var next: Int64
     }
 
-    /// A connection has at most this many unanswered commands whose replies can be long, because each first part is held.
+    /// A connection has at most this many unanswered commands whose replies can be long, because each first part is
+    /// held.
     static let commandsMax = 16
 
     var commandCount = 0
-    /// The tag behind the last value that an unfinished MGET has written.
+    /// The tag of the next value that a partly sent MGET will write.
     var sentTag: UInt64 = 0
-    /// By the number of their commands.
+    /// Keyed by the command's sequence number.
     private var parts: [UInt64: Part] = [:]
     private(set) var heldBytes = 0
 

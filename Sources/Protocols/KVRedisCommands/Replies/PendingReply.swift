@@ -2,66 +2,66 @@ import KVBase
 import KVRequests
 import NIOCore
 
-/// How a reply of the service becomes a reply of the command that asked.
+/// How the service's reply is converted into the reply of a Redis command.
 enum ReplyShape: UInt8 {
-    /// `+OK`; no value where the condition did not hold (SET).
+    /// `+OK`, or null if the condition failed (SET).
     case ok
-    /// The value, or none (GET, and the previous one of SET … GET, GETSET, GETDEL).
+    /// The value or null (GET); for writes, the previous value (SET … GET, GETSET, GETDEL).
     case value
-    /// 1 where it took effect, 0 otherwise (SETNX, DEL of one, EXISTS of one).
+    /// 1 if the request succeeded, otherwise 0 (SETNX, and DEL or EXISTS with one key).
     case flag
-    /// The number (INCR, APPEND, EXPIRE); 0 where there was no key.
+    /// The reply's integer, or 0 if the key is absent (INCR, APPEND, EXPIRE).
     case number
-    /// The length of the value; 0 where there is none.
+    /// The length of the value, or 0 if the key is absent.
     case length
-    /// The tokens of a command on collections; the four shapes of expiries also take them.
+    /// The result tokens of a command on collections; the four expiry shapes also accept such tokens.
     case result
-    /// With a closure: whatever that closure writes (DUMP, RESTORE).
+    /// Written by `Aggregate.convert` (DUMP, RESTORE).
     case converted
     /// The type's name, or `+none`.
     case type
     /// Seconds to live, rounded; −1 without expiry, −2 without key.
     case secondsToLive
     case millisecondsToLive
-    /// When it expires, in seconds since 1970; −1 and −2 likewise.
+    /// The expiry in seconds since 1970; −1 if there is none, and −2 if the key is absent.
     case expiryInSeconds
     case expiryInMilliseconds
-    /// Parts: how many took effect (DEL, EXISTS of several).
+    /// The number of requests that succeeded (DEL or EXISTS with several keys).
     case sum
-    /// Parts: all values (MGET).
+    /// An array with the value of each request (MGET).
     case values
-    /// Parts: `+OK` once all are done (MSET).
+    /// `+OK` once all requests are done (MSET).
     case allOK
-    /// Parts: `+OK` once the versions of all are known (WATCH).
+    /// `+OK` once the versions of all keys are known (WATCH).
     case watched
-    /// `+OK`; an error where there is no key (RENAME).
+    /// `+OK`, or an error if the source is absent (RENAME).
     case renamed
-    /// 1 or 0; an error where there is no key (RENAMENX).
+    /// 1 or 0, or an error if the source is absent (RENAMENX).
     case renamedIfAbsent
-    /// With a range: the bytes of the value in it (GETRANGE).
+    /// The bytes of the value in `Aggregate.range` (GETRANGE).
     case range
-    /// How the value would be kept (OBJECT ENCODING); none where there is no key.
+    /// The encoding that Redis would use, or null if the key is absent (OBJECT ENCODING).
     case encoding
-    /// How many would share the value (OBJECT REFCOUNT); none where there is no key.
+    /// The reference count that Redis would report, or null if the key is absent (OBJECT REFCOUNT).
     case references
-    /// With an error's line: that where there is a key, none where there is none (GETEX with a bad time).
+    /// `Aggregate.errorLine` if the key exists, otherwise null (GETEX with an invalid time).
     case errorWherePresent
-    /// About how many bytes the key takes (MEMORY USAGE); none where there is no key.
+    /// The key's approximate size in bytes, or null if it is absent (MEMORY USAGE).
     case memory
-    /// With what was gathered: an array of the replies to its commands (EXEC), or the only one (KV.SESSION).
+    /// The replies of the commands in `Aggregate.capture`: an array (EXEC), or a single reply (KV.SESSION).
     case transaction
-    /// Parts, with what was gathered: likewise, where the commands' keys are of several slots.
+    /// Like `transaction`, but assembled from several requests, because the keys are in several slots.
     case chain
-    /// Written by whoever asked for it.
+    /// Written by the handler itself.
     case custom
 
-    /// Whether it is written from the one reply and an `Aggregate`.
+    /// Whether the shape has a single request, and uses its `Aggregate` only for parameters.
     var isWhole: Bool {
         self == .range || self == .memory || self == .transaction || self == .errorWherePresent || self == .converted
     }
 }
 
-/// The replies to the parts of one command that have come so far.
+/// Collects the replies to one command's requests, called parts, and holds the parameters of its reply.
 final class Aggregate {
     var remaining: Int
     /// How many parts took effect.
@@ -70,14 +70,14 @@ final class Aggregate {
     var writes = 0
     var errorLine: String?
     var outcome = 0
-    /// MGET, and EXEC over several slots: where each value stands in `bytes`; a negative count is "no value".
+    /// For MGET and for EXEC over several slots: the position of each value in `bytes`; a negative count means null.
     var values: [ArgumentRange]
     var bytes: [UInt8] = []
     /// One more than the highest part that has come.
     var partEnd = 0
     /// MGET: how many values have already been written.
     var sentCount = 0
-    /// GETRANGE: from where to where, counted from the end where negative; MEMORY USAGE: the key's length.
+    /// For GETRANGE, the offsets, which count from the end if negative; for MEMORY USAGE, `start` is the key's length.
     var range: (start: Int64, end: Int64) = (0, -1)
     /// WATCH: the versions of the keys.
     var versions: [UInt64] = []
@@ -95,7 +95,7 @@ final class Aggregate {
 
 /// A command that has not been answered yet, or was answered before its turn.
 struct PendingReply {
-    /// Which kind of access it has under way, for the order between reads and writes.
+    /// Whether a command reads or writes, which decides how later commands are ordered after it.
     enum Access: UInt8 {
         case none
         case read
@@ -108,26 +108,26 @@ struct PendingReply {
     /// Whether CLIENT REPLY has turned its reply off.
     var isSilent = false
     var isDone = false
-    /// Whether it is sent as a write although it only reads.
+    /// Whether the command is sent as a write although it only reads.
     var isLoggedRead = false
     /// The command's index in the table.
     var command: CommandTable.Index
-    /// When its bytes were read, in the loop's nanoseconds.
+    /// When the command was received, in nanoseconds of uptime.
     var startedAt: UInt64
-    /// Where its encoded reply stands in the stash, once it is done.
+    /// The position of the encoded reply in the stash, once `isDone` is set.
     var stashOffset = 0
     var stashCount = 0
     var aggregate: Aggregate?
-    /// Where to ask for the further parts, if the reply turns out to be long; nil if it cannot be.
+    /// Where to request further parts of a long reply; nil if the reply always comes whole.
     var source: (slot: Slot, consistency: Consistency)?
 
     var changesNothing: Bool { access == .read || isLoggedRead || aggregate?.capture?.changesNothing == true }
 }
 
-/// The unanswered commands of a connection in their order: a ring, so that a reply finds its place by number.
+/// A ring buffer of a client's unanswered commands, indexed by sequence number.
 ///
-/// Invariants: `head <= tail`; slots `head ..< tail` are live; the one at `head` is not done (a done one is written and left at once);
-/// the ring grows by doubling and holds `tail - head` slots at most its capacity.
+/// The slots `head ..< tail` are live. The slot at `head` is never done, because a finished reply there is written
+/// immediately. The ring doubles when it is full.
 struct PendingReplies {
     private var slots: ContiguousArray<PendingReply>
     /// The number of the oldest unanswered command.
@@ -148,7 +148,7 @@ struct PendingReplies {
     var count: Int { Int(tail - head) }
     var isEmpty: Bool { head == tail }
 
-    /// Takes the next number for a command.
+    /// Adds a command, and returns its sequence number.
     mutating func append(_ reply: PendingReply) -> UInt64 {
         if count == slots.count { grow() }
         slots[Int(tail) & (slots.count - 1)] = reply
@@ -170,7 +170,7 @@ struct PendingReplies {
 
     func contains(_ sequence: UInt64) -> Bool { sequence >= head && sequence < tail }
 
-    /// Leaves the oldest, whose reply has been written to `output`, and writes those after it that are done.
+    /// Removes the oldest command, whose reply is already in `output`, and writes the finished replies that follow it.
     mutating func advance(_ output: inout ByteBuffer) {
         head += 1
         while head < tail {
@@ -184,15 +184,14 @@ struct PendingReplies {
         if stash.writerIndex > 0 { emptyStash() }
     }
 
-    /// Marks a command as answered by what was written to the stash from `offset` on.
+    /// Marks a command as done; its reply is the end of the stash, starting at `offset`.
     mutating func stashed(_ sequence: UInt64, from offset: Int) {
         self[sequence].isDone = true
         self[sequence].stashOffset = offset
         self[sequence].stashCount = stash.writerIndex - offset
     }
 
-    /// Drops from the stash what was written out, once it is the greater part: a stash that never runs empty stays bounded by
-    /// about twice what is live.
+    /// Drops sent replies from the stash once they make up over half of it, which bounds a stash that never empties.
     mutating func compactStash() {
         guard stash.writerIndex > 64 * 1024 else { return }
         var live = 0

@@ -1,9 +1,9 @@
 import KVRequests
 import Synchronization
 
-/// The memory that one connection's replies take until they are written, and whether the connection wants more.
+/// Tracks the memory of one client's unwritten replies, and decides whether the client can take more.
 ///
-/// Any thread.
+/// Thread-safe.
 final class ReplyCharges: Sendable {
     private struct State {
         var charges: [(tag: UInt64, charge: ReplyCharge)] = []
@@ -53,7 +53,7 @@ final class ReplyCharges: Sendable {
 
     func noteUnread(bytes: Int) { unreadBytes.store(bytes, ordering: .relaxed) }
 
-    /// Returns the charges of all replies before `tag`.
+    /// Releases the charges of all replies before `tag`.
     func noteWritten(before tag: UInt64) {
         head.store(tag >> 20, ordering: .relaxed)
         guard !isEmpty.load(ordering: .relaxed) else { return }
@@ -64,7 +64,7 @@ final class ReplyCharges: Sendable {
         }
     }
 
-    /// Returns the charge of a reply that came after the connection had closed.
+    /// Releases the charge of a reply that arrived after the connection had closed.
     func noteDropped(_ tag: UInt64) { state.withLock { state in Self.remove(from: &state) { $0 == tag } } }
 
     private static func remove(from state: inout State, where isOver: (UInt64) -> Bool) {

@@ -3,7 +3,7 @@ import KVTelemetry
 import NIOCore
 
 extension Reply {
-    /// How it counts in the metrics.
+    /// The outcome under which the metrics count this reply.
     var operationOutcome: OperationOutcome {
         switch outcome {
         case .done, .found, .number, .result: .ok
@@ -13,7 +13,6 @@ extension Reply {
         }
     }
 
-    /// The error line of a failure.
     var errorLine: String { error?.respLine ?? "ERR internal: the request failed without a reason" }
 }
 
@@ -67,7 +66,7 @@ extension ByteBuffer {
         }
     }
 
-    /// Writes the service's reply in a form that needs more than the shape.
+    /// Writes a reply whose shape needs parameters from `detail`.
     mutating func write(
         _ reply: borrowing Reply,
         as shape: ReplyShape,
@@ -85,8 +84,8 @@ extension ByteBuffer {
         }
         if shape == .memory {
             guard reply.outcome != .absent else { return writeNull(isRESP3: isRESP3) }
-            // The row, its key and what an index entry takes.
-            // In a session it may be the reply to another command, with any number.
+            // The sum of the value, the key and an index entry. It wraps, because a KV.SESSION retry can return another
+            // command's reply with any number.
             return writeNumber(reply.integer &+ detail.range.start &+ 64)
         }
         let value = reply.value ?? UnsafeRawBufferPointer(start: nil, count: 0)
@@ -156,7 +155,7 @@ extension ReplyShape {
 
 private let noSuchKey = "ERR no such key"
 
-/// What Redis would count: small numbers are shared by all keys for ever.
+/// The reference count in Redis, which shares small integers among all keys and reports the maximum for them.
 private func references(_ value: UnsafeRawBufferPointer) -> Int64 {
     decimal(value).map { (0..<10_000).contains($0) } == true ? Int64(Int32.max) : 1
 }
@@ -167,26 +166,26 @@ extension Aggregate {
         writes > 0 && capture?.changesNothing != true && errorLine?.hasPrefix("UNKNOWN") == false
     }
 
-    /// The bytes in the range, as GETRANGE counts.
+    /// The bytes of `value` in `range`, by the rules of GETRANGE.
     func slice(of value: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         let count = Int64(value.count)
         let none = UnsafeRawBufferPointer(start: nil, count: 0)
         if range.start < 0, range.end < 0, range.start > range.end { return none }
-        // The smallest numbers plus a count do not overflow; larger ones are not added to.
+        // The count is added only to negative offsets, so the sums cannot overflow.
         let start = max(0, range.start < 0 ? range.start + count : range.start)
         let end = min(count - 1, max(0, range.end < 0 ? range.end + count : range.end))
         guard count > 0, start <= end else { return none }
         return UnsafeRawBufferPointer(rebasing: value[Int(start)...Int(end)])
     }
 
-    /// Takes the reply to one part; the first failure is the whole command's.
+    /// Records the reply to one part; the first failure becomes the command's error.
     func take(part: Int, _ reply: borrowing Reply, bytesMax: Int) {
         remaining -= 1
         partEnd = max(partEnd, part + 1)
         if reply.outcome == .failed {
-            // MGET takes a collection for no value.
+            // MGET answers null for a key that holds a collection.
             if reply.error?.code == .wrongType, part < values.count { return }
-            // That something may have been done matters more than what certainly was not.
+            // An unknown outcome overrides other errors, because the client must learn that a write may have happened.
             if errorLine == nil || reply.error?.code == .unknownOutcome { errorLine = reply.errorLine }
             return
         }

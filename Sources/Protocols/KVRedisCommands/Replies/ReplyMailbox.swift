@@ -1,8 +1,7 @@
 import KVRequests
 import Synchronization
 
-/// Replies that came on another thread than the connection's: copied under a lock, taken over by the connection's loop in one
-/// hop however many they are.
+/// Holds copies of replies from other threads, until one task on the session's event loop takes them all.
 struct ReplyMailbox: ~Copyable {
     struct Letter {
         var tag: UInt64
@@ -24,8 +23,7 @@ struct ReplyMailbox: ~Copyable {
 
     private let state = Mutex(Letters())
 
-    /// Copies a reply.
-    /// - Returns: whether the caller has to hop; false while a hop is under way.
+    /// Copies a reply, and returns whether the caller must schedule a task to take it.
     func post(_ tag: UInt64, _ reply: borrowing Reply) -> Bool {
         let value = reply.value
         let letter = (
@@ -58,9 +56,7 @@ struct ReplyMailbox: ~Copyable {
     /// Frees the memory of an empty mailbox.
     func free() { state.withLock { if !$0.isHopping { $0 = Letters() } } }
 
-    /// All letters; the next one needs a new hop.
-    ///
-    /// `spare` lends its memory.
+    /// Moves all replies into `spare`, and reuses that value's memory; the next `post` needs a new task.
     func take(_ spare: inout Letters) {
         spare.letters.removeAll(keepingCapacity: spare.letters.capacity <= 4_096)
         spare.bytes.removeAll(keepingCapacity: spare.bytes.capacity <= 1 << 20)

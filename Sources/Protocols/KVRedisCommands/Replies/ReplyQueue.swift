@@ -8,8 +8,8 @@ import NIOCore
 
 /// Reserves a slot for each command's reply, and writes the replies in the order of the commands.
 ///
-/// The service answers in any order. The oldest command's reply goes straight into the output. The others wait, encoded,
-/// in the stash.
+/// The service answers in any order. The oldest command's reply goes straight into the output. The others wait,
+/// encoded, in the stash.
 struct ReplyQueue: SessionPart {
     final class State {
         fileprivate var pending = PendingReplies()
@@ -122,9 +122,9 @@ struct ReplyQueue: SessionPart {
         session.markDirty()
     }
 
-    /// Answers a command that took its slot by `expectCustom`.
+    /// Answers a command that reserved its slot with `expectCustom`.
     ///
-    /// Any thread.
+    /// May be called from any thread.
     func finish(
         _ sequence: UInt64,
         _ outcome: OperationOutcome = .ok,
@@ -183,7 +183,7 @@ struct ReplyQueue: SessionPart {
                 )
             }
         }
-        // No budget counts what an idle connection keeps.
+        // Free a large buffer, because no budget counts the memory of an idle client.
         if letters.bytes.capacity > 64 << 10 { letters.bytes = [] }
         state.letters = letters
     }
@@ -297,12 +297,12 @@ struct ReplyQueue: SessionPart {
 
     // MARK: Long replies
 
-    // A long reply to MGET leaves as its values arrive, so that it need not fit into memory.
+    // A long reply to MGET is sent as its values arrive, so that it need not fit into memory.
 
     /// A shorter reply is sent whole, so that a failure can still become an error reply.
     private static let wholeValuesBytesMax = 2 << 20
 
-    /// Writes the values that have come, if they are next; returns whether the reply is being sent in this way.
+    /// Streams the values that have arrived in order; returns false if the reply is not being streamed.
     private func sendsValuesEarly(_ aggregate: Aggregate, _ sequence: UInt64, _ slot: PendingReply) -> Bool {
         let count = aggregate.values.count - aggregate.remaining
         if aggregate.sentCount == 0 {
@@ -325,7 +325,7 @@ struct ReplyQueue: SessionPart {
         return true
     }
 
-    /// Takes a part of a command's reply.
+    /// Encodes one part of a long reply, and holds it until it can be sent.
     private func holdPart(_ sequence: UInt64, _ reply: borrowing Reply) {
         var part = LongReplies.Part(bytes: ByteBuffer(), next: reply.integer)
         let slot = state.pending[sequence]
@@ -335,7 +335,7 @@ struct ReplyQueue: SessionPart {
         checkOutput()
     }
 
-    /// Sends the waiting part of the oldest command if the socket takes it, and asks for the next.
+    /// Sends the oldest command's waiting part if the transport is writable, and requests the next part.
     private func continueLongReply() {
         let sequence = state.pending.head
         guard session.backlog.isWritable, let part = state.longReplies.take(sequence) else { return }
@@ -379,7 +379,7 @@ struct ReplyQueue: SessionPart {
         state.mailbox.free()
     }
 
-    /// A client that asks and does not read is let go before its replies take all memory.
+    /// Disconnects a client whose unread replies exceed the output limit.
     private func checkOutput() {
         let waiting =
             session.backlog.unreadBytes + state.output.readableBytes + state.pending.stash.readableBytes

@@ -21,14 +21,14 @@ struct AnswerRoom {
     private let senders: Senders
     private var budget: ReplyBudget?
     private var reserved: ReplyCharge?
-    /// How many scripts were under way at leaders once this one had joined them; 0 before that.
+    /// The number of scripts running at leaders when this script was sent, including itself; 0 until then.
     private var rank = 0
 
     init(for script: CachedScript, _ budget: ReplyBudget?, _ senders: Senders) {
         (self.script, self.budget, self.senders) = (script, budget, senders)
     }
 
-    /// The leader's answer in place of one that has no room.
+    /// The answer that a leader sends if the script's real answer is too long.
     static func refusal(bytes: Int) -> [UInt8] {
         var answer = [marker]
         answer.append(varint: UInt64(bytes))
@@ -54,7 +54,8 @@ struct AnswerRoom {
 
     /// The longest answer that a leader may send; nil for no limit.
     ///
-    /// Without a reservation, a script gets a share of the free budget. The shares of all ranks add up to less than that.
+    /// Without a reservation, a script gets a share of the free budget that shrinks with `rank`. All shares together
+    /// stay below the free budget.
     mutating func offer() -> Int? {
         guard let budget else { return nil }
         if rank == 0 { rank = senders.count.add(1, ordering: .relaxed).newValue }
@@ -67,7 +68,7 @@ struct AnswerRoom {
         return reserved == nil && expected > offer ?? .max ? expected : nil
     }
 
-    /// Gives up the present reservation, so that it cannot block a larger one.
+    /// Gives up the current reservation, so that it cannot block a larger one.
     mutating func release() { reserved = nil }
 
     /// Takes a reservation; nil means that the node has no memory limit.

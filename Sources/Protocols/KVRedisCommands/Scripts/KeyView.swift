@@ -11,11 +11,11 @@ enum ScriptInterruption: Error, Equatable {
 
 /// The keys on which a script's commands take effect while it runs.
 protocol ScriptKeys {
-    /// The moment at which all of the script runs.
+    /// The script's clock, which does not advance during a run.
     var time: UInt64 { get }
     /// How many bytes were read and written, for the script's bounds.
     var handledBytes: Int { get }
-    /// Does an encoded request, and appends its reply to `replies` in the form of `ReplyFormat`.
+    /// Executes an encoded request, and appends its reply to `replies` in `ReplyFormat`.
     ///
     /// - Throws: a `ScriptInterruption`, or a `DecodingError` if the bytes are not a request.
     mutating func serve(_ request: UnsafeRawBufferPointer, tag: UInt64, _ replies: inout [UInt8]) throws
@@ -27,12 +27,12 @@ protocol ScriptKeys {
     mutating func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws
 }
 
-/// Keys as a script sees them: as they were read, with what it has made of them since.
+/// A script's private copy of its keys: the values that were read, plus the script's own changes.
 ///
-/// A key that was not read is taken for absent: most that a script makes itself are. The transaction that takes its changes tells whether that was
-/// right, and else the script begins again with what is there.
+/// A key that was not read is assumed to be absent, as most keys that a script generates are. The commit verifies this
+/// guess, and the script runs again if it was wrong.
 ///
-/// Nothing is sent before the script has ended. What commands do and answer is decided as every replica decides it.
+/// Nothing is sent before the script ends. Commands are evaluated by the same code that replicas use.
 struct KeyView: ScriptKeys {
     struct Row {
         var bytes: [UInt8]
@@ -41,7 +41,7 @@ struct KeyView: ScriptKeys {
     }
 
     private struct Entry {
-        /// What it was read with; 0 where the key was absent.
+        /// The version that was read; 0 if the key was absent.
         let version: UInt64
         var row: Row?
         var isChanged = false
@@ -51,19 +51,19 @@ struct KeyView: ScriptKeys {
     let time: UInt64
     private(set) var handledBytes = 0
 
-    /// Whether a key was taken for absent.
+    /// Whether an unread key was assumed to be absent.
     private(set) var hasGuessed = false
     private let slot: Slot?
     private var countMax: Int
 
-    /// A view of no key yet; of `slot` up to `countMax` may be taken for absent.
+    /// An empty view, which assumes unread keys of `slot` to be absent until it holds `countMax` keys.
     init(time: UInt64, slot: Slot?, countMax: Int) {
         self.time = time
         self.slot = slot
         self.countMax = countMax
     }
 
-    /// All keys that were read or taken for absent.
+    /// All keys that were read or assumed to be absent.
     var keys: [[UInt8]] { Array(entries.keys) }
 
     /// The keys to which the script gives a value.
@@ -72,7 +72,7 @@ struct KeyView: ScriptKeys {
     /// From now on, a key that was not read needs the leader.
     mutating func stopGuessing() { countMax = 0 }
 
-    /// Takes in what a key was read with.
+    /// Records the result of reading a key.
     mutating func learn(_ key: [UInt8], _ reply: OwnedReply) {
         guard reply.outcome == .found, let bytes = reply.value else {
             entries[key] = Entry(version: 0)
@@ -81,10 +81,11 @@ struct KeyView: ScriptKeys {
         entries[key] = Entry(version: reply.version, row: Row(bytes: bytes, expiresAt: reply.expiresAt))
     }
 
-    /// Adds what makes the script's changes so, provided that all keys are as they were read.
-    /// - Returns: how many bytes of keys and values that is; nil where nothing needs to be sent.
+    /// Adds the script's writes to the batch, with checks that no key has changed since it was read.
+    ///
+    /// - Returns: the size of the written keys and values; nil if nothing needs to be sent.
     func commit(to batch: inout RequestBatch) -> Int? {
-        // One key that was only read was read at one moment.
+        // A read of a single key is already atomic, so it needs no check.
         guard hasGuessed || entries.count > 1 || entries.values.contains(where: \.isChanged) else { return nil }
         for (key, entry) in entries { key.withUnsafeBytes { batch.check($0, .version(entry.version), tag: 0) } }
         var count = 0
@@ -120,7 +121,7 @@ struct KeyView: ScriptKeys {
             let outcome = try rename(Array(request.key), Array(destination), options)
             ReplyFormat.append(Reply(outcome), tag: tag, to: &replies)
         case .transaction(let body):
-            // What the edge has just made can be read.
+            // Decoding cannot fail, because a handler has just encoded this transaction.
             let inner = (try? Request.requests(ofTransaction: body)) ?? []
             ReplyFormat.append(Reply(try transact(inner)), tag: tag, to: &replies)
         default: try write(request, tag, &replies)
@@ -203,7 +204,7 @@ struct KeyView: ScriptKeys {
         return .done
     }
 
-    /// Conditions first, then writes: MSETNX.
+    /// Runs the transaction of MSETNX: checks its conditions, and then applies its writes.
     private mutating func transact(_ requests: [Request]) throws(ScriptInterruption) -> Reply.Outcome {
         for request in requests {
             guard case .check(.absent) = request.body else { continue }
@@ -216,7 +217,7 @@ struct KeyView: ScriptKeys {
 }
 
 extension KeyView.Row {
-    /// What a change leaves: nil inside where the key is gone, nil where nothing changes.
+    /// The row after a change: `.some(nil)` if the key is removed, and nil if nothing changes.
     fileprivate static func after(_ change: Decision.Change) -> KeyView.Row?? {
         switch change {
         case .none: return nil

@@ -14,7 +14,7 @@ final class CachedScript: Sendable {
     let flags: ScriptFlags
     /// Whether a run had to go to the leader for its keys, so that later runs go straight there.
     let needsLeader = Atomic(false)
-    /// Likewise for its length; this counts only while long scripts cannot get a thread.
+    /// Whether a run moved to the leader because it was too long; ignored if long scripts can use a thread.
     let isLong = Atomic(false)
     /// The room that its next answer probably needs, judged by its recent answers.
     let answerBytes = Atomic(0)
@@ -32,9 +32,9 @@ final class CachedScript: Sendable {
     }
 }
 
-/// The scripts that clients of a listener sent, by their digests: EVALSHA names one instead of sending it.
+/// The scripts that a listener's clients have sent, by digest, for EVALSHA.
 ///
-/// Bounded: the least recently used go. The scripts of SCRIPT LOAD are in `LoadedScripts`, where they stay.
+/// The least recently used scripts are evicted. The scripts of SCRIPT LOAD are kept in `LoadedScripts` instead.
 final class ScriptCache: Sendable {
     private struct Entry {
         let script: CachedScript
@@ -54,7 +54,7 @@ final class ScriptCache: Sendable {
     }
 
     let engine = ScriptEngine(redisVersion: redisVersion)
-    /// Apart from `engine`, so that SCRIPT FLUSH and FUNCTION FLUSH free only their own compiled code.
+    /// Separate from `engine`, so that SCRIPT FLUSH and FUNCTION FLUSH free only their own compiled code.
     let functionEngine = ScriptEngine(redisVersion: redisVersion)
     private let scriptsMax: Int
     private let bytesMax: Int
@@ -65,7 +65,7 @@ final class ScriptCache: Sendable {
         self.bytesMax = bytesMax
     }
 
-    /// Forty hexadecimal digits, in small letters: SHA-1, which names a script and protects nothing.
+    /// The SHA-1 of the source in lower-case hexadecimal; it only names the script, and is not used for security.
     static func digest(_ source: [UInt8]) -> String {
         let digits = Array("0123456789abcdef".utf8)
         return String(
@@ -74,7 +74,6 @@ final class ScriptCache: Sendable {
         )
     }
 
-    /// The script of a digest.
     func find(_ digest: String, sentAt: UInt64? = nil) -> CachedScript? {
         state.withLock { state in
             guard let index = state.scripts.index(forKey: digest) else { return nil }
@@ -121,7 +120,7 @@ final class ScriptCache: Sendable {
         }
     }
 
-    /// Follows a SCRIPT FLUSH that this listener has learned of late.
+    /// Applies an earlier SCRIPT FLUSH of another listener, and keeps the scripts that were sent since.
     func removeAll(sentBefore time: UInt64) {
         state.withLock { state in
             for (digest, entry) in state.scripts where entry.sentAt < time { state.remove(digest) }
@@ -134,11 +133,11 @@ final class ScriptCache: Sendable {
     }
 }
 
-/// Lets one script of a listener at a time work on a slot: they would only make each other start again.
+/// Admits one script at a time to each slot, because concurrent scripts would conflict and have to run again.
 final class ScriptGate: Sendable {
     private let waiting = Mutex<[Slot: [@Sendable () -> Void]]>([:])
 
-    /// Calls `action` when its turn comes, at once where nobody is before it.
+    /// Calls `action` once the slot is free, which may be immediately.
     func enter(_ slot: Slot, _ action: @escaping @Sendable () -> Void) {
         let isFree = waiting.withLock { waiting in
             guard waiting[slot] != nil else {
@@ -151,7 +150,7 @@ final class ScriptGate: Sendable {
         if isFree { action() }
     }
 
-    /// Lets the next one in.
+    /// Passes the slot to the next waiting script.
     func leave(_ slot: Slot) {
         let next = waiting.withLock { waiting -> (@Sendable () -> Void)? in
             guard let queue = waiting[slot], !queue.isEmpty else {

@@ -8,26 +8,25 @@ import KVTelemetry
 import NIOCore
 import Synchronization
 
-/// One EVAL or FCALL that is under way.
+/// One running EVAL or FCALL; it carries out the decisions of `ScriptPlacement`.
 ///
-/// 1. The keys that it names are read from one snapshot. Others of their slot that it turns out to use are taken for absent.
-/// 2. The script runs to its end on what was read: `redis.call` changes a `KeyView`, and nothing is sent.
-/// 3. Its changes become one transaction, which takes effect only if every key is still as it was read. Otherwise it begins
-///    again at 1, and nobody has seen anything of the earlier try.
+/// 1. The named keys are read from one snapshot. Other keys of their slot are assumed to be absent.
+/// 2. The script runs on that copy: `redis.call` changes a `KeyView`, and nothing is sent.
+/// 3. The changes are committed in one transaction if no key has changed. Otherwise the script starts again.
 ///
-/// That works for short scripts on the strings of one slot. Any other script is sent to the leader instead (`ScriptRunner`).
-/// With a `busy-reply-threshold`, a long script first gets one run on a thread of this node, where it can be killed.
+/// This works for short scripts on the strings of one slot. Other scripts are sent to the leader (`ScriptRunner`). With
+/// a `busy-reply-threshold`, a long script first gets one run on a thread of this node, where it can be killed.
 ///
-/// A script is therefore atomic, even if it fails. See docs/design/scripts.md.
+/// A script is atomic even if it fails. See docs/design/scripts.md.
 ///
-/// SENDABLE: touched on its connection's event loop only, after `begin`.
+/// SENDABLE: after `begin`, used only on its session's event loop.
 final class ScriptCall: @unchecked Sendable {
     private let order: ScriptOrder
     private let session: RedisSession
     /// A script that begins again draws the same random numbers, and so uses the same keys.
     private lazy var seed = UInt64.random(in: .min ... .max)
     private let sequence: UInt64
-    /// The stored keys of KEYS.
+    /// The script's KEYS, with the database's prefix.
     private let keys: [[UInt8]]
     private let slot: Slot?
     private var placement: ScriptPlacement
@@ -47,7 +46,7 @@ final class ScriptCall: @unchecked Sendable {
         room = AnswerRoom(for: order.script, session.shared.settings.replies, session.shared.scriptSenders)
     }
 
-    /// Whether the leader is known to accept scripts; until then, every run must get its chance at this node.
+    /// Whether the leader is known to accept scripts; if not, each script is first tried at this node.
     private var isUpgraded: Bool { session.shared.service.featureLevel >= FeatureLevel.applications }
 
     private var busy: BusyScripts { session.shared.oversight.busy }
@@ -56,7 +55,6 @@ final class ScriptCall: @unchecked Sendable {
         order.function == nil ? session.shared.scripts.engine : session.shared.scripts.functionEngine
     }
 
-    /// Starts; the connection's next commands wait until it has ended.
     func begin() {
         let history = ScriptPlacement.History(
             neededLeader: order.script.needsLeader.load(ordering: .relaxed),
@@ -75,7 +73,8 @@ final class ScriptCall: @unchecked Sendable {
 
     private func enterGate(of slot: Slot) {
         isInGate = true
-        // Never inside `enter`, which the script before calls at its end: many that fail at once would nest.
+        // Deferred, because the previous script runs this closure as it ends; a series of failing scripts would
+        // recurse.
         session.shared.scriptGate.enter(slot) { [self] in
             session.loop.eventLoop.executeFairly { [self] in read(Array(Set(keys))) }
         }
@@ -130,13 +129,13 @@ final class ScriptCall: @unchecked Sendable {
         KeyView(time: session.shared.settings.now(), slot: slot, countMax: ScriptPlacement.keysMax)
     }
 
-    /// Runs the script on the present values of these keys.
+    /// Runs the script on the current values of these keys.
     private func read(_ keys: [[UInt8]]) {
         var batch = RequestBatch()
         for (index, key) in keys.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(index)) } }
-        // A run that fails is not validated, so it must have seen a state that existed.
+        // Read from one snapshot, because a run that ends with an error has no commit to validate its reads.
         batch.joinLast(keys.count)
-        // The leader reads only the keys that the script uses, and for one script at a time.
+        // Larger values move the script to the leader, which reads only the keys in use, for one script at a time.
         let budget = session.shared.settings.replies
         let bytesMax = isUpgraded ? budget.map { $0.bytesMax / 4 } : nil
         submit(batch, bytesMax: bytesMax ?? .max) { [self, empty = emptyView()] replies in
@@ -251,7 +250,8 @@ final class ScriptCall: @unchecked Sendable {
                 endWatch()
                 // Checked after the watch has ended, so that a script never takes effect after KILL has answered OK.
                 if let line = script.cancellationLine { return fail(line) }
-                // The leader counts bytes differently, but would not give the script more time.
+                // A run that timed out is final. After other limits the leader may succeed, because it counts bytes
+                // differently.
                 conclude(outcome, of: host, on: view, isLast: host.isOutOfTime)
             }
         }

@@ -25,12 +25,12 @@ struct ScriptFlags: OptionSet, Sendable {
 struct ScriptHeader {
     let engine: Substring
     let options: ArraySlice<Substring>
-    /// The source from the end of that line on, so that line numbers stay right.
+    /// The source after the shebang, including its line break, so that line numbers stay correct.
     let text: [UInt8]
 
     static func begins(_ source: [UInt8]) -> Bool { source.starts(with: "#!".utf8) }
 
-    /// Returns nil if the source has no such line.
+    /// Returns nil if the source has no shebang line.
     init?(_ source: [UInt8]) throws(RESPError) {
         guard Self.begins(source) else { return nil }
         guard let end = source.firstIndex(of: 0x0a) else { throw .line("ERR Invalid script shebang") }
@@ -41,7 +41,7 @@ struct ScriptHeader {
         options = line.dropFirst(engine.count).split(whereSeparator: \.isWhitespace)[...]
     }
 
-    /// Reads the line as that of a script.
+    /// Parses the flags in a script's shebang line.
     func flags() throws(RESPError) -> ScriptFlags {
         guard engine == "lua" else {
             throw .line("ERR Unexpected engine in script shebang: \(engine.isEmpty ? "#!" : engine)")
@@ -61,7 +61,7 @@ struct ScriptHeader {
         return flags
     }
 
-    /// Reads the line as that of a library.
+    /// Parses the name in a library's shebang line.
     func libraryName() throws(RESPError) -> String {
         var name: String?
         for option in options {

@@ -8,9 +8,9 @@ import NIOCore
 enum ScriptOutcome {
     /// The reply in RESP, and the actions that wait until the script's writes have taken effect.
     case answer([UInt8], actions: [@Sendable () -> Void])
-    /// An error's line.
+    /// The script failed with this error line.
     case failure(String)
-    /// The error's line for a limit that may be higher at the leader.
+    /// The script hit a limit, which may be higher at the leader; the string is the error line.
     case exhausted(String)
     case interrupted(ScriptInterruption)
 }
@@ -19,7 +19,7 @@ enum ScriptOutcome {
 final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     /// The cost of a command, without the bytes that it handles.
     private static var callSteps: Int { 250 }
-    /// As many as the leader's limit on steps allows; this bounds a run that has no such limit.
+    /// The most deferred actions, such as messages; it bounds a run that has no step limit.
     private var actionsMax: Int { settings.stepsMax / Self.callSteps }
     private var settings: ScriptSettings { session.shared.settings.scripts }
 
@@ -38,7 +38,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private var refusesGrowth: Bool
     /// Why the script was interrupted.
     private var earlyEnd: ScriptOutcome?
-    /// The command of the present request, and whether it has passed the checks that come before it runs.
+    /// The command of the current request, and whether it has passed the checks that come before it runs.
     private var attempt: (index: Int, isAdmitted: Bool)?
     // All commands share these, to save allocations.
     private var ranges: [ArgumentRange] = []
@@ -91,7 +91,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             + " raise limits.atomic_bytes, or read or return less at a time"
     }
 
-    /// The end of a run that the leader would allow longer replies; nil for any other run.
+    /// The outcome of an oversized reply if the leader allows longer ones; otherwise nil.
     private var endAtLongReply: ScriptOutcome? {
         limits.replyBytesMax < settings.replyBytesMax ? .exhausted(longReplyLine) : nil
     }
@@ -104,7 +104,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         )
     }
 
-    /// The end of an error's line, as Redis words it.
+    /// The suffix that Redis adds to an error to name the script and the line.
     private func place(_ line: Int) -> String {
         " script: \(order.function ?? order.script.digest)"
             + (line > 0 ? ", on @\(order.script.code.name):\(line)." : "")
@@ -193,7 +193,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
                 session.shared.dataLimitRefusals.add()
                 throw RESPError.line(Admission.shortDataLimitLine)
             }
-            // As in Redis, so that a worker can still move a job out of its queue.
+            // As in Redis, a script may add data after its first write, so that a worker can move a job out of its
+            // queue.
             refusesGrowth = false
         }
         attempt = (index, true)

@@ -2,16 +2,16 @@ import KVBase
 import KVRequests
 
 extension ScriptKeys {
-    /// The alphabetic SORT that replaces a SORT of a set by a constant; nil for any other command.
+    /// Rewrites a SORT of a set with a constant BY pattern into an alphabetic SORT; nil for any other command.
     ///
-    /// A set has no order of its own, so Redis gives scripts its members in this order.
+    /// A set is unordered, so Redis gives scripts its members in alphabetic order.
     mutating func orderedSort(
         _ index: Int,
         _ arguments: Arguments,
         in database: Database
     ) throws -> CommandQueue.Queued? {
         guard arguments.matches(0, "SORT") || arguments.matches(0, "SORT_RO") else { return nil }
-        // These positions do not count the command's name, so here they are those of the words BY and GET.
+        // The patterns' positions omit the command's name, so in `arguments` they point at the preceding BY or GET.
         let options = SortKeys(count: arguments.count - 1) { arguments[$0 + 1] }.patterns
         let weights = Set(options.filter { arguments.matches($0, "BY") })
         guard weights.contains(where: { !arguments[$0 + 1].contains(UInt8(ascii: "*")) }),

@@ -27,7 +27,7 @@ struct ScriptLauncher: CommandHandlers {
         return ScriptInput(keys: keys, arguments: rest, isReadOnly: isReadOnly)
     }
 
-    /// The order to run a script, or a function of a library, in this client's database and protocol.
+    /// Describes a call of a script or function, with this client's database and protocol version.
     func order(
         _ script: CachedScript,
         function: LibraryFunction? = nil,
@@ -65,7 +65,7 @@ struct ScriptLauncher: CommandHandlers {
 
     /// Adds a script to the transaction that EXEC is building; it will run at the leader.
     func addToTransaction(_ order: ScriptOrder) throws(RESPError) {
-        // A transaction cannot be asked for the source halfway through.
+        // Always include the source, because the leader cannot ask for it in the middle of a transaction.
         let keys = order.storedKeys
         let program = try program(order, using: keys, withSource: true)
         let detail = Aggregate(parts: 1, keepsValues: false)
@@ -78,7 +78,7 @@ struct ScriptLauncher: CommandHandlers {
 
     /// Encodes a script for the leader.
     ///
-    /// The script delays its group's writes there, so the client must have a right to the stored keys that are known.
+    /// At the leader, a script delays its group's writes, so the client must have permission for all of `keys`.
     func program(
         _ order: ScriptOrder,
         using keys: [[UInt8]],

@@ -7,15 +7,15 @@ import Synchronization
 
 /// Answers KEYS and SCAN for one run of a script.
 struct ScriptListing {
-    /// How many of a run's own cursors stay valid after their use; a long loop must not push out those of other clients.
+    /// How many used cursors of a run stay valid; a long loop must not evict the cursors of other clients.
     private static let usedCursorsMax = 2
     /// The group's writes wait while another node is asked for a cursor, so the questions are few and short.
     private static let questionsMax = 4
     private static let answerMillisecondsMax = 250
 
-    /// The unused cursors of this run, each with the cursor from which the run took up that scan.
+    /// Maps each unused cursor of this run to the cursor with which the run began that scan.
     ///
-    /// That earlier cursor stays valid, because the script may fail or run again.
+    /// The starting cursor stays valid, because the script may fail or run again.
     private var origins: [UInt64: UInt64] = [:]
     private var used: [UInt64] = []
     private var questionCount = 0
@@ -44,8 +44,8 @@ struct ScriptListing {
             throw RESPError.line("ERR this server keeps no cursors for scripts; use KEYS")
         }
         let options = try ScanOptions(arguments)
-        // An unknown cursor starts over, since SCAN may repeat keys. An error would stop a script that stores its cursor for good.
-        // A script that is not yet at the leader is interrupted here, before it could block an event loop.
+        // An unknown cursor restarts the scan, since SCAN may repeat keys. An error would permanently break a script
+        // that stores its cursor. The empty page moves a script to the leader before `ask` could block an event loop.
         if positions.isForeign(cursor) { _ = try keys.page(in: database, matching: nil, count: 0, bytesMax: bytesMax) }
         let found = positions.isForeign(cursor) ? ask(service, for: cursor) : positions.find(cursor)
         if found == nil, cursor != 0 { hasRestarted = true }

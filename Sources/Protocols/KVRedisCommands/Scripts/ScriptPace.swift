@@ -1,11 +1,12 @@
 import NIOCore
 
-/// Runs the scripts of one event loop one after the other, and leaves the loop at least as much time as a long one took: heartbeats and other
-/// clients are never behind more than one.
+/// Runs the scripts of one event loop in sequence, and pauses after a long script for about as long as it ran.
 ///
-/// SENDABLE: touched on its event loop only.
+/// Heartbeats and other clients therefore wait for at most one long script.
+///
+/// SENDABLE: used only on its event loop.
 final class ScriptPace: @unchecked Sendable {
-    /// What scripts may take at a stretch, in nanoseconds: most are far shorter, and run without a break.
+    /// How long scripts may run without a pause, in nanoseconds.
     private static let stretch: UInt64 = 1_000_000
 
     private let eventLoop: any EventLoop
@@ -14,7 +15,7 @@ final class ScriptPace: @unchecked Sendable {
 
     init(_ eventLoop: any EventLoop) { self.eventLoop = eventLoop }
 
-    /// Runs `script` when its turn comes: at once where none is before it.
+    /// Runs `script` after the waiting scripts, which may be immediately.
     func run(_ script: @escaping () -> Void) {
         waiting.append(script)
         if !isRunning { resume() }

@@ -2,7 +2,8 @@ import KVBase
 import KVRequests
 import KVService
 
-/// Decides where one call of a script runs: on the client's event loop, on the thread for long scripts, or at the leader.
+/// Decides where one call of a script runs: on the client's event loop, on the thread for long scripts, or at the
+/// leader.
 ///
 /// A script only ever moves in that direction. This type does no I/O; `ScriptCall` carries out its decisions.
 /// The parameter `isUpgraded` says whether the leader is known to accept scripts.

@@ -31,11 +31,11 @@ struct ScriptOrder: Sendable {
 //
 //   u8 flags · u8 database · digest · source · function · user · varint credential version · varint key count ·
 //   repeated: key or argument
-//   flags   1 read-only · 2 RESP3 · 4 one slot · 8 brief limits · 16 has source · 32 reports reads · 64 over the data limit ·
-//           128 too few replicas
+//   flags   1 read-only · 2 RESP3 · 4 one slot · 8 brief limits · 16 has source · 32 reports reads ·
+//           64 over the data limit · 128 too few replicas
 //
-// Each text has a varint length before it. Either the digest or the source is enough, so the other field can hold the room for
-// the answer as a varint, which earlier versions ignore.
+// Each text has a varint length before it. Either the digest or the source is enough, so the other field can hold the
+// room for the answer as a varint, which earlier versions ignore.
 
 /// A script with everything that the leader needs to run it as its client would.
 struct ScriptProgram {
@@ -52,9 +52,9 @@ struct ScriptProgram {
     }
 
     let order: ScriptOrder
-    /// Nil if nobody is asked who they are.
+    /// Nil if the client has not logged in.
     let user: Principal?
-    /// Whether it gets only the limits of an event loop, because its user has shown no right to a key of the group.
+    /// Whether the script gets only an event loop's limits, because it names no key that its user may access.
     let isBrief: Bool
     /// A run with a longer answer has no effect, and is answered with `AnswerRoom.refusal`; nil for no limit.
     let answerBytesMax: Int?

@@ -10,7 +10,7 @@ import NIOCore
 final class ScriptRunner: ProgramRunner {
     private let shared: RESPShared
     private let loop: LoopContext
-    /// Apart from the listener's cache, whose content clients can see.
+    /// Separate from the listener's cache, whose content clients can see.
     private let scripts = ScriptCache()
 
     init(_ shared: RESPShared, _ eventLoop: any EventLoop) {

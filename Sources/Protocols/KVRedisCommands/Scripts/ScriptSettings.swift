@@ -7,10 +7,10 @@ package struct ScriptSettings: Sendable {
     package var memoryBytesMax = ScriptLimits.full.bytesMax
     /// The longest reply of a script at the leader, and of each of its commands.
     package var replyBytesMax = ScriptLimits.full.replyBytesMax
-    /// The memory of a run on an event loop, of which there are several; a script that needs more moves to the leader.
+    /// The memory limit of a run on an event loop; a script that needs more moves to the leader.
     package var loopBytesMax = Int.max
     package var loadedBytesMax = 32 << 20
-    /// How long a listener uses its scripts without looking for a SCRIPT FLUSH, which therefore waits this long.
+    /// How long a listener trusts its cached scripts; SCRIPT FLUSH waits this long before it answers.
     package var leaseMilliseconds: Int64 = 100
 
     /// The limits of a run at the leader.

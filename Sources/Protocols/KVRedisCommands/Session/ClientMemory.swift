@@ -15,7 +15,7 @@ struct ClientMemory: SessionPart {
         nonmutating _modify { yield &session.memoryState }
     }
 
-    /// Less than this every client may have; many do for a moment.
+    /// Input up to this size is not charged, because many clients briefly hold that much.
     private static let inputBytesCounted = 4 * 1024
 
     func setEvictable(_ isEvictable: Bool) { state.isEvictable = isEvictable }
@@ -48,9 +48,9 @@ struct ClientMemory: SessionPart {
         session.closeNow()
     }
 
-    /// Counts what the client sent of commands that did not run yet: a part of one, those that wait for EXEC, and the keys of WATCH.
+    /// Charges the buffered input, the queued commands and the watched keys to the listener's budget.
     ///
-    /// - Returns: false where this one brings that of all clients past its bound.
+    /// - Returns: false if this client's share has grown and the budget is exceeded.
     @discardableResult
     func countInput() -> Bool {
         let bytes = session.reader.inputBytes + session.transaction.byteCount

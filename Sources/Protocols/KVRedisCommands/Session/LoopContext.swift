@@ -2,12 +2,13 @@ import KVListening
 import KVTelemetry
 import NIOCore
 
-/// What the connections of one event loop share: the list of those with something to write, flushed once a turn, and the turn's
-/// counts, handed to the metrics once a turn.
+/// The state that the sessions of one event loop share.
 ///
-/// SENDABLE: touched on its event loop only.
+/// At the end of each turn of the loop, it flushes the sessions that have output, and updates the metrics.
+///
+/// SENDABLE: used only on its event loop.
 final class LoopContext: @unchecked Sendable {
-    /// Operations that are alike: of one command, begun in one turn, ended alike.
+    /// Consecutive calls with the same command, start time and outcome.
     private struct Run {
         var command: CommandTable.Index
         var outcome: OperationOutcome
@@ -38,7 +39,7 @@ final class LoopContext: @unchecked Sendable {
         wallClock = shared.settings.now
     }
 
-    /// The time of this turn in nanoseconds: one clock read a turn.
+    /// The uptime in nanoseconds; the clock is read only once per turn of the event loop.
     func turnTime() -> UInt64 {
         if cachedNow == 0 {
             cachedNow = NIODeadline.now().uptimeNanoseconds

@@ -4,11 +4,11 @@ import KVRequests
 
 /// One responsibility of a session, such as its transaction or the order of its replies.
 ///
-/// A part holds only a reference to the session, so making one is free. The session stores the part's `State`, whose
-/// fields are private to the part's file. No state refers back to its part, and a callback that captures a part keeps
-/// the whole session alive.
+/// A part holds only a reference to the session, so making one allocates nothing. The session stores the part's
+/// `State`, whose fields are private to the part's file. A callback that captures a part keeps the whole session alive.
 ///
-/// A `State` is a class if its fields are accessed in overlapping calls, which Swift forbids for a stored struct.
+/// A `State` is a class if its fields are accessed in overlapping calls, which Swift forbids for a stored struct. Do
+/// not give `state` a `_read` accessor: for a large struct, debug builds then read freed memory (a compiler bug).
 protocol SessionPart: Sendable {
     var session: RedisSession { get }
 }

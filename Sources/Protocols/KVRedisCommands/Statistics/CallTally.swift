@@ -36,7 +36,7 @@ struct CallTally {
         errors[lastWord, default: 0] += 1
     }
 
-    /// Takes back the latest error if the script ends with it, because the script's reply is counted too.
+    /// Uncounts the latest error if the script returns it, because the script's own reply is counted too.
     mutating func passOnError(_ line: some Sequence<UInt8>) {
         guard !lastError.isEmpty, line.starts(with: lastError) else { return }
         errors[lastWord]? -= 1
@@ -46,7 +46,7 @@ struct CallTally {
     private var lastWord: [UInt8] { Array(lastError.prefix { $0 > 0x20 }) }
 }
 
-/// The difference between Redis's counts and the metrics, which see no commands of scripts and take rejections for calls.
+/// Corrects the metrics for INFO: they omit the commands of scripts, and count rejected commands as calls.
 final class ExtraCalls: Sendable {
     /// By the command's index in the table.
     private let counts = Mutex(Array(repeating: CallCounts(), count: commandTable.commands.count))

@@ -37,7 +37,7 @@ struct ClientStatistics: SessionPart {
     /// Keeps the latest command out of the slow requests, because it blocks on purpose.
     func excuseLastCommand() { state.times.excuseLast() }
 
-    /// Notes what the burst did: some plain stores, unless the connection keeps more than most do.
+    /// Records a burst of commands; it takes a lock only if the client holds buffers or a transaction.
     func noteBurst() {
         state.commandAt = session.dispatcher.current.startedAt
         // Without a reply, nothing else would stop the timing of these commands.
@@ -53,7 +53,7 @@ struct ClientStatistics: SessionPart {
         }
     }
 
-    /// Notes what the connection keeps.
+    /// Records the sizes of the client's buffers and transaction.
     func noteLoad() {
         let hasInput = session.reader.inputBytes > 0
         let load = ClientUsage.Load(

@@ -1,21 +1,20 @@
 import NIOCore
 import Synchronization
 
-/// What a connection did last, and what it keeps.
+/// A client's latest command and memory use, which CLIENT LIST reads from other threads.
 final class ClientUsage: Sendable {
-    /// What a connection keeps beside its buffers, about.
+    /// The approximate size of a session without its buffers.
     private static let ownBytes = 2_048
 
-    /// The last command's index in the table; behind the last for what was no command, or before the first.
+    /// The last command's index in the table; the table's size if the command was unknown or there was none.
     let command: Atomic<CommandTable.Index>
-    /// What the last container command was asked for: its place among the subcommands.
+    /// The index of the last subcommand within its container command.
     let part = Atomic<UInt8>(0)
     /// When the last burst came, in nanoseconds of the loop's clock.
     let burstAt: Atomic<UInt64>
-    /// What the buffer of replies takes.
     let outputCapacity = Atomic<Int>(0)
 
-    /// What most connections have nothing of.
+    /// Sizes that are zero for most clients.
     struct Load: Sendable {
         /// Commands that wait for EXEC; -1 outside a transaction.
         var queued = -1
@@ -23,7 +22,7 @@ final class ClientUsage: Sendable {
         var watched = 0
         var inputBytes = 0
         var inputCapacity = 0
-        /// Replies that were made and not written, and those that wait for a client who does not read.
+        /// Replies that are encoded but not yet sent.
         var outputBytes = 0
         var unreadBytes = 0
     }
@@ -44,7 +43,7 @@ final class ClientUsage: Sendable {
         return part < parts.count ? "\(command.name)|\(parts[part].name)" : command.name
     }
 
-    /// From `multi` to `tot-mem` of a line of CLIENT LIST.
+    /// The fields from `multi` to `tot-mem` in CLIENT LIST.
     var sizes: String {
         let load = load.withLock { $0 }
         let output = outputCapacity.load(ordering: .relaxed)
@@ -54,7 +53,6 @@ final class ClientUsage: Sendable {
             + " rbp=\(output) obl=\(load.outputBytes) oll=0 omem=\(load.unreadBytes) tot-mem=\(total)"
     }
 
-    /// For how many seconds nothing came.
     var idleSeconds: UInt64 {
         let now = NIODeadline.now().uptimeNanoseconds
         return (now - min(now, burstAt.load(ordering: .relaxed))) / 1_000_000_000
@@ -65,7 +63,7 @@ extension ClientInfo {
     /// The client's address without its port; failed logins are counted by this address.
     var remoteHost: String { remoteAddress.lastIndex(of: ":").map { String(remoteAddress[..<$0]) } ?? remoteAddress }
 
-    /// The parts of the address at which the client has reached the node.
+    /// The host of the address to which the client connected.
     var localHost: String { String(localAddress.dropLast(localPort.count + 1).filter { $0 != "[" && $0 != "]" }) }
     var localPort: String { String(localAddress.split(separator: ":").last ?? "") }
 

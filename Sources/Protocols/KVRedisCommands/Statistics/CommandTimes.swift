@@ -4,7 +4,7 @@ import KVRequests
 /// A connection's commands from their arrival until their replies are written, for the node's list of slow requests.
 struct CommandTimes {
     struct Entry {
-        /// The next reply slot when the command arrived; its own slots end where the next command's begin.
+        /// The command's first reply slot; its slots end at the next entry's `sequence`.
         var sequence: UInt64
         var startedAt: UInt64
         var key: KeyStart
@@ -12,7 +12,7 @@ struct CommandTimes {
         var waitsOnPurpose = false
     }
 
-    /// Of the calls of one command that end together, only so many are listed, or one pipeline would fill the list.
+    /// The most calls of one command that are listed together, so that one pipeline cannot fill the list.
     static let alikeMax = 4
 
     /// Zero if nothing is timed.

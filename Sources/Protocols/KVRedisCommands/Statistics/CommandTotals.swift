@@ -29,7 +29,7 @@ extension RESPShared {
 
     /// The calls since CONFIG RESETSTAT; the metrics share these counters, so they are never reset themselves.
     var recentCommandTotals: [CommandTotal] {
-        // Read first, so that no total is older.
+        // Read the baseline first, so that the totals are at least as recent.
         let baseline = totalsAtReset.withLock { $0 }
         var totals = commandTotals
         for (index, before) in baseline.enumerated() {

@@ -2,13 +2,13 @@ import KVBase
 import NIOCore
 import Synchronization
 
-/// The errors that clients of a listener were answered, by their first word: INFO errorstats.
+/// Counts a listener's error replies by their first word, for INFO errorstats.
 final class ErrorCounts: Sendable {
-    /// A script may make up words: those beyond so many are counted as `other`.
+    /// Further words are counted as `other`, because scripts can invent any number of them.
     private static let wordsMax = 128
     private let counts = Mutex<[String: UInt64]>([:])
 
-    /// Counts the reply that stands in `buffer` from `start` on, where it is an error.
+    /// Counts the reply at `start` in `buffer` if it is an error.
     func count(_ buffer: ByteBuffer, from start: Int) {
         guard buffer.getInteger(at: start, as: UInt8.self) == UInt8(ascii: "-") else { return }
         let length = min(64, buffer.writerIndex - start)
@@ -16,7 +16,7 @@ final class ErrorCounts: Sendable {
         count(bytes.dropFirst().prefix { $0 > 0x20 })
     }
 
-    /// Likewise, and the errors among the replies to a transaction.
+    /// Counts the reply at `start` if it is an error, and also the errors inside a transaction's reply.
     func count(_ buffer: ByteBuffer, from start: Int, _ slot: PendingReply) {
         count(buffer, from: start)
         for offset in slot.aggregate?.capture?.errorOffsets ?? [] { count(buffer, from: offset) }
@@ -24,7 +24,7 @@ final class ErrorCounts: Sendable {
 
     /// Counts an error by its first word.
     func count(_ word: ArraySlice<UInt8>, times: UInt64 = 1) {
-        // What INFO's readers split at never stands in a name.
+        // Replace the characters that parsers of INFO could treat as separators.
         let name = String(
             decoding: word.map { byte in
                 let isPlain = (0x30...0x39).contains(byte) || (0x41...0x5a).contains(byte & 0xdf) || byte == 0x2d
@@ -40,7 +40,7 @@ final class ErrorCounts: Sendable {
 
     func removeAll() { counts.withLock { $0 = [:] } }
 
-    /// Each word with its count, by the alphabet.
+    /// Each word with its count, in alphabetical order.
     var all: [(word: String, count: UInt64)] {
         counts.withLock { $0.map { ($0.key, $0.value) } }.ordered { $0.0 < $1.0 }
     }

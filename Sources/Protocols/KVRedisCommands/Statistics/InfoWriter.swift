@@ -5,10 +5,10 @@ import KVScript
 import KVService
 import Synchronization
 
-/// Writes INFO: the sections and names that Redis's exporters read, from how the node stands.
+/// Formats the node's status as INFO, with the sections and names that Redis exporters expect.
 struct InfoWriter: Sendable {
     let status: NodeStatus
-    /// The cluster as its clients know it, on their listener.
+    /// Nil except on the cluster listener.
     let map: ClusterMap?
     let shared: RESPShared
     let port: String
@@ -18,12 +18,12 @@ struct InfoWriter: Sendable {
         "errorstats", "cluster", "keyspace",
     ]
 
-    /// Whether the section of keys is among those asked for, without its name.
+    /// Whether the request includes the keyspace section implicitly, by asking for all or the default sections.
     static func showsKeyspace(_ asked: Set<String>) -> Bool {
         asked.isEmpty || !asked.isDisjoint(with: ["all", "everything", "default"])
     }
 
-    /// The sections asked for; all of them where none is, or `all`, `everything` or `default`.
+    /// The text of the requested sections; an empty set means the default sections.
     func text(_ asked: Set<String>, keys: KeyCensus?) -> String {
         let isComplete = !asked.isDisjoint(with: ["all", "everything"])
         let isAll = Self.showsKeyspace(asked)
@@ -57,7 +57,7 @@ struct InfoWriter: Sendable {
                 ("maxclients", String(shared.connectionsMax.load(ordering: .relaxed))),
             ] + shared.blocked.lines + shared.messages.clientLines
         case "memory":
-            // Resident memory for both: how much of it is allocated is not known.
+            // `used_memory` also reports resident memory, because the allocated amount is unknown.
             let usage = shared.settings.processUsage.map { usage in
                 let now = usage()
                 return [
@@ -141,9 +141,9 @@ struct InfoWriter: Sendable {
 
     private var isCluster: Bool { shared.settings.isRedirecting }
 
-    /// Every node takes writes (it proxies), so each calls itself master; to clients of Redis Cluster only one that leads does.
+    /// The node's role, followed by one line for each group.
     ///
-    /// Groups are told one by one.
+    /// Every node accepts writes, and so reports itself as master. On the cluster listener, only leaders do.
     private var replication: [(String, String)] {
         var lines =
             map?.replication
@@ -169,13 +169,12 @@ private func human(bytes: UInt64) -> String {
     return twoDecimals(Double(bytes) / Double(UInt64(1) << (10 * power))) + ["K", "M", "G", "T", "P", "E"][power - 1]
 }
 
-/// Microseconds as seconds with six places.
+/// Formats microseconds as seconds with six decimal places.
 private func seconds(_ microseconds: UInt64) -> String {
     let rest = String(microseconds % 1_000_000)
     return "\(microseconds / 1_000_000)." + String(repeating: "0", count: 6 - rest.count) + rest
 }
 
-/// A number with two places behind the point.
 private func twoDecimals(_ number: Double) -> String {
     let hundredths = Int((number * 100).rounded())
     let rest = hundredths % 100

@@ -3,25 +3,25 @@ import KVService
 import NIOCore
 import Synchronization
 
-/// How many keys there are, for INFO: counts as `KeyCounting` decides.
-///
-/// Nobody waits long.
+/// Counts the keys for INFO when `KeyCounting` says so, and limits how long callers wait.
 final class KeyCount: Sendable {
     typealias Answer = @Sendable (KeyCensus?) -> Void
 
     private struct State {
         var counting = KeyCounting()
-        /// Who waits for the count that is under way, by number, and who for the one after it.
+        /// The callers that wait for the running count, by id.
         var waiting: [UInt64: Answer] = [:]
         var waitingForNext: [UInt64: Answer] = [:]
         var lastAsked: UInt64 = 0
     }
 
-    /// How long a count is waited for.
+    /// How long a caller waits for a count.
     private static let patience = TimeAmount.milliseconds(500)
     private let state = Mutex(State())
 
-    /// Answers, once, with the number of keys at `moment` or later; an older one, or nil where there is none, if counting takes long.
+    /// Calls back once with a key count from `moment` or later.
+    ///
+    /// If counting takes too long, it passes the previous count, or nil if there is none.
     func ask(
         _ service: any KeyValueService,
         at moment: KeyCounting.Moment,
@@ -62,7 +62,7 @@ final class KeyCount: Sendable {
         service.census(.stale, of: nil, in: moment.slots) { [self] result in
             let now = NIODeadline.now().uptimeNanoseconds
             let (count, answers, next) = state.withLock { state in
-                // Where it failed the last count stays.
+                // If counting failed, the previous count is kept.
                 state.counting.end(try? result.get(), now: now)
                 defer { (state.waiting, state.waitingForNext) = (state.waitingForNext, [:]) }
                 return (state.counting.last?.count, state.waiting, state.counting.present)

@@ -3,12 +3,12 @@ import KVBase
 import KVRequests
 import KVService
 
-/// Decides when the keys are counted for INFO, which monitors ask again and again: counting reads all data.
+/// Decides when to count the keys for INFO; monitoring tools ask often, and counting reads all data.
 ///
-/// A count holds for as long as nothing was applied since. After that a quick one is done anew for whoever asks; one that takes long
-/// is done for a hundredth of the time at most, and meanwhile the last is told.
+/// A count stays valid until a write is applied. After that, a quick count is repeated on demand. A slow count runs for
+/// at most 1 % of the time, and callers get the previous result meanwhile.
 struct KeyCounting {
-    /// What a count is of: while this is the same, so is the count.
+    /// Identifies a state of the data; equal moments have equal counts.
     struct Moment: Equatable, Sendable {
         /// How far each group was applied here.
         var applied: [GroupID: LogIndex] = [:]
@@ -16,7 +16,6 @@ struct KeyCounting {
         /// Set if other nodes hold some of the keys: their writes are not seen here, so no two moments are equal.
         var askedAt: UInt64?
 
-        /// As a node stands.
         init(_ groups: [NodeStatus.Group], _ slots: SlotSet? = nil) {
             for group in groups { applied[GroupID(reported: group.id)] = group.appliedIndex }
             applied[.controller] = nil
@@ -24,28 +23,28 @@ struct KeyCounting {
         }
     }
 
-    /// What one who asks gets.
+    /// Which count a caller gets.
     enum Answer: Equatable {
         case known(KeyCensus)
-        /// That of the count that is under way, or begins now.
+        /// The count that is running or starts now.
         case present
-        /// That of the one after it, since the present one may miss what the client has written.
+        /// The count after the running one, which may miss the client's writes.
         case next
     }
 
-    /// The longest count that is quick, in nanoseconds.
+    /// A count is quick if it takes at most this many nanoseconds.
     static let quickMax: UInt64 = 50_000_000
 
     private(set) var last: (count: KeyCensus, moment: Moment)?
-    /// What is being counted.
+    /// The moment of the running count; nil if none is running.
     private(set) var present: Moment?
     private var next: Moment?
     private var startedAt: UInt64 = 0
     private var isQuick = true
-    /// From when on a count that takes long may be done again.
+    /// The earliest time at which a slow count may be repeated.
     private var dueAt: UInt64 = 0
 
-    /// Somebody asks; `present` has changed where a count has to begin.
+    /// Handles a request; if this changes `present`, the caller must start a count.
     mutating func ask(_ moment: Moment, now: UInt64) -> Answer {
         if let last, last.moment == moment { return .known(last.count) }
         if let present {
@@ -59,9 +58,9 @@ struct KeyCounting {
         return .present
     }
 
-    /// The count has ended, or failed without one: those who wait for the present one get `last`.
+    /// Ends the running count, whose callers get `last`; `count` is nil after a failure.
     ///
-    /// `present` is what is counted next.
+    /// If `present` is set afterwards, the caller must start another count.
     mutating func end(_ count: KeyCensus?, now: UInt64) {
         guard let moment = present else { return }
         if let count { last = (count, moment) }

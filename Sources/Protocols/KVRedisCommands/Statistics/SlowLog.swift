@@ -1,10 +1,10 @@
 import Synchronization
 
-/// The slowest commands of late, and the settings that CONFIG SET changes.
+/// The recent slow commands for SLOWLOG, and its settings.
 ///
-/// A bounded ring: the oldest goes first. What is slow is decided once a turn of an event loop for all commands that ended in it.
+/// When the log is full, the oldest entry is dropped. Commands are timed together at the end of an event loop's turn.
 final class SlowLog: Sendable {
-    /// Commands that were alike and slow together.
+    /// Slow calls of one command that started and ended together.
     struct Entry: Sendable {
         var id: UInt64
         /// When it ended, in milliseconds since 1970.
@@ -24,7 +24,7 @@ final class SlowLog: Sendable {
     private let threshold: Atomic<Int64>
     private let state: Mutex<State>
 
-    /// The longest that CONFIG SET may make it.
+    /// The largest value of `slowlog-max-len`.
     static let lengthLimit = 10_000
 
     init(lengthMax: Int, microseconds: Int64) {
@@ -32,7 +32,7 @@ final class SlowLog: Sendable {
         threshold = Atomic(microseconds)
     }
 
-    /// From how many microseconds on a command is slow; negative: none is.
+    /// A command is slow if it takes at least this long; a negative value turns the log off.
     var thresholdMicroseconds: Int64 {
         get { threshold.load(ordering: .relaxed) }
         set { threshold.store(newValue, ordering: .relaxed) }
@@ -49,10 +49,8 @@ final class SlowLog: Sendable {
         }
     }
 
-    /// Whether anything belongs here.
     var isOn: Bool { thresholdMicroseconds >= 0 }
 
-    /// Whether something that took so long belongs here.
     func isSlow(nanoseconds: UInt64) -> Bool {
         let least = thresholdMicroseconds
         return least >= 0 && nanoseconds / 1_000 >= UInt64(least)

@@ -1,8 +1,8 @@
-/// For NOLOOP: the events that a connection's own writes are certain to cause.
+/// For NOLOOP: the events that a client's own writes are certain to cause.
 ///
-/// Events do not name their writer, so they are counted. If a key has n expected events, its next n events are skipped. Another
-/// client's write makes one event more, so the client is told no earlier than that write. This holds only for commands that always
-/// cause their events, and only if they succeed.
+/// Events do not name their writer, so they are counted: if a key has n expected events, its next n events are skipped.
+/// A write by another client adds an event, so an invalidation still follows that write. This works only for successful
+/// commands that always cause their events.
 struct OwnWrites {
     /// Further writes are not recorded, and their keys are invalidated like any others.
     static let keysMax = 4_096
@@ -13,7 +13,7 @@ struct OwnWrites {
 
     var expectsEvents: Bool { !expected.isEmpty }
 
-    /// How many events a successful command causes at least for each of its keys, apart from "new".
+    /// The minimum number of events that a successful command causes for each key, not counting the event `new`.
     static func eventCount(of command: String, _ arguments: Arguments) -> Int {
         switch command {
         case "set" where arguments.count == 5: arguments.matches(3, "EX") || arguments.matches(3, "PX") ? 2 : 0
@@ -36,7 +36,7 @@ struct OwnWrites {
         return true
     }
 
-    /// All writes so far have succeeded.
+    /// Records that all writes so far have succeeded.
     mutating func confirm() { skipped.removeAll() }
 
     /// Stops expecting events, and returns the keys for which another client's event may have been skipped.

@@ -21,7 +21,7 @@ final class TrackedKeys {
     /// The trackers that have invalidations to send.
     private var due: [Tracker] = []
     private var isTrimAsked = false
-    /// The next keys to give up.
+    /// The next keys to evict.
     private var candidates: [[UInt8]] = []
 
     init(_ center: MessageCenter, _ outlet: MessageOutlet) {
@@ -83,7 +83,7 @@ final class TrackedKeys {
     func trim(sharedBy loopCount: Int) {
         isTrimAsked = false
         while hasTooMuch(sharedBy: loopCount) {
-            // Finding the first key takes longer the more were removed, so candidates are gathered in bulk.
+            // A dictionary's first key gets slower to find as keys are removed, so candidates are gathered in bulk.
             if candidates.isEmpty { candidates = Array(readers.keys.prefix(readers.count / 64 + 1)) }
             guard let key = candidates.popLast() else { break }
             invalidate(key, sparing: [])
@@ -97,7 +97,7 @@ final class TrackedKeys {
             || (totals.bytes > totals.bytesMax && own.bytes > totals.bytesMax / loopCount)
     }
 
-    /// Notes that a client's own write will cause events that it does not want to hear of.
+    /// For NOLOOP, records that the next events on a key come from the client's own write.
     func expect(_ count: Int, for key: [UInt8], from tracker: Tracker) {
         tracker.ownWrites.expect(count, for: key)
         writers[ObjectIdentifier(tracker)] = tracker
@@ -122,7 +122,7 @@ final class TrackedKeys {
         }
     }
 
-    /// Tells a key's readers and forgets them; a spared reader stays, because it may cache the value that it wrote.
+    /// Invalidates a key for its readers and forgets them; spared readers stay, because they may cache their own write.
     private func invalidate(_ key: [UInt8], sparing spared: [Tracker]) {
         guard let all = readers.removeValue(forKey: key) else { return }
         var kept: [Tracker] = []

@@ -9,9 +9,9 @@ enum Invalidation: Sendable, Equatable {
 
 /// One connection's tracking, from CLIENT TRACKING ON to OFF.
 ///
-/// Owned by its connection, touched on the connection's event loop only.
+/// Owned by its connection, and used only on its event loop.
 final class Tracker {
-    /// Nil once tracking is off; the table of keys drops such trackers when it meets them.
+    /// Nil once tracking is off; `TrackedKeys` then removes the tracker lazily.
     var session: RedisSession?
     var options: TrackingOptions
     /// Whether CLIENT CACHING has reversed the default for the next command or transaction.
@@ -20,11 +20,11 @@ final class Tracker {
     /// Whether the client may have cached something since it was last told to forget everything.
     var mayHaveCached = false
     var ownWrites = OwnWrites()
-    /// The mark in `RecentChanges` at which the present command began, if it runs scripts whose reads are tracked.
+    /// The mark in `RecentChanges` at which the current command began, if it runs scripts whose reads are tracked.
     var scriptMark: UInt64?
-    /// The invalidations that the station's present batch has caused.
+    /// The invalidations caused by the current batch of events.
     var due: [Invalidation] = []
-    /// For BCAST: the keys of the present batch, by the position of their prefix.
+    /// For BCAST: the keys of the current batch, by the position of their prefix.
     var changedKeys: [Int: Set<[UInt8]>] = [:]
     /// Invalidations for another connection; each waits for this connection's replies before `sequence`.
     var redirected: [(sequence: UInt64, invalidation: Invalidation)] = []
@@ -54,7 +54,7 @@ final class Tracker {
         ].filter(\.1).map(\.0)
     }
 
-    /// Removes and returns the invalidations of the present batch.
+    /// Removes and returns the invalidations of the current batch.
     func takeDue() -> [Invalidation] {
         let broadcast = exchange(&changedKeys, with: [:]).sorted { $0.key < $1.key }.map { _, keys in
             Invalidation.keys(keys.sorted { $0.lexicographicallyPrecedes($1) })

@@ -55,7 +55,7 @@ struct Tracking: CommandHandlers {
         try options.follow(before)
         let tracker = state.tracker ?? Tracker(session, options)
         if state.tracker == nil {
-            // The client must not hear of earlier changes.
+            // Process pending events first, so that the client gets no invalidations for earlier changes.
             session.subscriber.subscribers.drain()
             do { try trackedKeys.add(tracker) } catch { throw .line(error.respLine) }
         }
@@ -183,7 +183,7 @@ struct Tracking: CommandHandlers {
         session.pushes.push(notice)
     }
 
-    /// In RESP2, only a subscriber can tell an invalidation from a reply.
+    /// Pushes an invalidation; a RESP2 client gets it only as a subscriber, or it would look like a reply.
     private func deliver(_ invalidation: Invalidation) {
         guard isRESP3 || session.subscriber.isSubscriber else { return }
         let words = isRESP3 ? ["invalidate"] : ["message", Invalidation.channel]
@@ -198,7 +198,8 @@ struct Tracking: CommandHandlers {
         session.pushes.push(message)
     }
 
-    /// A failed write causes no event, so an event that NOLOOP has skipped may have been another client's.
+    /// After a failed write, invalidates the keys whose events NOLOOP has skipped, since another client may have caused
+    /// them.
     func distrustOwnWrites() {
         guard let tracker = state.tracker else { return }
         let keys = tracker.ownWrites.abandon()
@@ -207,8 +208,8 @@ struct Tracking: CommandHandlers {
 
     // MARK: Scripts
 
-    // A script's keys are known only when it has ended. A key that has changed since the script began is then invalidated
-    // behind the reply, and the other keys are remembered.
+    // A script's keys are known only when it has ended. A key that has changed since the script began is then
+    // invalidated behind the reply, and the other keys are remembered.
 
     /// Returns the reply in a script's answer, and tracks the keys that the script has read.
     func extractReply(in answer: [UInt8], to order: ScriptOrder) -> [UInt8] {

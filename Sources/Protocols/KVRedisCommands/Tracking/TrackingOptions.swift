@@ -2,7 +2,7 @@ import KVRequests
 
 /// The options of CLIENT TRACKING ON.
 struct TrackingOptions {
-    /// Every changed key is compared with every prefix of every client.
+    /// Limited, because every changed key is compared with every prefix of every client.
     static let prefixesMax = 128
 
     var redirect: UInt64?

@@ -78,7 +78,7 @@ struct Transaction: CommandHandlers {
 
     func exec(_ arguments: Arguments) throws(RESPError) { try exec(in: nil) }
 
-    /// Submits the queued commands as one request, in a session if there is a stamp.
+    /// Submits the queued commands as one request; a stamp from KV.SESSION makes it safe to retry.
     func exec(in stamp: SessionStamp?) throws(RESPError) {
         guard let queue = state.queue else { throw .line("ERR EXEC without MULTI") }
         let watched = state.watch
@@ -152,8 +152,9 @@ struct Transaction: CommandHandlers {
 
     // MARK: Surveys
 
-    // A survey is a command that concerns all shards or the node, such as DBSIZE. It cannot join the log entry of a transaction. But
-    // clients wrap pipelines in MULTI by default, so a transaction of nothing but surveys runs them as if they had come one by one.
+    // A survey is a command that concerns all shards or the node, such as DBSIZE. It cannot join the log entry of a
+    // transaction. But clients wrap pipelines in MULTI by default, so a transaction of nothing but surveys runs them as
+    // if they had come one by one.
 
     /// How many surveys a transaction may hold; all of them run together.
     static let surveysMax = 16

@@ -1,13 +1,13 @@
 import KVBase
 import KVRequests
 
-/// The group of a transaction's first key, to which all its other keys must belong.
+/// Checks that all keys of a transaction are in the same group as its first key.
 ///
-/// Some clients hide the error of an EXEC, so a command is refused as soon as it is known to be apart. The leader checks again.
+/// Some clients hide the error of an EXEC, so a command is already refused when it is queued. The leader checks again.
 struct TransactionGroup {
     private let layout: ShardLayout
     private var first: (name: String, group: GroupID)?
-    /// Set if the watched keys are already apart.
+    /// Set if the watched keys are already in different groups.
     private var watchRefusal: ServiceError?
 
     /// Nil if one group has all keys.

@@ -14,7 +14,7 @@ struct WatchedKeys {
         names = Set(keys.map(\.key))
     }
 
-    /// Whether versions are on their way.
+    /// Whether WATCH is still reading versions.
     var isAsking: Bool { !asked.isEmpty }
     var count: Int { keys.count + asked.count }
     var isEmpty: Bool { keys.isEmpty && !isBroken }

@@ -1,19 +1,19 @@
 import KVRequests
 
-/// Where an argument stands in the bytes of its command.
+/// The position of an argument in the bytes of its command.
 struct ArgumentRange: Equatable {
     var offset: Int
     var count: Int
 }
 
-/// A command's name and arguments: views into the connection's input.
+/// A command's name and arguments, as views into the session's input.
 ///
-/// SAFETY: valid only while the closure runs that made it; every range was checked against the bytes when it was parsed.
+/// SAFETY: valid only inside the closure that created it. The parser has checked every range against the bytes.
 struct Arguments {
     let base: UnsafeRawPointer
     let ranges: UnsafeBufferPointer<ArgumentRange>
 
-    /// How many there are, the command's name included.
+    /// The number of arguments, including the command's name.
     var count: Int { ranges.count }
 
     /// The bytes of an argument; 0 is the command's name.
@@ -22,9 +22,9 @@ struct Arguments {
         return UnsafeRawBufferPointer(start: base + range.offset, count: range.count)
     }
 
-    /// The arguments behind the first `count`.
+    /// The arguments after the first `count`.
     ///
-    /// - Precondition: there are more.
+    /// - Precondition: at least one argument remains.
     func dropping(_ count: Int) -> Arguments {
         precondition(count < ranges.count, "\(count) of \(ranges.count) arguments dropped")
         return Arguments(base: base, ranges: UnsafeBufferPointer(rebasing: ranges[count...]))

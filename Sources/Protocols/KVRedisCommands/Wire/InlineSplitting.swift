@@ -1,9 +1,10 @@
 import KVListening
 
-/// Splits an inline command at white space into arguments.
+/// Splits an inline command into arguments at white space.
 ///
-/// `"…"` may hold `\n \r \t \b \a \xHH \" \\`, `'…'` only `\'`; a quote must be followed by white space or the end.
-/// - Returns: false where a quote is not closed or something follows it.
+/// Double quotes allow the escapes `\n \r \t \b \a \xHH \" \\`, and single quotes only `\'`.
+///
+/// - Returns: false if a quote is not closed, or if a closing quote is followed by anything but white space.
 func splitInline(_ line: UnsafeRawBufferPointer, into bytes: inout [UInt8], _ ranges: inout [ArgumentRange]) -> Bool {
     var index = 0
     while true {

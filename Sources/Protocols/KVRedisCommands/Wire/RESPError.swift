@@ -8,7 +8,7 @@ enum RESPError: Error, Equatable, Sendable {
     case notAnInteger
     /// The command's name, in lower case.
     case invalidExpire(String)
-    /// Keys of different slots where they must be of one.
+    /// The keys must be in one slot, but are not.
     case crossSlot
     /// A full error line without the leading `-`.
     case line(String)
@@ -32,10 +32,10 @@ enum RESPError: Error, Equatable, Sendable {
 }
 
 extension ServiceError {
-    /// A refusal of the engine that starts with one of these is a whole error line.
+    /// An engine error that starts with one of these prefixes is sent unchanged.
     private static let ownPrefixes = ["NOGROUP ", "BUSYGROUP ", "WRONGTYPE ", "INVALIDOBJ "]
 
-    /// The error line for this failure, without the leading `-`: the one table from codes to RESP.
+    /// The RESP error line for this failure, without the leading `-`.
     var respLine: String {
         switch code {
         case .notAnInteger where message.hasPrefix("hash "), .notANumber where message.hasPrefix("hash "):
@@ -70,6 +70,8 @@ extension ServiceError {
 }
 
 extension ServiceError.Code {
-    /// Within this edge: the client is to ask another node; the message is slot and address.
+    /// Redirects the client to another node; the message holds the slot and the address.
+    ///
+    /// Used only in this module.
     static let moved = ServiceError.Code(rawValue: "moved")
 }

@@ -12,14 +12,13 @@ extension ByteBuffer {
         writeStaticString("\r\n")
     }
 
-    /// `-line`; CR and LF become spaces, so that nobody's bytes can forge a reply.
+    /// Writes `-line`; CR and LF become spaces, so that quoted input cannot forge a reply.
     mutating func writeError(_ line: String) {
         writeStaticString("-")
         writeBytes(line.utf8.lazy.map { $0 == 0x0d || $0 == 0x0a ? 0x20 : $0 })
         writeStaticString("\r\n")
     }
 
-    /// `:n`.
     mutating func writeNumber(_ number: Int64) {
         writeHead(UInt8(ascii: ":"), number)
     }
@@ -50,22 +49,19 @@ extension ByteBuffer {
         writeStaticString("\r\n")
     }
 
-    /// No value.
     mutating func writeNull(isRESP3: Bool) {
         if isRESP3 { writeStaticString("_\r\n") } else { writeStaticString("$-1\r\n") }
     }
 
-    /// No array.
     mutating func writeNullArray(isRESP3: Bool) {
         if isRESP3 { writeStaticString("_\r\n") } else { writeStaticString("*-1\r\n") }
     }
 
-    /// The head of an array.
     mutating func writeArrayHead(_ count: Int) {
         writeHead(UInt8(ascii: "*"), Int64(count))
     }
 
-    /// The head of a map of so many pairs; in RESP2 an array of twice as many.
+    /// Writes the head of a map with `count` pairs, which RESP2 sends as a flat array.
     mutating func writeMapHead(_ count: Int, isRESP3: Bool) {
         if isRESP3 { writeHead(UInt8(ascii: "%"), Int64(count)) } else { writeArrayHead(2 * count) }
     }

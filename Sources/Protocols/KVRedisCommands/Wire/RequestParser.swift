@@ -1,51 +1,50 @@
 import KVBase
 import KVRequests
 
-/// Finds commands in a stream of bytes: arrays of bulk strings, and inline commands.
+/// An incremental parser of commands: arrays of bulk strings, and inline commands.
 ///
-/// It is told all bytes from the current command's start on, again and again as more arrive, and keeps what it already found,
-/// so that a command is read once however it is cut. Nothing is copied: it hands out ranges.
+/// Each call gets all bytes from the start of the current command, and resumes where the last call stopped. The parser
+/// returns ranges instead of copying bulk strings.
 struct RequestParser {
-    /// What the bytes hold.
+    /// The result of one call of `parse`.
     enum Step: Equatable {
-        /// The command is not all there.
+        /// More bytes are needed.
         case incomplete
-        /// `ranges` has the command, which takes so many bytes. No ranges: an empty line or array, to be skipped.
+        /// A command of `size` bytes, with its arguments in `ranges`; an empty line or array has no ranges.
         case command(size: Int)
-        /// An inline command, which takes so many bytes; `ranges` are places in `inlineBytes`.
+        /// An inline command of `size` bytes; `ranges` refer to `inlineBytes`.
         case inlineCommand(size: Int)
-        /// The bytes are no command. Redis's text, without `ERR Protocol error: `.
+        /// A protocol error, with Redis's text but without the prefix `ERR Protocol error: `.
         case malformed(String)
-        /// The command is over a size limit, for this reason. Call `skipCommand` to go on behind it.
+        /// The command exceeds a size limit, which the string explains.
+        ///
+        /// Call `skipCommand` to continue after it.
         case oversized(String)
-        /// So many bytes belong to a command that is being skipped.
+        /// The next `size` bytes belong to a command that is being skipped.
         case skipped(size: Int)
     }
 
-    /// Redis's own limit for an argument; a greater length is taken for a broken stream.
+    /// Redis's own limit for an argument; a greater length is a protocol error.
     private static let skippedBytesMax = 512 << 20
-    /// A greater count of arguments is taken for a broken stream too.
+    /// A greater number of arguments is a protocol error.
     private static let skippedArgumentsMax = 64 << 20
     private static let remedy = "raise limits.atomic_bytes, or send it in parts"
 
     /// The longest argument.
     let bulkBytesMax: Int
-    /// The most arguments.
     let argumentsMax: Int
-    /// The longest command.
     let commandBytesMax: Int
-    /// The longest line.
     let inlineBytesMax: Int
 
-    /// Where the arguments are, from the command's start.
+    /// The positions of the arguments, relative to the command's start.
     private(set) var ranges: [ArgumentRange] = []
     /// The arguments of an inline command, unquoted.
     private(set) var inlineBytes: [UInt8] = []
     /// How many arguments the command says it has; -1 before that is known.
     private var argumentCount = -1
-    /// Up to where the command has been read.
+    /// The offset at which parsing resumes.
     private var position = 0
-    /// The rest of a command that is being skipped: bytes of the present argument, and further arguments.
+    /// The rest of a command that is being skipped: bytes of the current argument, and further arguments.
     private var skipping: (bytes: Int, arguments: Int)?
 
     init(_ settings: RESPSettings, valueBytesMax: Int) {
@@ -55,7 +54,7 @@ struct RequestParser {
         inlineBytesMax = settings.inlineBytesMax
     }
 
-    /// Forgets the command that was handed out, for the next one.
+    /// Prepares for the next command.
     mutating func reset() {
         ranges.removeAll(keepingCapacity: ranges.capacity <= 1_024)
         if !inlineBytes.isEmpty { inlineBytes.removeAll() }
@@ -69,9 +68,7 @@ struct RequestParser {
         reset()
     }
 
-    /// Reads on.
-    ///
-    /// `bytes` starts where the command does.
+    /// Continues parsing; `bytes` must begin at the start of the current command.
     mutating func parse(_ bytes: UnsafeRawBufferPointer) -> Step {
         guard bytes.count > position else { return .incomplete }
         if argumentCount < 0 {
@@ -196,7 +193,7 @@ struct RequestParser {
     private mutating func parseInline(_ bytes: UnsafeRawBufferPointer) -> Step {
         let window = UnsafeRawBufferPointer(rebasing: bytes[position..<min(bytes.count, inlineBytesMax)])
         guard let end = window.firstIndex(of: UInt8(ascii: "\n")) else {
-            // What was searched is not searched again.
+            // The next call resumes the search here.
             position = window.count + position
             return position >= inlineBytesMax ? .malformed("too big inline request") : .incomplete
         }

@@ -50,7 +50,8 @@ extension RESPHarness {
     }
 }
 
-/// A server whose users are `root`, and `app`, which may write `app…` and read `news…`; each password is the name twice.
+/// A server whose users are `root`, and `app`, which may write `app…` and read `news…`; each password is the name
+/// twice.
 struct GuardedHarness {
     private struct PlainHasher: PasswordHashing {
         func hash(_ password: [UInt8]) -> String? { String(decoding: password, as: UTF8.self) }

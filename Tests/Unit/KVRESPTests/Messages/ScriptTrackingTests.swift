@@ -53,7 +53,7 @@ import Testing
     }
 
     @Test func `NOLOOP expects one event of a script that had to begin again`() throws {
-        // The first run takes the undeclared key for absent, so its transaction fails.
+        // The first run assumes that the undeclared key is absent, so its transaction fails.
         try client.ask("CLIENT TRACKING ON NOLOOP; GET {a}k; EVAL redis.call('SET','{a}k',1) 1 a")
         harness.report(.set, "{a}k", "{a}k")
         #expect(try client.heard() == ">2 invalidate *1 {a}k")

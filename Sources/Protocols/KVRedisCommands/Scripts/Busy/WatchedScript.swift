@@ -23,7 +23,7 @@ final class WatchedScript: Sendable {
 
     func cancel(_ cancellation: Cancellation) { reason.store(cancellation.rawValue, ordering: .relaxed) }
 
-    /// The error for its own client, if it was cancelled.
+    /// The error for the client that started the script; nil unless the script was cancelled.
     var cancellationLine: String? {
         switch Cancellation(rawValue: reason.load(ordering: .relaxed)) {
         case nil: nil

@@ -34,7 +34,7 @@ struct CatalogStore: SessionPart {
 
     typealias CatalogCompletion<Value> = @Sendable (Result<Value, RESPError>) -> Void
 
-    /// Finds the present catalog; `next` runs in a later turn of the event loop.
+    /// Finds the current catalog; `next` runs in a later turn of the event loop.
     func readCatalog(_ next: @escaping CatalogCompletion<KnownCatalog>) {
         let failed: CatalogCompletion<KnownCatalog> = { [shared] failure in
             // While a member runs an earlier version, the read is refused, but then no library can exist.

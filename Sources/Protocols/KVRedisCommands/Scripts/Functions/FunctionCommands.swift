@@ -40,7 +40,6 @@ struct FunctionCommands: CommandHandlers {
         }
     }
 
-    /// FUNCTION subcommand ….
     func manageFunctions(_ arguments: Arguments) throws(RESPError) {
         if isHelp(arguments) { return }
         switch arguments.text(1).lowercased() {
@@ -62,10 +61,10 @@ struct FunctionCommands: CommandHandlers {
         }
     }
 
-    /// Clients of Redis Cluster send a change to every master, so all but the first find it done.
+    /// Redis Cluster clients send each change to every master, so a repeated change must not fail.
     private var acceptsRepeatedChanges: Bool { shared.settings.isRedirecting }
 
-    /// All users share the libraries.
+    /// Authorizes and audits a change; it needs an administrator, because all users share the libraries.
     private func permitChange(_ subcommand: String, _ subject: String = "") throws(RESPError) {
         guard service.isAdministrator else { throw .line("NOPERM only administrators may change libraries") }
         if session.admission.lacksReplicas { throw ReplicaMinimum.refusal }

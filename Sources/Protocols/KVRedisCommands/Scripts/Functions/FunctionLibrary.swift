@@ -65,7 +65,7 @@ private final class Registration: ScriptDelegate {
             line = "-\(error.text)\r\n"
         }
         line.withUTF8 { reply.set(UnsafeRawBufferPointer($0)) }
-        // A step for each byte keeps names and descriptions as small as the limit on steps.
+        // Charging a step for each byte lets the step limit bound the size of names and descriptions.
         return 100 + request.bytes.count
     }
 

@@ -1,7 +1,8 @@
 import Dispatch
 import Synchronization
 
-/// Frees the libraries and Lua states of FUNCTION FLUSH ASYNC off the event loop; closing a state visits all its objects.
+/// Frees the libraries and Lua states of FUNCTION FLUSH ASYNC off the event loop; closing a state visits all its
+/// objects.
 final class LazyFreeing: Sendable {
     private let queue = DispatchQueue(label: "lazy-freeing")
     private let objects = Mutex<[any Sendable]>([])

@@ -7,12 +7,13 @@ struct LoadedScripts {
     private(set) var size = 0
     /// The last SCRIPT FLUSH that the listener knows of.
     private(set) var flushedAt: UInt64 = 0
-    /// Until then, no later SCRIPT FLUSH can have been answered.
+    /// The copies are valid until this time, because SCRIPT FLUSH waits for all leases before it answers.
     var leaseEnd = NIODeadline.distantPast
 
-    /// Takes in a summary, whose read began while `flushedAt` was `before`; returns whether it shows a new flush.
+    /// Records the flush time that a read found, and returns whether the copies were dropped.
     ///
-    /// An earlier time is a late reply if another read has overtaken it. Otherwise the cluster has gone back to older data.
+    /// `before` is `flushedAt` at the start of that read. An earlier `time` is ignored if another read has finished
+    /// meanwhile. Otherwise it means that the cluster has gone back to older data.
     mutating func learn(flushedAt time: UInt64, before: UInt64) -> Bool {
         guard time > flushedAt || (time < flushedAt && before == flushedAt) else { return false }
         removeAll()

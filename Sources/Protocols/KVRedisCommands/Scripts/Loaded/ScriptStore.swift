@@ -6,8 +6,8 @@ import Synchronization
 
 /// Reads and changes the cluster's loaded scripts for one client.
 ///
-/// The requests bypass the client's permissions, because the keys are the cluster's own. Completions run in a later turn of
-/// the client's event loop.
+/// The requests bypass the client's permissions, because the keys are the cluster's own. Completions run in a later
+/// turn of the client's event loop.
 struct ScriptStore: Sendable {
     typealias Completion = @Sendable (RESPError?) -> Void
 
@@ -21,7 +21,7 @@ struct ScriptStore: Sendable {
 
     /// How often a change is tried while other listeners change the scripts too.
     private static let triesMax = 1_000
-    /// While the scripts' group is down, clients of other groups wait for it only this often.
+    /// The lease after a failed read, so that scripts rarely wait while the group that stores them is down.
     private static let leaseAfterFailure = TimeAmount.seconds(10)
     private static let damaged = RESPError.line(
         "ERR the loaded scripts cannot be decoded; run SCRIPT FLUSH and load them again"
@@ -189,7 +189,7 @@ struct ScriptStore: Sendable {
         }
     }
 
-    /// Every read also follows the latest flush, and renews the lease.
+    /// Reads the summary and a bucket; also applies the latest SCRIPT FLUSH to the caches, and renews the lease.
     private func read(bucket: UInt8?, _ next: @escaping @Sendable (Result<Reading, RESPError>) -> Void) {
         let keys = [ScriptSummary.key] + (bucket.map { [ScriptBucket.key($0)] } ?? [])
         var batch = RequestBatch()
@@ -224,7 +224,7 @@ struct ScriptStore: Sendable {
         return reading
     }
 
-    /// Changes keys atomically, or calls `retry` if those of `reading` have changed.
+    /// Changes keys atomically, or calls `retry` if the keys in `reading` have changed since they were read.
     private func write(
         _ values: [([UInt8], [UInt8])],
         removing removed: [[UInt8]] = [],
@@ -245,7 +245,7 @@ struct ScriptStore: Sendable {
         for (key, value) in values {
             key.withUnsafeBytes { key in value.withUnsafeBytes { batch.put(key, $0, tag: 0) } }
         }
-        // All keys have one tag, so they can be joined.
+        // Joining cannot fail, because all keys have the same hash tag.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
         session.pipeline.gather(batch, from: shared.service) { result in
             switch result {

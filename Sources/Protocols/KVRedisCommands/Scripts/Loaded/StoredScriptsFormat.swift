@@ -24,7 +24,7 @@ private func readHeader(_ reader: inout ByteReader) throws(DecodingError) -> UIn
 struct ScriptSummary: Sendable {
     static let key = Database.system.stored("{scripts}".utf8)
 
-    /// The time of the last SCRIPT FLUSH in milliseconds since 1970; each has a later one.
+    /// The time of the last SCRIPT FLUSH in milliseconds since 1970; every flush increases it.
     var flushedAt: UInt64 = 0
     /// The sum of `CachedScript.loadedSize`.
     var size = 0

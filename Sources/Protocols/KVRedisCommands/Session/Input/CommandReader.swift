@@ -129,9 +129,9 @@ struct CommandReader: SessionPart {
         if state.isPaused { session.pipeline.submitBatch() }
     }
 
-    /// Takes no commands for a while from a client whose large requests were refused for lack of room.
+    /// Briefly pauses a client whose large requests were refused because of overload.
     ///
-    /// Clients that retry at once would otherwise keep the node busy with reading and refusing, so that it never catches up.
+    /// Clients that retry immediately would otherwise keep the node so busy that it never catches up.
     func rest() {
         guard !state.isResting else { return }
         state.isResting = true
@@ -141,7 +141,7 @@ struct CommandReader: SessionPart {
         }
     }
 
-    /// Refuses a client that brings what all of them sent of commands that did not run yet past its bound.
+    /// Disconnects the client if its input exceeds the budget that all clients share.
     private func boundInput() {
         guard !session.memory.countInput(), !session.isClosing else { return }
         shared.inputOverflows.add()
@@ -151,7 +151,7 @@ struct CommandReader: SessionPart {
         session.memory.countInput()
     }
 
-    /// Ends the wait of a client that has sent too many commands behind it.
+    /// Unblocks a client that has sent too much input after its blocking command.
     private func boundInputWhileBlocked() {
         let bytesMax = shared.settings.queuedBytesMax
         guard !session.memory.countInput() || state.input.readableBytes > bytesMax else { return }

@@ -8,7 +8,7 @@ import Synchronization
 enum ReplyMode {
     case on
     case off
-    /// All but the next.
+    /// All commands except the next one are answered.
     case skip
 }
 
@@ -80,7 +80,7 @@ struct Dispatcher: SessionPart {
         if shared.oversight.restraints.isAny, let isTaken = session.admission.restrain(index, arguments) {
             return isTaken
         }
-        // EXEC runs a survey without further ordering, so earlier commands must end before it is queued.
+        // EXEC does not order commands such as DBSIZE, so earlier commands must end before one is queued.
         if session.transaction.isOpen, !session.replies.isEmpty, session.transaction.isSurvey(index) { return false }
         if entry.flags.contains(.write), session.admission.isOverDataLimit,
             session.admission.isRefusedByDataLimit(index, arguments)
@@ -184,7 +184,7 @@ struct Dispatcher: SessionPart {
         }
     }
 
-    /// Answers the present command and all later ones.
+    /// Turns replies back on, starting with the current command.
     func resumeReplies() { (state.replyMode, state.isSilent) = (.on, false) }
 
     /// Like `dispatch`, but without a reply.
@@ -208,7 +208,7 @@ struct Dispatcher: SessionPart {
         session.closeAfterError()
     }
 
-    /// A web page made a browser send this: the connection ends, and nothing more is done or answered, as in Redis.
+    /// Closes a connection that sent HTTP, as Redis does, because a web page may be attacking through a browser.
     private func refuseForeignProtocol(_ arguments: Arguments) {
         shared.foreignProtocols.add()
         shared.logger.warning(

@@ -1,45 +1,44 @@
 import KVRequests
 import NIOCore
 
-/// Gathers what commands would have sent and answered, so that they become one request: EXEC and KV.SESSION.
+/// Records how to answer the commands of EXEC, KV.SESSION or a script, whose requests are not submitted one by one.
 ///
-/// Owned by its connection, touched on the connection's event loop only.
+/// Used only on the thread that runs its session.
 final class Capture {
     /// One command.
     struct Part {
         var shape: ReplyShape
-        /// How many requests it made; 0 where it was answered at once.
+        /// The number of the command's requests; 0 if it was answered immediately.
         var requests: Int
-        /// What its reply is written with, beyond the shape.
+        /// The parameters that `shape` needs.
         var detail: Aggregate?
-        /// Its answer, where it has one already.
+        /// The encoded reply of a command that was answered immediately.
         var answer: ByteBuffer?
     }
 
     private(set) var parts: [Part] = []
-    /// How long the answers are that were there at once.
+    /// The total size of the immediate replies.
     private var answerBytes = 0
-    /// How many conditions stand before the commands' requests.
+    /// The number of WATCH conditions that precede the commands' requests.
     var checks = 0
-    /// Whether the reply is the only command's and no array.
+    /// Whether there is one command, whose reply is not wrapped in an array.
     var isSingle = false
     /// Whether all requests only read, even if they go through the log.
     var changesNothing = false
     /// Run once the commands have taken effect.
     var actions: [@Sendable () -> Void] = []
-    /// Whether a reply that says so has been written.
+    /// Whether the service has reported success.
     fileprivate(set) var hasTakenEffect = false
-    /// Where errors stand among the replies, once they are written: for INFO errorstats.
+    /// The offsets of the errors among the written replies, for INFO errorstats.
     fileprivate(set) var errorOffsets: [Int] = []
 
-    /// Takes down a command that makes requests.
-    /// - Returns: a tag for them, which does not matter.
+    /// Records a command that makes requests, and returns a placeholder tag for them.
     func expect(_ shape: ReplyShape, _ requests: Int, _ detail: Aggregate?) -> UInt64 {
         parts.append(Part(shape: shape, requests: requests, detail: detail))
         return 0
     }
 
-    /// Takes down a command's answer; past the bound for all of them an error in its place.
+    /// Records an immediate reply, or an error if the replies so far exceed their limit.
     func reply(_ write: (inout ByteBuffer, Bool) -> Void, isRESP3: Bool) {
         var answer = ByteBuffer()
         if answerBytes <= SessionLimits.transactionReplyBytesMax {
@@ -76,10 +75,10 @@ extension ByteBuffer {
     }
 }
 
-/// The replies of a transaction are not what its requests ask for.
+/// The replies of a transaction do not match its requests.
 private struct DecodingFailure: Error {}
 
-/// Goes through the parts of a transaction while its replies come.
+/// Matches a transaction's replies with its commands, and writes each command's reply.
 private struct PartWriter {
     private let parts: [Capture.Part]
     private let checks: Int
@@ -87,7 +86,6 @@ private struct PartWriter {
     private var index = 0
     private var taken = 0
     private var aggregate: Aggregate?
-    /// Where errors were written.
     private(set) var errorOffsets: [Int] = []
 
     init(_ capture: Capture, isRESP3: Bool) {
@@ -119,7 +117,7 @@ private struct PartWriter {
         guard isWhole, index == parts.count else { throw DecodingFailure() }
     }
 
-    /// Writes the answers that were there before.
+    /// Writes the immediate replies that come next in order.
     private mutating func writeAnswers(to output: inout ByteBuffer) {
         while index < parts.count, let answer = parts[index].answer {
             let start = output.writerIndex

@@ -48,8 +48,7 @@ struct Destination: SessionPart {
         return sequence << 20
     }
 
-    /// Takes a slot for a command of one request whose reply is written with more than its shape.
-    /// - Returns: the tag for that request.
+    /// Takes a slot for a command of one request whose shape needs `detail`, and returns the request's tag.
     func expect(_ shape: ReplyShape, _ access: PendingReply.Access, _ detail: Aggregate) -> UInt64 {
         if let capture = state.capture { return capture.expect(shape, 1, detail) }
         let tag = expect(shape, access)
@@ -93,7 +92,7 @@ struct Destination: SessionPart {
         }
     }
 
-    /// Sends the batch's last request to the leader's lane; inside a transaction or a script it is only marked.
+    /// Sends the batch's last request to the leader executor; a captured request is only marked as spanning slots.
     func spanSlots() {
         batch.makeLastSpanSlots()
         isolateLast()
@@ -197,11 +196,11 @@ struct Destination: SessionPart {
 
     // MARK: Long commands
 
-    // A command that is too long for one log entry runs in the leader's lane, which logs it in parts.
+    // A command that is too long for one log entry runs in the leader executor, which logs it in parts.
 
-    /// Sends the batch's last request to the lane if it is too long, and returns whether it was.
+    /// Sends the batch's last request to the leader executor if it is too long, and returns whether it was sent.
     ///
-    /// Inside a transaction or a script, the length of the whole decides instead.
+    /// A captured request is never sent, because its transaction or script is measured as a whole.
     @discardableResult
     func sendLastIfLong() -> Bool {
         guard state.capture == nil,
@@ -216,7 +215,7 @@ struct Destination: SessionPart {
     /// Adds the joined writes of MSET or DEL; if they are too long to be joined, they become a transaction.
     func addJoinedWrites(of arguments: Arguments, _ add: () -> Void) throws(RESPError) {
         let bytes = arguments.ranges.reduce(0) { $0 + $1.count }
-        // No request adds this much to its key and value, so short commands need no trial.
+        // A request's overhead is below 128 bytes, so a short command fits without a trial encoding.
         guard state.capture == nil, bytes + 128 * arguments.count > Limits.batchBytesMax else { return add() }
         let (first, whole) = (batch.items.count, Capture())
         whole.isSingle = true

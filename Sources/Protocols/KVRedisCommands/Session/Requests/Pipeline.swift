@@ -75,7 +75,7 @@ struct Pipeline: SessionPart {
         if access == .write { state.batched.writes += count } else { state.batched.reads += count }
     }
 
-    /// Returns the memory of a long pipeline if the client is idle and memory is scarce.
+    /// Frees the memory of a long pipeline if the client is idle and memory is scarce.
     func shrinkIfIdle() { if session.replies.isEmpty, state.window.narrow() { session.replies.freeBuffers() } }
 
     func discardRequests() {
@@ -98,7 +98,8 @@ struct Pipeline: SessionPart {
 
     // MARK: Lone commands
 
-    // Some commands have their connection to themselves: the lane does not keep them in order with other writes, or they block.
+    // A command runs alone if it blocks, or if it goes to the leader executor, which does not order it with other
+    // writes.
 
     /// Whether a command must not be taken yet, because a lone command is unanswered.
     @inline(__always)
@@ -158,7 +159,7 @@ struct Pipeline: SessionPart {
             }
         }
         guard entry.flags.contains(.write) else { return .now }
-        // FLUSHALL, its kind and KV.SESSION CLOSE bypass the batch, and would overtake a write that waits for memory.
+        // FLUSHALL, FLUSHDB and KV.SESSION CLOSE bypass the batch, and would overtake a write that waits for memory.
         let bypasses =
             entry.flags.contains(.alone)
             || (entry.flags.contains(.transaction) && arguments.count == 3 && arguments.matches(1, "CLOSE"))
@@ -243,7 +244,7 @@ struct Pipeline: SessionPart {
                 try results.map { one throws(ServiceError) in try one.get() }
             }
             let charge = shared.settings.replies?.charge(for: (try? replies.get()) ?? [])
-            // Never inside `submit`: a service that answers immediately would nest a call for each try.
+            // Deferred, because retries would recurse if the service answers synchronously.
             eventLoop.executeFairly { withExtendedLifetime(charge) { next(replies) } }
         }
         service.submit(batch, to: sink)

@@ -1,8 +1,8 @@
 import KVRequests
 
-/// How many unanswered commands a connection may have; all connections of a listener share one budget for them.
+/// How many unanswered commands a client may have; all clients of a listener share one budget.
 ///
-/// A small reply is not charged by itself, so each place in a window counts as the largest such reply.
+/// Small replies are not charged individually, so each place in the window is charged as the largest small reply.
 struct PipelineWindow: ~Copyable {
     /// Every connection may have this many.
     static let countMin = 16
@@ -30,7 +30,7 @@ struct PipelineWindow: ~Copyable {
         return true
     }
 
-    /// Gives the places of an idle connection back if they are scarce, and returns whether it did.
+    /// Shrinks an idle client's window if half of the budget is used, and returns whether it shrank.
     mutating func narrow() -> Bool {
         guard count > Self.countMin, let budget, budget.isHalfUsed else { return false }
         budget.remove((count - Self.countMin) * ReplyBudget.chargedBytesMin)
