@@ -23,7 +23,7 @@ package struct ControllerState: Sendable, Equatable {
         package var isLeaving = false
         /// The node that this one replaces; its own id if it lost its data.
         package var replaces: NodeID?
-        /// Its failure domain; empty if it has none or placement is off.
+        /// The node's failure domain; empty if it has none or placement is off.
         package var zone = ""
         /// Whether the placement driver moves its data to other nodes, while it stays a member.
         package var isDraining = false

@@ -6,8 +6,8 @@ package import KVService
 
 /// Decides on which nodes each group lives, a few steps at a time.
 ///
-/// The driver has no clock, randomness or I/O. The leader of group 0 calls it after each round of reports and proposes the
-/// commands. The groups' leaders carry them out. See docs/design/placement.md.
+/// The driver has no clock, randomness or I/O. The leader of group 0 calls it after each round of reports and proposes
+/// the commands. The groups' leaders carry them out. See docs/design/placement.md.
 package struct PlacementDriver: Sendable {
     /// The outcome of one round.
     package struct Decision: Sendable, Equatable {

@@ -43,7 +43,8 @@ package protocol PeerReceiver: AnyObject, Sendable {
     func peerRefuses(_ node: NodeID, reason: String)
     /// A peer reports that another live process with this node's identity is connected to it.
     func peerSaysDuplicate(_ node: NodeID, reason: String)
-    /// A node of another cluster said hello. `member` is the node whose address was dialed, or nil if the other node called.
+    /// A node of another cluster said hello. `member` is the node whose address was dialed, or nil if the other node
+    /// called.
     func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?)
     /// A connection is established, and both sides admitted each other.
     func peerConnected(_ hello: PeerHello)

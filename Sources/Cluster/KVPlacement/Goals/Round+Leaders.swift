@@ -1,7 +1,8 @@
 import KVBase
 import KVService
 
-// The goal `leaders`: every node leads about the same number of shards. A transfer takes milliseconds, so many run together.
+// The goal `leaders`: every node leads about the same number of shards. A transfer takes milliseconds, so many run
+// together.
 
 extension Round {
     /// How long a requested transfer counts as done before the reports must show it.

@@ -117,7 +117,8 @@ extension Round {
             + " Check \(Words.list("node", nodes)). If a majority is lost for good, see 'kvctl group recover --help'"
     }
 
-    /// Raises an alarm only if the members are in three or more zones, because otherwise no layout survives every zone's loss.
+    /// Raises an alarm only if the members are in three or more zones, because otherwise no layout survives every
+    /// zone's loss.
     private mutating func findCrowdedZones() {
         guard Set(hosts.map(\.zoneName)).subtracting([""]).count >= 3 else { return }
         let exposed = groups.filter { group in

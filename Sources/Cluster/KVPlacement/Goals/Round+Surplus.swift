@@ -1,7 +1,8 @@
 import KVBase
 import KVRequests
 
-// Drops surplus replicas. The replicas to keep are chosen for all groups together, so that no data has to move afterwards.
+// Drops surplus replicas. The replicas to keep are chosen for all groups together, so that no data has to move
+// afterwards.
 
 extension Round {
     mutating func dropSurplus() {

@@ -2,8 +2,9 @@ import KVBase
 
 /// Spreads items evenly over nodes, if each item may use only some of the nodes.
 ///
-/// It chooses leaders among voters, and the replicas to keep among too many. Single exchanges can get stuck, so it looks for
-/// chains: A passes an item to B, B passes another to C, and only the loads of A and C change. Nodes are indexes into `loads`.
+/// It chooses leaders among voters, and the replicas to keep among too many. Single exchanges can get stuck, so it
+/// looks for chains: A passes an item to B, B passes another to C, and only the loads of A and C change. Nodes are
+/// indexes into `loads`.
 struct Assignment {
     struct Item {
         let weight: Double

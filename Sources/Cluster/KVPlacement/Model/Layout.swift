@@ -114,7 +114,8 @@ struct Layout {
     /// The hosts that could get a replica of a group if they have room.
     func spareHosts(for group: Int) -> [Int] { holders.filter { hosts[$0].isUp && !groups[group].voters.contains($0) } }
 
-    /// The best new host for a replica: not among `avoided` if possible, in the least used zone, and with the least load.
+    /// The best new host for a replica: not among `avoided` if possible, in the least used zone, and with the least
+    /// load.
     func bestTarget(for group: Int, from source: Int?, upTo fill: Double, avoiding avoided: [NodeID] = []) -> Int? {
         func rank(_ host: Int) -> (Int, Int, Double) {
             let crowd = crowd(at: host, among: groups[group].voters, without: source)

@@ -5,8 +5,8 @@ enum Shares {
 
     /// The part of all groups that one node of each zone should hold, from 0 to 1.
     ///
-    /// The parts are as equal as the zones allow. With three replicas in three zones, each zone holds one whole copy, so the nodes
-    /// of a larger zone hold less.
+    /// The parts are as equal as the zones allow. With three replicas in three zones, each zone holds one whole copy,
+    /// so the nodes of a larger zone hold less.
     static func parts(zoneSizes sizes: [Int], replicas: Int) -> [Double] {
         guard sizes.reduce(0, +) > replicas else { return sizes.map { _ in 1 } }
         // Every group has `level` or `level + 1` replicas in each zone that has that many nodes.

@@ -33,7 +33,7 @@ package struct GroupReport: Sendable, Equatable {
     package enum Role: UInt8, Sendable {
         case voter
         case learner
-        /// It votes only in the old half of a joint configuration.
+        /// Votes only in the old half of a joint configuration.
         case outgoing
     }
 

@@ -2,8 +2,8 @@ import KVBase
 
 /// Turns the reported sizes of shards, which swing with flushes and compactions, into weights that rarely change.
 ///
-/// Keys are hashed, so most shards are about as large as the median shard. These weigh exactly 1. Another shard's weight is its
-/// ratio to the median, and changes only after it has been clearly wrong for ten minutes.
+/// Keys are hashed, so most shards are about as large as the median shard. These weigh exactly 1. Another shard's
+/// weight is its ratio to the median, and changes only after it has been clearly wrong for ten minutes.
 struct ShardSizes: Sendable {
     /// A period in which a shard was always heavier, or always lighter, than its weight.
     private struct Deviation {

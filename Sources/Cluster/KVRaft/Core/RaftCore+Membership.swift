@@ -19,8 +19,8 @@ extension RaftCore {
 
     /// After a restart, commits all configuration entries in the log except the last.
     ///
-    /// A leader proposes a change only after it has applied the previous one. A crash can keep the new entry and lose the commit
-    /// index that came with it. This replica would then campaign among voters that may have been deleted.
+    /// A leader proposes a change only after it has applied the previous one. A crash can keep the new entry and lose
+    /// the commit index that came with it. This replica would then campaign among voters that may have been deleted.
     mutating func commitEarlierChanges() {
         guard settings.validatesChanges, let implied = log.configurations.dropLast().last else { return }
         log.commit(through: implied)

@@ -162,7 +162,7 @@ package struct RaftCore: Sendable {
     /// The total size of a leader's uncommitted entries.
     package var uncommittedByteCount: Int { uncommittedBytes }
 
-    /// The term of the entry at `index`, or nil where the log does not hold it.
+    /// The term of the entry at `index`, or nil if the log does not hold it.
     package func term(at index: LogIndex) -> Term? { log.term(at: index) }
 
     /// The progress of every replica, including this one; meaningful only on the leader.

@@ -4,7 +4,8 @@ package import KVBase
 //
 //     configuration = u8 version 1 · u8 leaves automatically · 4 × list (voters, outgoing, learners, learners next)
 //     list          = varint count · count × varint replica
-//     change        = u8 version 1 · u8 transition · varint count · count × (u8 step · varint replica) · varint length · context
+//     change        = u8 version 1 · u8 transition · varint count · count × (u8 step · varint replica) ·
+//                     varint length · context
 
 private let version: UInt8 = 1
 

@@ -22,14 +22,14 @@ package struct Majority: Sendable, Equatable {
         self.voters = voters
     }
 
-    /// The highest index that more than half of the voters acknowledged; `LogIndex.max` where there is no voter.
+    /// The highest index that more than half of the voters acknowledged; `LogIndex.max` if there is no voter.
     /// - Complexity: O(n²) in the number of voters, which is small.
     package func committed(_ acknowledged: (ReplicaID) -> LogIndex) -> LogIndex {
         let count = voters.count
         guard count > 0 else { return .max }
         return withUnsafeTemporaryAllocation(of: LogIndex.self, capacity: count) { sorted in
-            // SAFETY: every slot is initialized before it is read: slot i is written in round i, reads stay at or below i.
-            // LogIndex is trivial, so nothing is to be deinitialized.
+            // SAFETY: every slot is initialized before it is read: slot i is written in round i, reads stay at or below
+            // i. LogIndex is trivial, so nothing is to be deinitialized.
             for (filled, voter) in voters.enumerated() {
                 let index = acknowledged(voter)
                 var position = filled

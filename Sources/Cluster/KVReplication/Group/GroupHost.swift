@@ -146,7 +146,8 @@ package protocol GroupObserver: AnyObject {
     func requestLargeWrites() throws(ServiceError) -> Bool
     /// The leader executor ran `count` requests that used keys of several slots.
     func spannedSlots(_ group: GroupReplica, count: Int)
-    /// A write to a collection has joined the next entry while clients are blocked; the observer may add writes behind it.
+    /// A write to a collection has joined the next entry while clients are blocked; the observer may add writes behind
+    /// it.
     func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer)
     /// The events that leaders shall record.
     var eventDemand: EventDemand { get }

@@ -96,7 +96,7 @@ package final class IdentityStore: @unchecked Sendable {
         )
     }
 
-    /// The identity that a data directory has, or nil where it has none.
+    /// Reads a data directory's identity; nil if it has none.
     /// - Throws: `damaged` or `file`.
     package static func stored(in directory: String, _ fileSystem: any FileSystem) throws(Failure) -> NodeIdentity? {
         let path = directory + "/node.yaml"

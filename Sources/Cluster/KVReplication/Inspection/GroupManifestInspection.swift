@@ -15,7 +15,7 @@ package struct GroupManifestReport: Sendable {
     package var findings: [InspectionFinding] = []
     /// The position of an incomplete last write, which was never acknowledged.
     package var tornTail: LogLocation?
-    /// Its size in bytes.
+    /// The manifest's size in bytes.
     package var size: UInt64 = 0
 }
 

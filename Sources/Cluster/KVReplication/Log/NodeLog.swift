@@ -21,7 +21,7 @@ package struct NodeLogOptions: Sendable {
     package var retainedBytes: UInt64 = 512 << 20
     /// The number of entries per group after which older ones are dropped despite `retainedBytes`; 0 for no limit.
     package var retainedEntries: UInt64 = 0
-    /// How long entries are kept for slow followers, in nanoseconds; 0: for ever.
+    /// How long entries are kept for slow followers; 0 for no limit.
     package var retainedNanoseconds: UInt64 = 0
     /// How long the log must be idle before a sync mark records that the last batch is durable.
     package var idleMarkNanoseconds: UInt64 = 25_000_000
@@ -109,7 +109,7 @@ package struct PinnedLog: Equatable, Sendable {
 package final class NodeLog: @unchecked Sendable {
     /// The error that stopped the log; nil while it works.
     package private(set) var failure: LogError?
-    /// Why the next segment cannot be made; nil where there is room.
+    /// Why the next segment cannot be created; nil if there is room.
     package private(set) var spaceFailure: FileError?
     /// Whether there is no room for the next segment.
     package var isDiskFull: Bool { spaceFailure != nil }
@@ -246,7 +246,8 @@ package final class NodeLog: @unchecked Sendable {
 
     /// Discards the entries, term and vote of a group whose replica on this node is being deleted.
     ///
-    /// The completion runs once that is durable. From then on the group pins no segment, and a new replica may use the log.
+    /// The completion runs once that is durable. From then on the group pins no segment, and a new replica may use the
+    /// log.
     package func forget(_ group: GroupID, completion: @escaping @Sendable () -> Void) {
         home.preconditionIsCurrent("the node's log")
         guard failure == nil, !isClosing else { return }

@@ -3,8 +3,8 @@ import KVTransport
 
 /// Decides whether a node has room for another snapshot transfer.
 ///
-/// Concurrent transfers share the disk and the network, so each would pin the shared log for longer. Only large snapshots
-/// for new replicas wait. A voter never waits, because its group may need it for a majority.
+/// Concurrent transfers share the disk and the network, so each would pin the shared log for longer. Only large
+/// snapshots for new replicas wait. A voter never waits, because its group may need it for a majority.
 struct TransferLimits {
     enum Direction {
         case incoming

@@ -5,7 +5,8 @@ import KVRequests
 import KVShard
 import KVStorage
 
-// The leader finds expired rows and orphaned collections, and logs their removal, so that all replicas remove the same rows.
+// The leader finds expired rows and orphaned collections, and logs their removal, so that all replicas remove the same
+// rows.
 
 extension GroupReplica {
     /// How often `sweepExpired` should be called.

@@ -60,7 +60,6 @@ extension GroupStateMachine {
 
 /// A tablet with the name under which the group's manifest knows it.
 package struct HostedTablet: Sendable {
-    /// Its directory's name.
     package let name: GroupManifestState.TabletName
     package let tablet: Tablet
 

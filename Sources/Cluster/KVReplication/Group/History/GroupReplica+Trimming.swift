@@ -4,7 +4,8 @@ import KVRaft
 package import KVShard
 import KVStorage
 
-// The leader logs the orders that make its shards follow the cluster's retention, so all replicas keep the same history.
+// The leader logs the orders that make its shards follow the cluster's retention, so all replicas keep the same
+// history.
 
 /// The progress of a leader's orders about the history.
 struct HistoryUpkeep {

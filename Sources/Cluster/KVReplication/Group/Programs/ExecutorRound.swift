@@ -18,7 +18,8 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
         var isMoving: Bool { if case .failure(let error) = answer { error.code == .moving } else { false } }
     }
 
-    /// A round takes no further request after this long, or with this many bytes of writes, because other writes wait for it.
+    /// A round takes no further request after this long, or with this many bytes of writes, because other writes wait
+    /// for it.
     private static var nanosecondsMax: UInt64 { 5_000_000 }
     private static var bytesMax: Int { 256 << 10 }
 
@@ -55,7 +56,8 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
         }
     }
 
-    /// The round's entry: first one command for each request that ran, whose reply releases that request's answer; then the writes.
+    /// The round's entry: first one command for each request that ran, whose reply releases that request's answer; then
+    /// the writes.
     ///
     /// A request that wrote nothing is logged too. That proves that the state it read was current.
     func entry() -> Proposals.Filling {

@@ -6,9 +6,10 @@ import KVStorage
 
 // Runs programs and requests over several slots at the leader, and logs the writes that they made.
 //
-// A round's entry is proposed only directly after the entry whose state the programs saw, in the same term and with the same
-// time. Raft commits an entry only together with the log before it. So every replica repeats the writes on that very state, and
-// gets the replies that the programs got. Only the round's own parts may come in between, which change no key.
+// A round's entry is proposed only directly after the entry whose state the programs saw, in the same term and with the
+// same time. Raft commits an entry only together with the log before it. So every replica repeats the writes on that
+// very state, and gets the replies that the programs got. Only the round's own parts may come in between, which change
+// no key.
 
 extension GroupReplica {
     /// Starts a round once everything in the log is applied, or everything but the last round's entry.

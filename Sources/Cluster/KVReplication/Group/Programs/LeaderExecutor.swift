@@ -50,7 +50,8 @@ struct LeaderExecutor {
 
     /// Takes the programs for a round.
     ///
-    /// While rounds can overlap, it takes half of the busy clients. One half then runs while the other is committed and answered.
+    /// While rounds can overlap, it takes half of the busy clients. One half then runs while the other is committed and
+    /// answered.
     mutating func takeRound() -> [HeldRequest] {
         guard let lastCount else { return takeWaiting() }
         let busy = waiting.count + (lastTrial == nil ? 0 : lastCount)

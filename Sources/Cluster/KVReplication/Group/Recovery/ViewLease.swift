@@ -1,4 +1,5 @@
-/// Limits how long a node trusts its view of group 0, so that its replicas stop serving before a recovery replaces them.
+/// Limits how long a node trusts its view of group 0, so that its replicas stop serving before a recovery replaces
+/// them.
 ///
 /// The node renews the lease with a barrier of group 0. See docs/design/placement.md.
 package struct ViewLease: Sendable {

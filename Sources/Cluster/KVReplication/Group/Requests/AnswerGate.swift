@@ -3,8 +3,8 @@ import Synchronization
 
 /// Pauses reads on workers while too many bytes of their answers wait for the home scheduler.
 ///
-/// The size of an answer is known only after the read. Without a pause, a thousand reads of large values would all be in
-/// memory before the first reply is written.
+/// The size of an answer is known only after the read. Without a pause, a thousand reads of large values would all be
+/// in memory before the first reply is written.
 final class AnswerGate: Sendable {
     private typealias Job = @Sendable () -> Void
 

@@ -2,7 +2,8 @@ import KVBase
 import KVRaft
 package import KVRequests
 
-// Reads of more than one key: a follower asks the leader for the index, waits until it has applied it, and reads its own tablets.
+// Reads of more than one key: a follower asks the leader for the index, waits until it has applied it, and reads its
+// own tablets.
 
 /// Callers that wait until this replica has applied all entries committed before their call.
 struct Barriers {

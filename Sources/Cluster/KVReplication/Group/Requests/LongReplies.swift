@@ -5,8 +5,8 @@ import KVStorage
 
 /// Long replies whose next part a client has yet to ask for.
 ///
-/// Each holds a snapshot of its shard and a position, but no elements. A part's number works once: if a part is lost on its
-/// way, asking again fails instead of skipping it.
+/// Each holds a snapshot of its shard and a position, but no elements. A part's number works once: if a part is lost on
+/// its way, asking again fails instead of skipping it.
 struct LongReplies {
     struct Rest: Sendable {
         let listing: Listing

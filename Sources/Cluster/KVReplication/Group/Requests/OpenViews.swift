@@ -1,7 +1,7 @@
 /// Group views whose answers have further parts.
 ///
-/// A part's number names its view and its first read, so a node can ask again for a part that did not fit into a message.
-/// The numbers are negative, unlike those of `LongReplies`.
+/// A part's number names its view and its first read, so a node can ask again for a part that did not fit into a
+/// message. The numbers are negative, unlike those of `LongReplies`.
 struct OpenViews<View> {
     static var countMax: Int { 16_384 }
     static var bytesMax: Int { 64 << 20 }

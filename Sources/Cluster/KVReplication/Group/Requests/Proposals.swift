@@ -16,7 +16,7 @@ struct Proposals {
         var transactions = 0
         /// Whether the entry has a request whose size limits an allowance can raise.
         var hasCompound = false
-        /// Whether it has joined requests that a shard could refuse for lack of room.
+        /// Whether the entry has joined requests that a shard could refuse for lack of room.
         var mayOverflow = false
 
         @inline(__always)

@@ -10,7 +10,7 @@ package struct BackupCheckpoint: Sendable {
         package let name: GroupManifestState.TabletName
         /// The tablet's mark at the checkpoint.
         package let mark: TabletMark
-        /// Its files and their sizes.
+        /// The tablet's files, with sizes in bytes.
         package let files: [(name: String, size: UInt64)]
     }
 
