@@ -70,7 +70,7 @@ struct ColocationTests {
         #expect(state.hasMoves)
     }
 
-    @Test func `the row of placement has the documented bytes, and is refused if it is cut`() throws {
+    @Test func `the row of placement has the documented bytes, and is refused if it is truncated`() throws {
         var state = try ControllerState.founded(nodes: 1)
         try state.accept(.placementPaused(true), .zoneSet(NodeID(1), "a"), .groupPinned(GroupID(1), true))
         try state.accept(.multiSlotUsed(GroupID(1), atMilliseconds: 9), .groupAdded(GroupID(2)), .move(shard: 0, to: 2))

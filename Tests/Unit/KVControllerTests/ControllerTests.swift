@@ -44,7 +44,7 @@ private func command(_ bytes: [UInt8]) throws -> ControllerCommand {
     #expect(state == before)
 }
 
-@Test func `a node says where it is, and keeps its incarnation`() throws {
+@Test func `a node announces its address, and keeps its incarnation`() throws {
     var state = try initialized()
     let announced = ControllerCommand.nodeAnnounced(NodeID(2), Incarnation(5), addresses: ["resp": "b:9"])
     #expect(state.apply(announced) == .applied)
@@ -122,7 +122,7 @@ private func command(_ bytes: [UInt8]) throws -> ControllerCommand {
     for round in 0..<5000 {
         var bytes = round % 2 == 0 ? commandBytes : state.encoded
         for _ in 0..<2 { bytes[Int(next()) % bytes.count] = UInt8(truncatingIfNeeded: next()) }
-        // What is read is valid or refused; either is fine, trapping is not.
+        // Decoding may succeed or throw, but must not trap.
         if var read = try? decoded(bytes) { _ = read.apply(.nodeAnnounced(NodeID(1), Incarnation(1), addresses: [:])) }
         if let read = try? command(bytes) {
             var fresh = ControllerState()

@@ -2,7 +2,7 @@ import KVBase
 import KVController
 import Testing
 
-/// Members as the controller's aim: added, promoted, replaced, removed.
+/// Adding, promoting, replacing and removing members in the controller's state.
 struct MemberTests {
     private static func cluster(_ count: UInt64 = 3) throws -> ControllerState {
         let nodes = (1...count).map { NodeID($0) }
@@ -26,7 +26,7 @@ struct MemberTests {
         if case .refused = outcome { true } else { false }
     }
 
-    @Test func `an added node has its replicas once it has said who it is, under ids that nobody had`() throws {
+    @Test func `an added node has its replicas once it has announced itself, under new ids`() throws {
         var state = try Self.cluster()
         let add = ControllerCommand.nodeAdded(NodeID(4), isVoter: true, addresses: ["peer": "n4:1"])
         #expect(state.apply(add) == .applied)
@@ -37,12 +37,13 @@ struct MemberTests {
             state.replicas(of: NodeID(4), Incarnation(44)) == [.controller: ReplicaID(4), GroupID(1): ReplicaID(4)]
         )
         #expect(state.nodes[NodeID(4)]?.addresses == ["peer": "n4:1", "http": "x:1"])
-        // Another life of the same host gets nothing.
+        // Another incarnation of the same node is refused.
         #expect(refused(state.apply(.nodeAnnounced(NodeID(4), Incarnation(45), addresses: [:]))))
         #expect(state.replicas(of: NodeID(4), Incarnation(45)) == nil)
     }
 
-    @Test func `a removed node is forgotten when its replicas are gone, and that life never comes back`() throws {
+    @Test func `a removed node is forgotten when its replicas are gone, and that incarnation never comes back`() throws
+    {
         var state = try Self.cluster()
         #expect(state.apply(.nodeRemoved(NodeID(3))) == .applied)
         #expect(state.apply(.nodeRemoved(NodeID(3))) == .unchanged)
@@ -85,7 +86,7 @@ struct MemberTests {
         #expect(state.isRemoved(NodeID(2), Incarnation(22)))
         #expect(state.apply(.nodeAnnounced(NodeID(2), Incarnation(222), addresses: [:])) == .applied)
         let placements = try #require(state.groups[GroupID(1)])
-        // The first life stays until the third can vote; the second goes at once.
+        // The first incarnation stays until the third can vote; the second leaves immediately.
         #expect(placements[ReplicaID(5)]?.replaces == ReplicaID(2))
         #expect(placements[ReplicaID(4)]?.isLeaving == true && placements[ReplicaID(4)]?.replaces == nil)
         let gone = [GroupID.controller, GroupID(1)].flatMap { group in
@@ -96,7 +97,7 @@ struct MemberTests {
         #expect(state.nodes[NodeID(2)]?.replaces == nil)
     }
 
-    @Test func `who was to be replaced stays where the one that was to come goes`() throws {
+    @Test func `a node stays if its replacement is removed`() throws {
         var state = try Self.cluster()
         let before = try #require(state.groups[GroupID(1)])
         #expect(state.apply(.nodeReplaced(NodeID(3), by: NodeID(5), addresses: ["peer": "n5:1"])) == .applied)
@@ -111,7 +112,7 @@ struct MemberTests {
         #expect(state.nodes[NodeID(5)] == nil)
         #expect(state.groups[GroupID(1)] == before)
 
-        // It has left a group already: there is no way back.
+        // The replaced node has already left a group, so it cannot be kept.
         #expect(late.apply(.replicasGone([.init(GroupID(1), ReplicaID(3))])) == .applied)
         #expect(late.apply(.nodeRemoved(NodeID(5))) == .applied)
         #expect(late.nodes[NodeID(3)]?.isLeaving == true)

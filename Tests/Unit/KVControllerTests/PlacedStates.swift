@@ -23,7 +23,7 @@ extension ControllerState {
         return state
     }
 
-    /// Five nodes; group 1 and its empty twin 2 are on nodes 1 to 3.
+    /// Five nodes; group 1 and the empty group 2 are both on nodes 1 to 3.
     static func grown() throws -> ControllerState {
         var state = try founded(nodes: 3)
         try state.join(4)
@@ -33,7 +33,7 @@ extension ControllerState {
         return state
     }
 
-    /// Applies commands by way of their bytes; each must change the state.
+    /// Encodes, decodes and applies commands; each must change the state.
     mutating func accept(_ commands: ControllerCommand..., at location: SourceLocation = #_sourceLocation) throws {
         for command in commands {
             let outcome = apply(try command.encoded.withUnsafeBytes { try ControllerCommand($0) })

@@ -24,7 +24,8 @@ struct RandomCommandTests {
             let nodes = state.nodes(of: group)
             if state.voterNodes(of: group).isEmpty { return "group \(group) has no voter" }
             if Set(nodes).count < nodes.count { return "group \(group) is twice on one node" }
-            // A replacement that is removed may hold data already. Group 0's leader keeps its replica until that has moved.
+            // A replacement that is removed may hold data already. Group 0's leader keeps its replica until that has
+            // moved.
             let staying = nodes.filter { state.nodes[$0]?.isLeaving == false }
             if !Set(staying).isSubset(of: state.nodes(of: .controller)) { return "group \(group) is without group 0" }
             if state.isMovingShards(group),

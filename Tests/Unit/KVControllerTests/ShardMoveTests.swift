@@ -39,7 +39,7 @@ struct ShardMoveTests {
         #expect(isRefused(state.apply(.groupAdded(GroupID(4)))))
     }
 
-    @Test func `no group is added while members change, and who joins later is no founder`() throws {
+    @Test func `no group is added while members change, and a node that joins later is not a founder`() throws {
         var state = try Self.cluster()
         #expect(state.apply(.nodeAdded(NodeID(4), isVoter: true, addresses: ["peer": "n4:1"])) == .applied)
         #expect(isRefused(state.apply(.groupAdded(GroupID(3)))))
@@ -105,7 +105,7 @@ struct ShardMoveTests {
             let bytes = command.encoded
             #expect(try bytes.withUnsafeBytes { (buffer) throws in try ControllerCommand(buffer) } == command)
             #expect(state.apply(command) == .applied, "\(command)")
-            // What a program reads that knows no further groups: the feature level, and no word that it would trip over.
+            // A release without added groups reads only this row: it must see the feature level and no unknown field.
             var read = try state.encoded.withUnsafeBytes { (buffer) throws in try ControllerState(buffer) }
             #expect(read.featureLevel == 2 && read.founders.isEmpty && read.moves.isEmpty && read.arrivals.isEmpty)
             let shards = try #require(state.encodedShards)
@@ -147,8 +147,9 @@ struct ShardMoveTests {
 
     // MARK: The leaders' course
 
-    /// A shard in two groups and group 0, with leaders whose view of group 0 may be of any earlier moment: whatever order their orders
-    /// come in, no two groups serve at once, nobody serves what lacks a write, and in the end the owner serves.
+    /// Moves a shard between two groups whose leaders have arbitrarily stale views of group 0.
+    ///
+    /// In any order of commands, at most one group serves the shard, no write is lost, and the owner serves in the end.
     @Test(arguments: 1...400) func `leaders with old views never make a second owner`(seed: UInt64) throws {
         var model = ShardModel(state: try Self.cluster(shards: 3, groups: 3), seed: seed)
         for _ in 0..<300 { try model.step() }
@@ -156,7 +157,7 @@ struct ShardMoveTests {
     }
 }
 
-/// What a group's log made of the shard, and a counter that stands for its data.
+/// A model of one shard's state in each group, with a counter in place of its data.
 private struct ShardModel {
     private struct Tablet {
         var holding: ShardHolding
@@ -184,7 +185,7 @@ private struct ShardModel {
             let target = GroupID(UInt32(1 + below(3)))
             decide(.movesPlanned([.init(shard, to: target)]))
         case 1:
-            // The leader of group 0 sees what the owner's group has; both sides of a decision are possible at any time.
+            // Group 0's leader sees the owner's state, and may complete or abort the move at any time.
             guard let move = states[states.count - 1].moves[shard] else { return }
             guard below(3) > 0, let owner = states[states.count - 1].shardMap?.owner(of: shard).group,
                 let held = tablets[owner], held.holding.isFrozen, held.holding.epoch == move.epoch
@@ -202,10 +203,10 @@ private struct ShardModel {
         if next.apply(command) == .applied { states.append(next) }
     }
 
-    /// A leader with this view of group 0 orders something, and the group's log takes it.
+    /// Applies the command that a leader with this view of group 0 would log.
     private mutating func act(_ group: GroupID, view: ControllerState) {
         let held = tablets[group]
-        // A majority of the owner's replicas has it only where its group does; that is seen at present, whatever else is old.
+        // Whether the owner has stored the shard is read from its current state, however stale the view is.
         let owner = view.shardMap?.owner(of: shard).group
         let isSafe =
             owner.flatMap { tablets[$0] }.map {
@@ -226,7 +227,7 @@ private struct ShardModel {
             tablets[group] = Tablet(holding: ShardHolding(epoch: epoch, isFrozen: true, isReleased: true), writes: -1)
         case .adopt(let arrival):
             guard arrival.epoch > held?.holding.epoch ?? Epoch(0) else { return }
-            // Waits where the source is not as far, and for ever where it has let go: then a majority here had it.
+            // Adoption waits until the source has frozen the shard. A released source means it was already adopted.
             guard let source = tablets[arrival.source], source.holding.isFrozen, source.holding.epoch == arrival.epoch,
                 !source.holding.isReleased, source.writes == Int(arrival.revision)
             else { return }
@@ -247,7 +248,7 @@ private struct ShardModel {
         try #require(serving.count <= 1, "\(serving) serve at once")
     }
 
-    /// All views are new: the owner comes to serve, with every write, and nobody else keeps data.
+    /// Runs with current views until the owner serves with every write, and no other group keeps data.
     mutating func settle() throws {
         let state = states[states.count - 1]
         if let move = state.moves[shard] { decide(.moveGivenUp(shard, move.epoch)) }

@@ -1,4 +1,4 @@
-/// Random numbers that a seed repeats.
+/// A seeded random number generator.
 struct Xorshift: RandomNumberGenerator {
     private var state: UInt64
 

@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVPeer
 
-/// One connection's ends, on a loop that is cranked by hand.
+/// Both ends of one connection, on an event loop that the test drives.
 struct PeerConnectionTests {
     private final class Owner: PeerConnectionOwner {
         var ownHello: PeerHello?
@@ -14,7 +14,7 @@ struct PeerConnectionTests {
         var received: [PeerMessage] = []
         var closures: [PeerClosure] = []
         var duplicates: [String] = []
-        /// What the peer's clock showed.
+        /// The peer's clock readings.
         var clocks: [ClockReading] = []
         /// Verdicts that are still to be given.
         var admissions: [@Sendable (PeerVerdict) -> Void] = []
@@ -73,7 +73,7 @@ struct PeerConnectionTests {
             try inChannel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 2)).wait()
         }
 
-        /// Carries what was written to the other end until nothing moves.
+        /// Delivers written bytes to the other end until none are left.
         func carry() throws {
             var moved = true
             while moved {

@@ -41,7 +41,7 @@ struct PeerFrameTests {
         #expect(try decode([frame(Samples.messages)]) == Samples.messages)
     }
 
-    @Test func `frames may arrive cut at any byte`() throws {
+    @Test func `frames may arrive split at any byte`() throws {
         var whole = try frame(Samples.messages)
         var second = try frame([Samples.messages[0]], withMagic: false)
         whole.writeBuffer(&second)

@@ -79,7 +79,7 @@ struct PeerTransportTests {
         try await two.stop()
     }
 
-    @Test func `a node that is no peer is refused, and another node at an address too`() async throws {
+    @Test func `a node that is not a peer is refused, and another node at an address too`() async throws {
         let (one, two) = (try await TestNode(1), try await TestNode(2))
         try await one.knows(two)
         await one.journal.waitForLog("refused by the peer: node 1 is not a peer of node 2")
@@ -89,7 +89,7 @@ struct PeerTransportTests {
         try await two.stop()
     }
 
-    @Test func `a stopped peer is lost at once and found again under its new incarnation`() async throws {
+    @Test func `a stopped peer is lost immediately and found again under its new incarnation`() async throws {
         let (one, two) = try await pair()
         try await two.stop()
         await one.journal.wait(for: .disconnected(two.id, closedByPeer: true))
@@ -108,7 +108,7 @@ struct PeerTransportTests {
     @Test func `of two processes of one node the one at the node's address goes on`() async throws {
         let one = try await TestNode(1)
         let (original, copy) = (try await TestNode(2, process: 7), try await TestNode(2, process: 8))
-        // The original admits node 1, and takes another for it at first.
+        // The original node admits node 1, but at first has another node's address for it.
         let other = try await TestNode(3)
         try await original.knows(one.id, port: other.port)
         try await one.knows(original)
@@ -162,7 +162,7 @@ struct PeerTransportTests {
             .get()
         #expect(answers == [true, true, false])
         let reply = PeerMessage.replies(ProxiedReplies(id: 1, payload: Array(repeating: 1, count: 100_000)))
-        // One that is larger than the queue goes where nothing else waits: else it never would.
+        // An empty queue accepts a message above its limit, which could otherwise never be sent.
         #expect(try await one.send([reply], to: two.id))
         await two.journal.wait { Journal.messages($0, from: NodeID(1)).contains(reply) }
         let great = PeerMessage.snapshotChunk(Samples.chunk(1, bytes: Array(repeating: 1, count: 150_000)))

@@ -27,7 +27,7 @@ enum Samples {
         )
     }
 
-    /// One of every kind, with every field set, and the corners: nothing set, everything at its greatest.
+    /// One message of each kind with every field set, plus the extremes: all fields zero, and all at their maximum.
     static let messages: [PeerMessage] = {
         let raft = MessageKind.allCases.map { kind in
             PeerMessage.raft(

@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVPeer
 
-/// What is written and read by hand must be what the generated code writes and reads.
+/// The fast codec must agree with the generated code, in both directions.
 @Suite struct StreamEnvelopeTests {
     private static let ofStream = Samples.messages.filter { message in
         switch message {

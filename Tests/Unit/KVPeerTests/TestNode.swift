@@ -6,7 +6,7 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Everything that a node heard, with waiting for it.
+/// Records a node's events, and lets a test wait for them.
 final class Journal: Sendable {
     enum Event: Equatable, Sendable {
         case connected(NodeID, Incarnation)
@@ -37,7 +37,7 @@ final class Journal: Sendable {
         for continuation in done { continuation.resume() }
     }
 
-    /// Returns once what was heard so far satisfies `isDone`.
+    /// Waits until the recorded events satisfy `isDone`.
     func wait(until isDone: @escaping @Sendable ([Event]) -> Bool) async {
         await withCheckedContinuation { continuation in
             let isAlready = state.withLock { state in
@@ -49,7 +49,7 @@ final class Journal: Sendable {
         }
     }
 
-    /// Returns once an event was heard.
+    /// Waits until the event is recorded.
     func wait(for event: Event) async { await wait { $0.contains(event) } }
 
     /// Returns once a log line with this text was written.
@@ -76,7 +76,7 @@ private struct JournalLog: LogHandler {
     func log(event: LogEvent) { journal.add(.logged("\(event.message)")) }
 }
 
-/// Admits whoever is of the same cluster, one turn of the loop later, and notes what it hears.
+/// Admits any node of the same cluster after one turn of the loop, and records all events.
 final class TestReceiver: PeerReceiver {
     let hello: PeerHello
     let journal: Journal
@@ -183,18 +183,18 @@ final class TestNode: Sendable {
         try await loop.submit { self.transport.isConnected(node) }.get()
     }
 
-    /// Stops in order, saying goodbye.
+    /// Stops cleanly, saying goodbye.
     func stop() async throws {
         try await transport.stop().get()
         try await group.shutdownGracefully()
     }
 
-    /// Goes away as a killed process does: the sockets close and nothing is said.
+    /// Imitates a killed process: the sockets close without a goodbye.
     func die() async throws { try await group.shutdownGracefully() }
 }
 
 extension PeerSettings {
-    /// Quick attempts; a loaded machine may still take its time to answer.
+    /// Short retry delays, but timeouts long enough for a loaded machine.
     static var forTests: PeerSettings {
         var settings = PeerSettings()
         settings.backOffMin = .milliseconds(5)

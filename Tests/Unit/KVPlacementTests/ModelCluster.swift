@@ -9,7 +9,7 @@ import Testing
 let second: UInt64 = 1_000_000_000
 let gibibyte: UInt64 = 1 << 30
 
-/// A random generator that a seed repeats (SplitMix64).
+/// A seeded random number generator (SplitMix64).
 struct Dice: RandomNumberGenerator {
     var seed: UInt64
 
@@ -23,8 +23,8 @@ struct Dice: RandomNumberGenerator {
 
 /// The real driver and the real state of group 0, with groups that only pretend to hold data.
 ///
-/// A change finishes after a random number of rounds, if its group has a majority and its target is up. Every command of the
-/// driver must be accepted.
+/// A change finishes after a random number of rounds, if its group has a majority and its target is up. Every command
+/// of the driver must be accepted.
 struct ModelCluster {
     var state = ControllerState()
     var driver = PlacementDriver()

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVRaft
 
-/// What a host is given to apply and to install, and how much of it at once.
+/// The entries and snapshots that the core hands to its host, and their size limits.
 struct ApplyingTests {
     private let size = 10 + Entry.overhead
 
@@ -71,7 +71,7 @@ struct ApplyingTests {
         #expect(host.next().entriesToApply.map(\.index) == [1])
         #expect(host.next().entriesToApply.map(\.index) == [2])
         #expect(!host.core.hasEffects)
-        // Nor where there is something else to do.
+        // The same holds if the core has other effects to hand out.
         host.core.campaign()
         #expect(host.core.hasEffects)
         #expect(host.next().entriesToApply.isEmpty)
@@ -127,7 +127,7 @@ struct ApplyingTests {
         #expect(host.next().snapshotToInstall?.index == 9)
         #expect(host.next().entriesToApply.isEmpty)
 
-        // Nothing is appended, and nothing is learned of.
+        // Neither the entries nor the commit index are accepted.
         try host.core.step(append(after: 6, term: 2, entries(7...7, term: 2), commit: 4))
         #expect(host.core.lastIndex == 6)
         try host.core.step(
@@ -143,7 +143,7 @@ struct ApplyingTests {
             )
         )
         #expect(host.core.commit == 4)
-        // Another snapshot is not begun, nor asked for, and nobody campaigns, however long it takes.
+        // During the installation, the core neither accepts nor requests another snapshot, and never campaigns.
         try host.core.step(offer(12, term: 2))
         #expect(host.next().snapshotToInstall == nil)
         host.core.beginRebuild()
@@ -165,7 +165,7 @@ struct ApplyingTests {
         try host.core.supplyEntries(entries(1...4), for: request)
         host.core.snapshotRefused()
         #expect(host.next().entriesNeeded.map(\.first) == [1])
-        // Nor those that come when it is there.
+        // The same holds for entries that arrive after the snapshot is installed.
         try host.core.step(offer(9, term: 2))
         #expect(host.next().snapshotToInstall?.index == 9)
         host.core.snapshotInstalled()
@@ -173,7 +173,7 @@ struct ApplyingTests {
         #expect(host.next().entriesToApply.isEmpty)
     }
 
-    /// A snapshot takes the log's place, and the entry after it is there to be applied.
+    /// Installs a snapshot, and expects the entry after it to be handed out to apply.
     private func expectApplyingGoesOnAfterSnapshot(_ host: TestCore) throws {
         try host.core.step(offer(9, term: 2))
         #expect(host.next().snapshotToInstall?.index == 9)

@@ -2,10 +2,10 @@ import KVBase
 import KVRaft
 import Testing
 
-/// Groups under loss, repetition, reordering, crashes, slow disks, log cuts, snapshots and changes of membership.
+/// Runs groups under message faults, crashes, slow disks, log truncation, snapshots and membership changes.
 ///
-/// After every step: one leader for each term, no committed entry ever differs, and no read may miss what was committed
-/// before it was asked.
+/// Checked after every step: each term has one leader, committed entries never differ, and reads see all earlier
+/// commits.
 struct ChaosTests {
     @Test func `no committed entry changes, whatever the network and the disks do`() throws {
         var counts: [String: Int] = [:]
@@ -43,7 +43,7 @@ struct ChaosTests {
         counts.merge(chaos.counts) { $0 + $1 }
     }
 
-    @Test func `the same holds with other settings and replicas that fetch their state anew`() throws {
+    @Test func `the same holds with other settings and replicas that fetch their state again`() throws {
         var counts: [String: Int] = [:]
         for seed: UInt64 in 1...16 {
             try Self.run(seed, changesMembership: seed % 3 == 0, isVaried: true, &counts)
@@ -96,7 +96,7 @@ struct Chaos {
     private let cluster: TestCluster
     private let changesMembership: Bool
     private let isVaried: Bool
-    /// What all replicas decided so far, as a number.
+    /// A digest of all replicas' effects so far.
     var digest: UInt64 { cluster.hosts.reduce(0) { $0 &* 31 &+ $1.digest.value } }
     private var leaders: [Term: ReplicaID] = [:]
     private var firstCommits: [Term: LogIndex] = [:]
@@ -107,7 +107,7 @@ struct Chaos {
     private var proposals = 0
     private(set) var counts: [String: Int] = [:]
 
-    /// A group; where it is varied, settings differ from seed to seed and replicas lose what they applied now and then.
+    /// With `isVaried`, the settings depend on the seed, and replicas sometimes lose their applied state.
     init(seed: UInt64, changesMembership: Bool, plantedBugs: PlantedBugs = [], isVaried: Bool = false) throws {
         generator = TestGenerator(seed: seed)
         self.changesMembership = changesMembership
@@ -118,7 +118,7 @@ struct Chaos {
             $0.inflightMessagesMax = 4
             $0.messageBytesMax = 200
             $0.applyPageBytesMax = 200
-            // A replica that was removed and does not know it needs these to be kept from disturbing.
+            // Without pre-votes, a replica that is unaware of its removal would disrupt the group.
             $0.preVotes = seed % 4 != 0 || changesMembership
             $0.checksQuorum = seed % 3 != 0 || changesMembership
             $0.plantedBugs = plantedBugs
@@ -185,7 +185,7 @@ struct Chaos {
 
     private mutating func deliverOne() throws {
         guard !cluster.messages.isEmpty else { return }
-        // Mostly the oldest; now and then any: that is reordering.
+        // Usually deliver the oldest message, and sometimes a random one, to reorder them.
         let place = generator.oneIn(5) ? Int.random(in: 0..<cluster.messages.count, using: &generator) : 0
         if place > 0 { count("reordered") }
         let message = cluster.messages[place]
@@ -208,7 +208,7 @@ struct Chaos {
             )
         else { return }
         proposals += 1
-        // Refusals are part of the game.
+        // Refusals are expected.
         if (try? leader.propose("value \(proposals)")) != nil { count("proposed") }
     }
 
@@ -216,7 +216,7 @@ struct Chaos {
         guard !host.isDown else { return }
         lastRead += 1
         reads[lastRead] = LogIndex(committed.count)
-        // Refusals are part of the game.
+        // Refusals are expected.
         if (try? host.core.readIndex(context: lastRead)) == nil { reads[lastRead] = nil }
     }
 
@@ -239,7 +239,7 @@ struct Chaos {
         if host.isDown {
             let evicting = Int.random(in: 0...host.disk.entries.count, using: &generator)
             try host.restart(seed: generator.next(), evicting: evicting)
-            // It applies again from where it was flushed.
+            // The replica applies again from its last flush.
             checkedCounts[host.replica] = 0
             count("restarted")
         } else if generator.oneIn(4) {
@@ -288,7 +288,7 @@ struct Chaos {
         case 3: host.core.reportUnreachable(pick().replica)
         default:
             let target = pick().replica
-            // Refusals are part of the game.
+            // Refusals are expected.
             try? host.core.transferLeadership(to: target)
         }
     }
@@ -309,7 +309,7 @@ struct Chaos {
                 items: items
             )
         }
-        // Refusals are part of the game.
+        // Refusals are expected.
         if (try? leader.propose(change)) != nil { count("changes") }
     }
 
@@ -322,7 +322,7 @@ struct Chaos {
         }.joined(separator: "; ")
     }
 
-    // MARK: What must hold
+    // MARK: Invariants
 
     private mutating func check() throws {
         for host in cluster.hosts where !host.isDown {
@@ -335,7 +335,7 @@ struct Chaos {
                 if leaders.updateValue(host.replica, forKey: core.term) == nil {
                     count("elections")
                     firstCommits[core.term] = core.commit
-                    // What a later leader committed an earlier one need not hold.
+                    // A leader need not hold entries that were committed in a later term.
                     for entry in committed
                     where leaders.keys.max() == core.term && entry.index > core.commit
                         && core.term(at: entry.index) != entry.term
@@ -398,7 +398,7 @@ struct Chaos {
     mutating func heal() throws {
         cluster.cutOff = []
         for host in cluster.hosts {
-            // One that waits for a snapshot would lead nobody; as far as this test goes its state is what it was.
+            // A rebuilding replica cannot lead. Its state is not really damaged, so a restart ends the rebuild.
             if host.core.isRebuilding, !host.isDown { try host.crash(keeping: host.writes.count) }
             if host.isDown { try host.restart(seed: generator.next(), evicting: 0) }
             host.writesAreImmediate = true

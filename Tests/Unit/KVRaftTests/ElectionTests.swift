@@ -14,7 +14,7 @@ struct ElectionTests {
         #expect(cluster.hosts.allSatisfy { $0.core.term == term && $0.core.leader == leader.replica })
     }
 
-    @Test func `the election timeout is drawn anew and lies between one and two election intervals`() throws {
+    @Test func `the election timeout is drawn again and lies between one and two election intervals`() throws {
         var core = try TestCluster(3)[1].core
         var drawn: Set<Int> = []
         for _ in 0..<200 {
@@ -109,7 +109,7 @@ struct ElectionTests {
         cluster[2].core.campaignSoon()
         try cluster.settle()
         #expect(cluster.leader?.replica == ReplicaID(2))
-        // The other's delay ends later: it found a leader and lets it be.
+        // Replica 3's delay ends later. By then it has a leader, so it does not campaign.
         cluster[3].core.campaignSoon()
         try cluster.settle()
         #expect(cluster.leader?.replica == ReplicaID(2))

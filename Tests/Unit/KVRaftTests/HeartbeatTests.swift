@@ -3,9 +3,9 @@ import Testing
 
 @testable import KVRaft
 
-/// What is sent again and again, and what is not.
+/// Which messages a leader repeats, and how often.
 struct HeartbeatTests {
-    /// How many of these it sends to replica 2 in so many ticks.
+    /// The number of messages of this kind that `host` sends to `target` within `ticks`.
     private func count(_ kind: MessageKind, by host: TestHost, to target: UInt64, ticks: Int) throws -> Int {
         host.outbox = []
         for _ in 0..<ticks {
@@ -16,7 +16,7 @@ struct HeartbeatTests {
         return host.outbox.count { $0.kind == kind && $0.to == ReplicaID(target) }
     }
 
-    @Test func `heartbeats are sent once in their interval, also by one who led before`() throws {
+    @Test func `heartbeats are sent once in their interval, also by a replica that led before`() throws {
         let cluster = try TestCluster(3, settings: TestCluster.settings { $0.heartbeatTicks = 3 })
         try cluster.elect(1)
         #expect(try count(.heartbeat, by: cluster[1], to: 2, ticks: 2) == 0)
@@ -37,14 +37,14 @@ struct HeartbeatTests {
         #expect(try count(.readIndex, by: cluster[2], to: 1, ticks: 5) == 2)
     }
 
-    @Test func `a leader that looks who was there was there itself`() throws {
+    @Test func `a leader counts itself in the quorum check`() throws {
         let cluster = try TestCluster(3)
         try cluster.elect(1)
         for _ in 0..<cluster[1].settings.electionTicks { cluster[1].core.tick() }
         #expect(cluster[1].core.progress.map(\.isRecentlyActive) == [true, false, false])
     }
 
-    @Test func `one who is not reached is not told of commits beyond what it is known to hold`() throws {
+    @Test func `a replica that is not reached is not told of commits beyond what it is known to hold`() throws {
         let cluster = try TestCluster(3)
         try cluster.elect(1)
         cluster.cutOff = [ReplicaID(3)]
@@ -55,8 +55,8 @@ struct HeartbeatTests {
         #expect(!cluster[1].core.hasEffects)
     }
 
-    /// A host that is asked for effects as long as there are some would never come to an end.
-    @Test func `a commit that cannot be told for want of a snapshot is not owed for ever`() throws {
+    /// Otherwise a host that drains all effects would loop forever.
+    @Test func `a commit that cannot be told for want of a snapshot is not owed forever`() throws {
         let cluster = try TestCluster(3)
         try cluster.elect(1)
         cluster.cutOff = [ReplicaID(3)]

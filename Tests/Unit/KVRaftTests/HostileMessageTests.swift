@@ -71,7 +71,7 @@ struct HostileMessageTests {
         try cluster.settle()
         let other = Entry(index: 2, term: 2, kind: .commands, time: 0, checksum: 0, payload: [])
         let before = cluster[2].core.lastIndex
-        // Who lost it was elected: to acknowledge anything to that leader would give up the last copy.
+        // A replica that lost the entry was elected. Following it would destroy the last copy.
         for (index, logTerm, entries): (LogIndex, Term, [Entry]) in [(1, 1, [other]), (2, 2, [])] {
             #expect(throws: RaftError.committedElsewise(2)) {
                 try cluster[2].core.step(
@@ -110,11 +110,11 @@ struct HostileMessageTests {
         try cluster.elect(1)
         let old = cluster[2].core.lastIndex
         try cluster[1].propose("x")
-        // Only the second has it: too few to commit it.
+        // Only replica 2 receives the entry, which is not enough to commit it.
         try cluster.settle { $0.kind == .append && $0.to != ReplicaID(2) }
         let acknowledged = try #require(cluster[1].core.progress.first { $0.replica == ReplicaID(2) }).match
         #expect(acknowledged == old + 1 && cluster[1].core.commit == old)
-        // Its connection ended, and it comes back without that entry.
+        // Replica 2 disconnects, and comes back without the entry.
         cluster[1].core.reportUnreachable(ReplicaID(2))
         cluster[1].core.tick()
         try cluster.collect()
@@ -181,7 +181,7 @@ struct HostileMessageTests {
                 entries: entries,
                 configuration: configuration
             )
-            // What is refused is refused; only traps are looked for.
+            // Errors are fine; the test looks only for traps.
             try? host.core.step(message)
             host.core.checkInvariants()
             if generator.oneIn(4) { host.core.tick() }

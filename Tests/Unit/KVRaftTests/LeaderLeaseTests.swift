@@ -2,7 +2,7 @@ import Testing
 
 @testable import KVRaft
 
-/// What a lease notes of the rounds that its leader asks in; with whole groups, `LeaseTests`.
+/// Tests `LeaderLease` alone; `LeaseTests` covers whole groups.
 struct LeaderLeaseTests {
     private static let length: UInt64 = 100
 
@@ -35,7 +35,7 @@ struct LeaderLeaseTests {
         #expect(lease.start == nil)
         lease.roundConfirmed()
         #expect(lease.start == 10)
-        // The next one is on its way: what is confirmed stays.
+        // Starting the next round keeps the confirmed lease.
         lease.roundBegan(at: 30)
         #expect(lease.start == 10)
         lease.roundConfirmed()
@@ -46,7 +46,7 @@ struct LeaderLeaseTests {
         var lease = confirmed(at: 10)
         lease.roundConfirmed()
         #expect(lease.start == 10)
-        // Not even where it is said when it came, as the planted bug has it.
+        // The same holds for the planted bug's variant, which takes the arrival time.
         lease.roundConfirmed(at: 99)
         #expect(lease.start == 10)
         lease.roundBegan(at: 100)
@@ -66,7 +66,7 @@ struct LeaderLeaseTests {
         #expect(lease.start == 30)
     }
 
-    @Test func `who gave it up gets none again`() {
+    @Test func `a lease that was given up is not renewed`() {
         var lease = confirmed(at: 10)
         lease.roundBegan(at: 20)
         lease.giveUp()

@@ -15,7 +15,7 @@ struct LeaseTests {
         }
     }
 
-    /// A cluster whose promises from before its start are over, led by the first.
+    /// A cluster led by replica 1, after the no-vote promises made at startup have expired.
     private func cluster(
         _ count: Int = 3,
         learners: Int = 0,
@@ -27,7 +27,7 @@ struct LeaseTests {
         return cluster
     }
 
-    /// The leader asks at `now`, and who is not dropped answers.
+    /// Runs a round of heartbeats at `now`, dropping the chosen messages.
     private func heartbeat(_ cluster: TestCluster, at now: UInt64, dropping: (Message) -> Bool = { _ in false }) throws
     {
         cluster[1].core.now = now
@@ -38,7 +38,7 @@ struct LeaseTests {
     @Test func `a lease is shorter than any promise, though clocks differ by a fifth`() {
         for ticks in [4, 10, 25, 1_000] {
             let lease = Double(RaftSettings.leaseNanoseconds(ticks: ticks, of: Self.tick))
-            // The leader's clock runs at 0.9 of the true speed and the follower's at 1.1; its first tick comes at once.
+            // The leader's clock runs at 0.9 of true speed, and the follower's at 1.1 with an immediate first tick.
             #expect(lease / 0.9 < Double(ticks - 1) * Double(Self.tick) / 1.1)
         }
         #expect(RaftSettings.leaseNanoseconds(ticks: 1, of: Self.tick) == 0)
@@ -52,7 +52,7 @@ struct LeaseTests {
         #expect(cluster[1].core.leaseIndex(at: 1_000) == cluster[1].core.commit)
         #expect(cluster[1].core.leaseIndex(at: 999 + lease) == cluster[1].core.commit)
         #expect(cluster[1].core.leaseIndex(at: 1_000 + lease) == nil)
-        // A clock that shows less than it did is not trusted.
+        // A clock that has gone backward is not trusted.
         #expect(cluster[1].core.leaseIndex(at: 999) == nil)
         #expect(cluster[2].core.leaseIndex(at: 1_000) == nil, "a follower has none")
     }
@@ -67,7 +67,8 @@ struct LeaseTests {
         #expect(cluster[1].core.leaseIndex(at: 7_000 + lease) == nil)
     }
 
-    @Test func `who gave its lease up has one again when it leads again, and not the one of before`() throws {
+    @Test func `a replica that gave its lease up has one again when it leads again, and not the one of before`() throws
+    {
         let cluster = try cluster()
         try heartbeat(cluster, at: 1_000)
         for (from, to): (UInt64, UInt64) in [(1, 2), (2, 1)] {
@@ -143,17 +144,17 @@ struct LeaseTests {
         #expect(cluster[1].core.leaseIndex(at: 2_000) != nil)
     }
 
-    @Test func `who told another to campaign has no lease in this term any more`() throws {
+    @Test func `a replica that told another to campaign has no lease in this term any more`() throws {
         let cluster = try cluster()
         try heartbeat(cluster, at: 1_000)
         try cluster[1].core.transferLeadership(to: ReplicaID(2))
         #expect(cluster[1].core.leaseIndex(at: 1_000) == nil)
-        // The word is lost, and the transfer given up: it may still arrive.
+        // `timeoutNow` is dropped and the transfer times out, but the leader must assume that it may still arrive.
         try cluster.settle { $0.kind == .timeoutNow }
         for round: UInt64 in 1...12 { try heartbeat(cluster, at: 1_000 + round * Self.tick) }
         #expect(cluster[1].core.transferTarget == nil)
         #expect(cluster[1].core.leaseIndex(at: 1_000 + 12 * Self.tick) == nil)
-        // Where it arrives, votes are given in spite of promises, and the next leader has leases.
+        // If `timeoutNow` arrives, votes are granted despite the promises, and the next leader gets leases.
         try cluster[1].core.transferLeadership(to: ReplicaID(2))
         try cluster.settle()
         #expect(cluster[2].core.role == .leader)
@@ -164,7 +165,7 @@ struct LeaseTests {
         try heartbeat(cluster, at: 1_000)
         let host = cluster[2]
         let term = host.core.term
-        // It hears of a higher term from somebody who leads nobody, so it knows no leader now.
+        // The follower learns a higher term from a non-leader, so it has no known leader.
         try host.core.step(Message(.readIndex, from: ReplicaID(3), to: ReplicaID(2), term: term + 1))
         #expect(host.core.leader == nil && host.core.term == term + 1)
         func ask(_ kind: MessageKind, term: Term, isForced: Bool = false) throws -> [Message] {
@@ -201,7 +202,7 @@ struct LeaseTests {
         try cluster[1].core.transferLeadership(to: ReplicaID(3))
         try cluster.settle()
         #expect(cluster[3].core.role == .leader)
-        // Also where the vote of who handed over is lost, so that the promise of another stands in the way.
+        // The transfer also works if the old leader's vote is lost, so that a replica under a promise must vote.
         try heartbeat(cluster, at: 2_000)
         let other = try self.cluster()
         try heartbeat(other, at: 1_000)

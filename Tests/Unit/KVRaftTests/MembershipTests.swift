@@ -114,13 +114,13 @@ struct MembershipTests {
         #expect(cluster[1].core.commit == index)
     }
 
-    /// Found by the chaos tests: the old configuration asks for the vote of one who left with a longer log.
+    /// Found by the chaos tests: the old configuration needs the vote of a removed replica with a longer log.
     @Test func `a voter that has not heard of a removal learns of it when it asks the removed one`() throws {
         let cluster = try TestCluster(2, isFounded: true)
         try cluster.elect(2)
         try cluster[2].propose(change([.init(.remove, ReplicaID(2))]))
         try cluster[2].run()
-        // It never reaches 1, so 2's log is the longer one for ever.
+        // This entry never reaches replica 1, so replica 2's log stays longer.
         try cluster[2].propose("lost with the leader")
         // 1 acknowledges the removal and never hears that it is committed.
         try cluster.settle(dropping: { $0.to == ReplicaID(1) && ($0.commit > 2 || $0.entries.last?.index == 4) })
@@ -151,7 +151,7 @@ struct MembershipTests {
             try cluster[1].core.propose(
                 [ProposedEntry(kind: .configuration, time: 0, payload: [9, 9], group: GroupID(0))])
         }
-        // What was refused left nothing behind.
+        // The refused change had no effect.
         try cluster[1].propose(change([.init(.addLearner, ReplicaID(5))]))
     }
 
@@ -250,7 +250,7 @@ struct MembershipTests {
         #expect(cluster[1].core.configuration.isJoint)
     }
 
-    @Test func `the host is asked at once to leave each joint configuration, and again by each leader`() throws {
+    @Test func `the host is asked immediately to leave each joint configuration, and again by each leader`() throws {
         let cluster = try TestCluster(3, isFounded: true)
         try cluster.elect(1)
         for _ in 0..<2 {
@@ -280,7 +280,9 @@ struct MembershipTests {
         #expect(cluster[1].core.role == .leader && !cluster[1].leaveJointWanted)
     }
 
-    @Test func `who leaves and joins in one step counts for nothing that it held, unless it still votes`() throws {
+    @Test func `a replica that leaves and joins in one step counts for nothing that it held, unless it still votes`()
+        throws
+    {
         let cluster = try TestCluster(2, learners: 1)
         try cluster.elect(1)
         #expect(cluster[1].core.progress.allSatisfy { $0.match == 1 })
@@ -295,7 +297,7 @@ struct MembershipTests {
     }
 
     @Test(arguments: [ConfigurationChange.Transition.automatic, .jointAutomatic, .jointExplicit])
-    func `a change of nobody is refused where no joint configuration is to be left`(
+    func `a change of nobody is refused if no joint configuration is to be left`(
         transition: ConfigurationChange.Transition
     ) throws {
         let cluster = try TestCluster(1)
@@ -324,7 +326,7 @@ struct MembershipTests {
         #expect(throws: RaftError.configurationRefused(.noVoterToStartFrom)) { try core.applyConfiguration(entry) }
     }
 
-    @Test func `where changes are not checked when they are proposed, they are refused when they are applied`() throws {
+    @Test func `if changes are not checked when they are proposed, they are refused when they are applied`() throws {
         let cluster = try TestCluster(3, settings: TestCluster.settings { $0.validatesChanges = false })
         try cluster.elect(1)
         try cluster[1].propose(.leaveJoint)
@@ -366,7 +368,7 @@ struct MembershipTests {
         }
     }
 
-    /// Groups start cut at index 1, so theirs get a snapshot sooner; this one's log goes back to its first entry.
+    /// Real groups start truncated at index 1, which forces a snapshot; this group's log is complete.
     @Test func `a newcomer that knows nothing gets a snapshot, once`() throws {
         let cluster = try TestCluster(2)
         try cluster.elect(1)
@@ -389,7 +391,7 @@ struct MembershipTests {
         #expect(cluster[1].snapshotsToSend.map(\.replica) == [ReplicaID(3)])
         try cluster.shipSnapshots()
         #expect(cluster[3].texts == ["before"])
-        // A refusal that was long on its way.
+        // Deliver a long-delayed refusal.
         let late = try #require(refusals.first { $0.index == 0 })
         try cluster.deliver(late)
         try cluster.settle()
@@ -416,7 +418,7 @@ struct MembershipTests {
         #expect(throws: DecodingError.self) { try Configuration(decoding: [encoded[0], 2] + encoded.dropFirst(2)) }
     }
 
-    @Test func `a read that waits for one who leaves is ready when it has left`() throws {
+    @Test func `a read that waits for a replica that leaves is ready when it has left`() throws {
         let cluster = try TestCluster(2)
         try cluster.elect(1)
         try cluster[1].propose(change([.init(.remove, ReplicaID(2))]))
@@ -426,7 +428,7 @@ struct MembershipTests {
         #expect(cluster[1].ready.map(\.context) == [3])
     }
 
-    @Test func `what waits for one who leaves is committed when it has left`() throws {
+    @Test func `what waits for a replica that leaves is committed when it has left`() throws {
         let cluster = try TestCluster(2)
         try cluster.elect(1)
         try cluster[1].propose(change([.init(.remove, ReplicaID(2))]))

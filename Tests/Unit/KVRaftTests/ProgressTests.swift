@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVRaft
 
-/// What a leader keeps of each follower, by itself.
+/// Tests a leader's per-follower `Progress` in isolation.
 struct ProgressTests {
     private func progress(_ change: (inout RaftSettings) -> Void = { _ in }) -> Progress {
         var settings = RaftSettings()
@@ -88,7 +88,7 @@ struct ProgressTests {
         one.becomeReplicate()
         one.sent(count: 6, bytes: 1, commit: 9)
         #expect(one.next == 11)
-        // An old refusal, of what was acknowledged since.
+        // A stale refusal of an index that has since been acknowledged.
         #expect(one.refused(at: 4, hint: 2) == false)
         #expect(one.next == 11)
         #expect(one.refused(at: 7, hint: 6) == true)
@@ -128,7 +128,7 @@ struct ProgressTests {
         #expect(window.count == 0 && window.bytes == 0)
     }
 
-    @Test func `newcomers are taken to be there, and who stays keeps what is known`() {
+    @Test func `newcomers are taken to be there, and a replica that stays keeps what is known`() {
         let settings = RaftSettings()
         var tracker = ProgressTracker(
             Configuration(voters: [ReplicaID(1), ReplicaID(2)]),

@@ -3,13 +3,13 @@ import Testing
 
 @testable import KVRaft
 
-/// The log by itself: what it makes of what a disk holds, and what is left when others rewrite, cut or replace it.
+/// Tests `RaftLog` in isolation: restoring, overwriting, truncating and installing snapshots.
 struct RaftLogTests {
     private func entry(_ index: LogIndex, _ term: Term = 1, _ kind: EntryKind = .commands, time: UInt64 = 0) -> Entry {
         Entry(index: index, term: term, kind: kind, time: time, checksum: 0, payload: [1])
     }
 
-    /// A log cut at 10 of term 2, with entries from 11 on.
+    /// A log truncated at index 10 (term 2), with entries from 11 on.
     private func restored(
         _ entries: [Entry],
         applied: LogIndex = 10,
@@ -31,7 +31,7 @@ struct RaftLogTests {
 
     private func log(_ state: RestoredState) throws -> RaftLog { try RaftLog(state, plantedBugs: []) }
 
-    @Test func `what was applied is committed, and nothing before the cut is to be applied`() throws {
+    @Test func `what was applied is committed, and nothing before the truncation point is to be applied`() throws {
         let entries = (11...15).map { entry(LogIndex($0), 3) }
         for (applied, commit, expected) in [(10, 0, (10, 10)), (12, 11, (12, 12)), (12, 14, (12, 14))] {
             let log = try log(restored(entries, applied: LogIndex(applied), commit: LogIndex(commit)))
@@ -102,7 +102,7 @@ struct RaftLogTests {
         #expect(throws: Never.self) { try log(restored([entry(11, 2), entry(12, 9)])) }
     }
 
-    @Test func `a log is up to date by its last term first, and by its length only where that is the same`() throws {
+    @Test func `a log is up to date by its last term first, and by its length only if that is the same`() throws {
         let log = try log(restored([entry(11, 3), entry(12, 4)]))
         let cases: [(LogIndex, Term, Bool)] = [
             (12, 4, true), (13, 4, true), (11, 4, false), (99, 3, false), (12, 3, false), (1, 5, true),
@@ -122,14 +122,16 @@ struct RaftLogTests {
         }
     }
 
-    @Test func `what is cut at least is applied, and the newest time is the log's or the one restored`() throws {
+    @Test func `truncated entries count as applied, and the newest time is the log's or the one restored`() throws {
         #expect(try log(restored([], applied: 0)).applied == 10)
         #expect(try log(restored([])).lastTime == 7)
         #expect(try log(restored([entry(11, 3, time: 6)])).lastTime == 7)
         #expect(try log(restored([entry(11, 3, time: 8)])).lastTime == 8)
     }
 
-    @Test func `only what is committed leaves memory, only what is applied is cut, and a cut is not taken back`() throws
+    @Test
+    func `only what is committed leaves memory, only what is applied is truncated, and a truncation is not taken back`()
+        throws
     {
         var log = try log(restored((11...15).map { entry(LogIndex($0), 3) }, applied: 13, commit: 14))
         log.evict(through: 12)
@@ -144,7 +146,7 @@ struct RaftLogTests {
         #expect(log.firstIndex == 14 && log.lastIndex == 15)
     }
 
-    @Test func `a snapshot keeps the log after it only where the log is durable so far`() throws {
+    @Test func `a snapshot keeps the log after it only if the log is durable so far`() throws {
         for (index, last) in [(13, 15), (14, 14)] as [(LogIndex, LogIndex)] {
             var log = try log(restored((11...13).map { entry(LogIndex($0), 3) }))
             log.append(entry(14, 3))

@@ -71,7 +71,7 @@ struct ReadIndexTests {
         try cluster.deliver(answer)
         try cluster[1].run()
         #expect(cluster[1].ready.map(\.context) == [1])
-        // Nor does a position that was never sent.
+        // A position that was never sent confirms nothing either.
         try cluster.deliver(Message(.heartbeatResponse, from: ReplicaID(3), to: ReplicaID(1), term: 1, context: 99))
         try cluster[1].run()
         #expect(cluster[1].ready.map(\.context) == [1])
@@ -213,8 +213,8 @@ struct ReadIndexTests {
         #expect(cluster[2].ready.map(\.context) == [1])
     }
 
-    /// A lone voter confirms every position there is.
-    @Test func `reads take a round again where a group that had shrunk to one voter has grown`() throws {
+    /// A single voter counts as having confirmed every possible position.
+    @Test func `reads take a round again if a group that had shrunk to one voter has grown`() throws {
         var reads = LeaderReads()
         #expect(reads.add(from: ReplicaID(1), context: 1, index: 4) == true)
         reads.confirm(.max)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVRaft
 
-/// Replicas whose log is whole and whose state is not to be believed.
+/// Replicas whose log is intact but whose applied state is invalid.
 struct RebuildTests {
     private func group() throws -> TestCluster {
         let cluster = try TestCluster(3)
@@ -17,7 +17,7 @@ struct RebuildTests {
         let cluster = try group()
         let applied = cluster[3].core.applied
         cluster[3].core.beginRebuild()
-        // Its own writes are slow: what it acknowledges of before comes after it asked.
+        // Replica 3 writes slowly, so earlier acknowledgements arrive after its rebuild request.
         cluster[3].writesAreImmediate = false
         try cluster[1].propose("before")
         try cluster.settle()
@@ -27,7 +27,7 @@ struct RebuildTests {
         #expect(cluster[1].core.progress[2].state == .replicate)
         cluster[3].writesAreImmediate = true
         try cluster[3].finishWrites(cluster[3].writes.count)
-        // With the third node gone it is half of the majority.
+        // With replica 2 cut off, the majority needs the rebuilding replica.
         cluster.cutOff = [ReplicaID(2)]
         try cluster[1].propose("meanwhile")
         try cluster.settle()
@@ -61,7 +61,7 @@ struct RebuildTests {
         }
     }
 
-    @Test func `it leads where nobody else can for long, as its log is what the others lack`() throws {
+    @Test func `it leads if nobody else can for long, as its log is what the others lack`() throws {
         let cluster = try group()
         cluster.cutOff = [ReplicaID(2)]
         try cluster[1].propose("only here and there")
@@ -69,7 +69,7 @@ struct RebuildTests {
         cluster[3].core.beginRebuild()
         try cluster[1].crash(keeping: 0)
         cluster.cutOff = []
-        // Another who could lead would have campaigned by now.
+        // A healthy voter would have campaigned by now.
         try cluster.tick(3 * cluster[3].settings.electionTicks)
         #expect(cluster.leader == nil)
         var ticks = 0
@@ -84,7 +84,7 @@ struct RebuildTests {
         #expect(cluster[2].texts.last == "only here and there")
     }
 
-    @Test func `it does not lead where somebody else can`() throws {
+    @Test func `it does not lead if somebody else can`() throws {
         let cluster = try group()
         #expect(cluster[3].core.isPromotable)
         cluster[3].core.beginRebuild()

@@ -3,17 +3,17 @@ import KVRaft
 import KVTestSupport
 import Testing
 
-/// Runs of whole groups whose every decision is as it was recorded: a change that means to change nothing changes none of them.
+/// Compares every decision of whole groups with a recording, so that a refactoring cannot change behaviour.
 ///
-/// What a correct core decides is judged by the other tests. These notice what they cannot: a message too many, a probe too late, a hint that
-/// is worse than it could be. Where a change is meant, record anew with KV_RECORD_RUNS=1 and say so in the commit.
+/// Other tests check correctness. These catch an extra message, a late probe or a worse hint. After an intended change,
+/// record again with KV_RECORD_RUNS=1 and say so in the commit.
 struct RecordedRunTests {
     private static let file = Project.file("Tests/Fixtures/recorded-runs.txt")
     private static let seeds: [UInt64] = Array(1...150)
     private static let stepsEach = 150
     private static let pieces = 12
 
-    /// A number for each piece of a run, so that a difference has a place.
+    /// A digest for each part of a run, to locate a difference.
     private static func pieces(of seed: UInt64) throws -> [String] {
         var chaos = try Chaos(seed: seed, changesMembership: seed % 3 != 1, isVaried: true)
         return try (0..<pieces).map { _ in

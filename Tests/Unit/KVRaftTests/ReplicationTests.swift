@@ -19,7 +19,7 @@ struct ReplicationTests {
         #expect(throws: RaftError.notLeader(ReplicaID(1))) { try cluster[2].propose("x") }
     }
 
-    @Test func `several entries proposed at once travel in one message`() throws {
+    @Test func `several entries proposed together travel in one message`() throws {
         let cluster = try TestCluster(3)
         try cluster.elect(1)
         let entries = (0..<5).map {
@@ -208,7 +208,7 @@ struct ReplicationTests {
                 entries: [Entry(index: 2, term: 1, kind: .commands, time: 0, checksum: 0, payload: [])]
             )
         )
-        // The newer one knows 2 to be committed, in another form, and probes at 1.
+        // The newer leader has committed a different entry at index 2, and probes at index 1.
         try host.core.step(
             Message(.append, from: ReplicaID(3), to: ReplicaID(2), term: 2, logTerm: 1, index: 1, commit: 2)
         )
@@ -267,7 +267,7 @@ struct DurabilityTests {
         }
         try append(2, [entry(1, 2)])
         try append(3, [entry(1, 3)])
-        // A later leader brings the first form back: index and term are those of the first write again.
+        // A later leader restores the original entry, so index and term match the first write again.
         try append(4, [entry(1, 2), entry(2, 4)])
         let tickets = follower.writes.map(\.ticket)
         #expect(tickets.count == 3)

@@ -17,7 +17,7 @@ struct SnapshotTests {
         return cluster
     }
 
-    @Test func `a follower that needs what is cut gets a snapshot and then follows again`() throws {
+    @Test func `a follower that needs truncated entries gets a snapshot and then follows again`() throws {
         let cluster = try laggingGroup()
         #expect(cluster[1].core.progress[2].state == .snapshot)
         #expect(cluster[1].snapshotsToSend == [SnapshotRequest(replica: ReplicaID(3), atLeast: 11)])
@@ -89,7 +89,7 @@ struct SnapshotTests {
         #expect(cluster[1].core.progress[2].state == .probe)
         try cluster.tick(2)
         #expect(cluster[1].snapshotsToSend.count == 1)
-        // The follower's host cannot use it: its core tells the leader's.
+        // The follower's host refuses the snapshot, and its core notifies the leader.
         cluster[1].snapshotsToSend = []
         cluster[1].core.snapshotDelivered(
             to: ReplicaID(3),
@@ -158,7 +158,7 @@ struct SnapshotTests {
         #expect(host.core.configuration == offered)
     }
 
-    @Test func `only what is applied can be cut`() throws {
+    @Test func `only what is applied can be truncated`() throws {
         let cluster = try TestCluster(3)
         try cluster.elect(1)
         cluster[1].core.truncateLog(through: 99)
@@ -182,13 +182,13 @@ struct SnapshotTests {
         }
         try acknowledge()
         #expect(leader.core.progress[2].state == .snapshot && leader.core.progress[2].match == 12)
-        // One that is older than what it acknowledged changes nothing about what it needs.
+        // A snapshot older than the follower's acknowledged index changes nothing.
         leader.core.snapshotDelivered(to: ReplicaID(3), index: 11, term: 1, configuration: configuration)
         leader.core.checkInvariants()
         #expect(leader.core.progress[2].next == 13 && leader.core.progress[2].pendingSnapshot == 11)
         leader.core.snapshotDelivered(to: ReplicaID(3), index: 12, term: 1, configuration: configuration)
         #expect(leader.core.progress[2].pendingSnapshot == 12)
-        // A later one than was asked for: what follows it is sent next.
+        // If the snapshot is newer than requested, the leader continues from its index.
         var later = leader.core
         later.snapshotDelivered(to: ReplicaID(3), index: 14, term: 1, configuration: configuration)
         #expect(later.progress[2].next == 15 && later.progress[2].pendingSnapshot == 14)

@@ -5,7 +5,7 @@ import Testing
 
 /// Entries that a leader has to read from disk to send them.
 struct SupplyTests {
-    /// A leader that waits for the entries from 2 on, which replica 3 lacks, and the request for them; the replica is probed.
+    /// A leader that is probing replica 3 and has asked its host for the entries from index 2 on.
     private func awaiting() throws -> (cluster: TestCluster, request: EntryRequest) {
         let cluster = try TestCluster(3)
         try cluster.elect(1)
@@ -44,7 +44,7 @@ struct SupplyTests {
         #expect(append.index == 1 && append.logTerm == 1 && append.entries.map(\.index) == [2, 3, 4])
     }
 
-    @Test func `what cannot be read is asked for again with the next heartbeat, not at once`() throws {
+    @Test func `what cannot be read is asked for again with the next heartbeat, not immediately`() throws {
         let (cluster, request) = try awaiting()
         try cluster[1].core.supplyEntries([], for: request)
         #expect(!cluster[1].core.hasEffects)
@@ -64,7 +64,7 @@ struct SupplyTests {
 
     @Test func `what is not waited for any more is not sent`() throws {
         let (cluster, request) = try awaiting()
-        // The answer to the probe: the request is for a window now.
+        // The probe is answered, so the requested entries will now be pipelined.
         try acknowledge(1, cluster)
         #expect(effects(cluster[1]).entriesNeeded == [request])
         cluster[1].core.reportUnreachable(ReplicaID(3))

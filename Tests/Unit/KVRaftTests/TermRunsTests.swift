@@ -5,7 +5,7 @@ import Testing
 
 /// The terms of a log, as runs.
 struct TermRunsTests {
-    /// Cut at 10 of term 2; 11 and 12 of term 3, 13 of term 5, 14 to 20 of term 6.
+    /// Truncated at index 10 (term 2); 11 and 12 have term 3, 13 has term 5, and 14 to 20 have term 6.
     private var runs: TermRuns {
         var runs = TermRuns(truncatedIndex: 10, truncatedTerm: 2)
         for (index, term) in [(11, 3), (12, 3), (13, 5), (14, 6), (15, 6)] as [(LogIndex, Term)] {
@@ -27,7 +27,7 @@ struct TermRunsTests {
         for index in 0...620 { #expect(many.term(at: LogIndex(index)) == Term(min(200, index / 3))) }
     }
 
-    @Test func `what is rewritten is forgotten, the cut never`() {
+    @Test func `what is rewritten is forgotten, the truncation point never`() {
         for (from, last) in [(16, 6), (15, 6), (14, 5), (13, 3), (12, 3), (11, 2), (10, 2)] as [(LogIndex, Term)] {
             var runs = runs
             runs.truncateSuffix(from: from)
@@ -36,7 +36,7 @@ struct TermRunsTests {
         }
     }
 
-    @Test func `a cut keeps the term at its index and all after it`() {
+    @Test func `a truncation keeps the term at its index and all after it`() {
         for (index, count) in [(10, 4), (11, 3), (12, 3), (13, 2), (14, 1), (17, 1)] as [(LogIndex, Int)] {
             var runs = runs
             runs.truncatePrefix(through: index)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVRaft
 
-/// How long a host that has nothing else to do may let a core alone.
+/// How many ticks an idle host may sleep through.
 struct TicksUntilDueTests {
     private func cluster(heartbeatTicks: Int) throws -> TestCluster {
         let settings = TestCluster.settings {
@@ -35,7 +35,7 @@ struct TicksUntilDueTests {
                     #expect(core.ticksUntilDue == due - passed)
                 }
                 core.tick()
-                // A follower is left the last tick for what may wait in its sockets.
+                // A follower is due one tick early, so that it can read its sockets before campaigning.
                 #expect(core.hasEffects == (number == 1))
                 #expect(core.ticksUntilDue >= 1)
                 if number == 2 {
@@ -56,7 +56,7 @@ struct TicksUntilDueTests {
         #expect(core.ticksUntilDue == 4)
     }
 
-    @Test func `who waits for the leader's answer, or lost its leader, is due with the next tick`() throws {
+    @Test func `a replica that waits for the leader's answer, or lost its leader, is due with the next tick`() throws {
         let cluster = try cluster(heartbeatTicks: 5)
         var core = cluster[2].core
         #expect(core.ticksUntilDue > 1)
@@ -110,7 +110,7 @@ struct TicksUntilDueTests {
         #expect(ticksToHeartbeat(cluster[1].core) == 2, "one lags behind")
     }
 
-    @Test func `a heartbeat goes earlier with another group's, where half of its time is over`() throws {
+    @Test func `a heartbeat goes earlier with another group's, if half of its time is over`() throws {
         let settings = TestCluster.settings {
             $0.heartbeatTicks = 8
             $0.electionTicks = 40

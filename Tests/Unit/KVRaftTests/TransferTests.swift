@@ -22,13 +22,13 @@ struct TransferTests {
         }
     }
 
-    @Test func `who is asked to lead is told once`() throws {
+    @Test func `a replica that is asked to lead is told once`() throws {
         let cluster = try TestCluster(3)
         try cluster.elect(1)
         try cluster[1].core.transferLeadership(to: ReplicaID(3))
         #expect(try sent(.timeoutNow, by: cluster[1]).map(\.to) == [ReplicaID(3)])
         try cluster[1].core.transferLeadership(to: ReplicaID(3))
-        // An acknowledgement that says nothing new comes late.
+        // A duplicate acknowledgement arrives late.
         try cluster[1].core.step(
             Message(.appendResponse, from: ReplicaID(3), to: ReplicaID(1), term: 1, index: cluster[1].core.lastIndex)
         )
@@ -53,7 +53,7 @@ struct TransferTests {
         #expect(cluster.leader?.replica == ReplicaID(3))
     }
 
-    @Test func `a transfer ends where its target leaves the group`() throws {
+    @Test func `a transfer ends if its target leaves the group`() throws {
         let cluster = try TestCluster(3)
         try cluster.elect(1)
         try cluster[1].propose(ConfigurationChange(items: [.init(.remove, ReplicaID(3))]))

@@ -13,7 +13,7 @@ struct VoteTests {
         Message(kind, from: ReplicaID(from), to: ReplicaID(3), term: term, isRejected: isRejected)
     }
 
-    @Test func `who follows a leader gives no other its vote in that term`() throws {
+    @Test func `a replica that follows a leader gives no other its vote in that term`() throws {
         let host = try core()
         try host.core.step(message(.heartbeat, from: 1, term: 1))
         try host.core.step(message(.vote, from: 2, term: 1))
@@ -21,7 +21,7 @@ struct VoteTests {
         #expect(host.next().messagesAfterPersist.contains { $0.kind == .voteResponse && $0.isRejected })
     }
 
-    @Test func `who gave its vote since the leader was lost does not campaign itself`() throws {
+    @Test func `a replica that gave its vote since the leader was lost does not campaign itself`() throws {
         let host = try core()
         try host.core.step(message(.heartbeat, from: 1, term: 1))
         host.core.leaderConnectionClosed(ReplicaID(1))
@@ -32,7 +32,7 @@ struct VoteTests {
         #expect(host.core.role == .follower)
     }
 
-    @Test func `who heard from the leader again does not campaign`() throws {
+    @Test func `a replica that heard from the leader again does not campaign`() throws {
         let host = try core()
         try host.core.step(message(.heartbeat, from: 1, term: 1))
         host.core.leaderConnectionClosed(ReplicaID(1))
@@ -45,7 +45,7 @@ struct VoteTests {
         #expect(host.core.role == .follower)
     }
 
-    @Test func `with leases, too, who hears the leader answers no request for a vote`() throws {
+    @Test func `with leases, too, a replica that hears the leader answers no request for a vote`() throws {
         let host = try core {
             $0.checksQuorum = false
             $0.isLeaseEnabled = true
@@ -68,7 +68,7 @@ struct VoteTests {
         #expect(host.core.role == .candidate && host.core.term == 5)
     }
 
-    @Test func `who campaigns already does not start over when leadership is handed to it`() throws {
+    @Test func `a replica that campaigns already does not start over when leadership is handed to it`() throws {
         for preVotes in [true, false] {
             let host = try core { $0.preVotes = preVotes }
             host.core.campaign()
@@ -97,7 +97,7 @@ struct VoteTests {
         }
     }
 
-    @Test func `a leader of an old term hears of the new one where its group would not end it otherwise`() throws {
+    @Test func `a leader of an old term hears of the new one if its group would not end it otherwise`() throws {
         for (checksQuorum, preVotes) in [(true, true), (true, false), (false, true), (false, false)] {
             let host = try core {
                 $0.checksQuorum = checksQuorum

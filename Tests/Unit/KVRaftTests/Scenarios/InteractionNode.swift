@@ -2,9 +2,10 @@ import KVBase
 
 @testable import KVRaft
 
-/// A replica in a scenario: the core, and a host that keeps everything in memory.
+/// A replica in a scenario: the core, and an in-memory host.
 ///
-/// Where the files show a choice of etcd's that is not this core's, the host makes it (docs/develop/testing.md lists them).
+/// If the files expect etcd behaviour that differs from this core's, the host emulates it (see
+/// docs/develop/testing.md).
 final class InteractionNode {
     struct Snapshot {
         let index: LogIndex
@@ -12,17 +13,17 @@ final class InteractionNode {
         let configuration: Configuration
     }
 
-    /// What is to be written at once, and what may be told when it is.
+    /// One write, and the messages that wait for it.
     struct WriteTask {
         let replica: ReplicaID
         let entries: [Entry]
         let hardState: HardState?
-        /// The same as it is shown: also where only the commit changed, which is not worth a write.
+        /// The hard state to print; also set if only the commit index changed, which causes no write.
         let shown: HardState?
         let offer: SnapshotOffer?
         let ticket: UInt64
         var answers: [Message]
-        /// What the replica owes to itself: its vote, or its own entries.
+        /// The replica's acknowledgement to itself, of its vote or its own entries.
         let own: Message?
         /// Tells how far the log is written.
         let stored: (term: Term, logTerm: Term, index: LogIndex)?
@@ -34,12 +35,12 @@ final class InteractionNode {
     var core: RaftCore
     private var effects = Effects()
     var isDown = false
-    /// What the disk holds above `truncatedIndex`.
+    /// The stored entries after `truncatedIndex`.
     var entries: [Entry] = []
     /// Term, vote and commit as the disk holds them.
     var hardState: HardState
     var truncatedIndex: LogIndex
-    /// After each applied entry one.
+    /// A snapshot after each applied entry.
     var history: [Snapshot]
     var writes: [WriteTask] = []
     var applications: [[Entry]] = []
@@ -47,7 +48,7 @@ final class InteractionNode {
     var given: HardState
     /// Reads that may be served once their index is applied.
     var reads: [ReadyRead] = []
-    /// What reads came to, until someone asks.
+    /// The results of reads that have not been printed yet.
     var readResults: [String] = []
 
     init(
@@ -95,7 +96,7 @@ final class InteractionNode {
         if core.role == .preCandidate { core.electionElapsed = elapsed }
     }
 
-    /// A new timeout is drawn with a new term or role, and here asking for pre-votes is none.
+    /// Runs `body` without letting a pre-vote draw a new election timeout, as the scenario files expect.
     private func keepingTimeout(_ body: (inout RaftCore) -> Void) {
         let timeout = core.electionTimeout
         body(&core)
@@ -120,7 +121,7 @@ final class InteractionNode {
         resumeProbes(after: commit)
     }
 
-    /// With a commit, a follower that is probed is sent what it lacks; the core waits for the next proposal or heartbeat.
+    /// Sends probed followers their missing entries on a commit; the core alone would wait for a proposal or heartbeat.
     private func resumeProbes(after commit: LogIndex) {
         guard core.role == .leader, core.commit > commit else { return }
         for position in core.tracker.replicas.indices
@@ -129,10 +130,10 @@ final class InteractionNode {
         }
     }
 
-    /// Takes what the core hands out, in the manner of the files.
+    /// Takes the core's effects, and adapts them to the scenario files.
     ///
-    /// Answers wait for the disk though they promise nothing; a snapshot leaves with the messages of the turn, and once only; who asks for
-    /// votes or gives them does not tell how far is committed.
+    /// All responses wait for the disk, a snapshot is sent once with the turn's messages, and election messages carry
+    /// no commit index.
     func takeTurn() -> Effects {
         core.takeEffects(into: &effects)
         var turn = effects
@@ -146,7 +147,7 @@ final class InteractionNode {
         guard !isAsynchronous else { return turn }
         store(entries: turn.entries, turn.hardState)
         if let offer = turn.snapshotToInstall { turn.messagesAfterPersist += install(offer) }
-        // What a follower writes and knows to be committed it applies in the same turn.
+        // A follower applies committed entries in the same turn in which it writes them.
         guard core.role == .follower else { return turn }
         core.persisted(ticket: turn.ticket)
         if turn.entriesToApply.isEmpty || settings.applyPageBytesMax == RaftSettings().applyPageBytesMax,
@@ -197,7 +198,7 @@ final class InteractionNode {
         entries += new
     }
 
-    /// The snapshot is installed; returns what the core answers to that.
+    /// Installs a snapshot and returns the core's responses.
     func install(_ offer: SnapshotOffer) -> [Message] {
         truncatedIndex = offer.index
         history.append(Snapshot(index: offer.index, term: offer.term, configuration: offer.configuration))
@@ -222,7 +223,7 @@ final class InteractionNode {
 
     // MARK: Applying
 
-    /// Takes a page into effect; the core hears of it with `applied`.
+    /// Applies a page of entries; the caller reports that to the core with `applied`.
     func apply(_ page: [Entry]) {
         // A snapshot that was installed meanwhile may hold them.
         for entry in page where entry.index > core.applied {
@@ -252,7 +253,7 @@ final class InteractionNode {
 
     // MARK: Crashes
 
-    /// The process ends; of the writes under way the first `kept` still reached the disk, told to nobody.
+    /// Crashes the node; the first `kept` pending writes reach the disk but are never reported.
     func crash(keeping kept: Int) {
         for task in writes.prefix(max(0, kept)) where task.offer == nil { store(entries: task.entries, task.hardState) }
         writes = []
@@ -263,9 +264,7 @@ final class InteractionNode {
         isDown = true
     }
 
-    /// Starts again on what the disk holds.
-    ///
-    /// What was applied above the log's cut was in memory only: it is applied anew.
+    /// Restarts from the disk; entries after the truncation point are applied again.
     func restart() throws {
         guard isDown, let base = history.last(where: { $0.index == truncatedIndex }) else { return }
         history = [base]
@@ -286,7 +285,7 @@ final class InteractionNode {
         isDown = false
     }
 
-    // MARK: What is shown
+    // MARK: Output
 
     var log: [String] {
         guard !entries.isEmpty else {
@@ -297,13 +296,13 @@ final class InteractionNode {
 
     var state: String {
         guard !isDown else { return "\(replica): down" }
-        // That of a snapshot counts from when it arrives.
+        // A snapshot's configuration counts as soon as the snapshot arrives.
         let configuration = core.installing?.configuration ?? core.configuration
         let membership = configuration.isVoter(replica) ? "Voter" : "Non-Voter"
         return
             "\(replica): \(ScenarioText.role(core.role)) (\(membership)) Term:\(core.term) Lead:\(core.leader?.rawValue ?? 0)"
     }
 
-    /// What it knows of the others, as leader; else nothing.
+    /// The progress of each replica; empty unless this node leads.
     var status: [String] { core.role == .leader ? core.progress.map(ScenarioText.progress) : [] }
 }

@@ -9,7 +9,7 @@ extension InteractionScenario {
         case message(Message)
         /// A proposal that a follower passes on. The core leaves that to its host.
         case proposal(from: ReplicaID, to: ReplicaID, ProposedEntry)
-        /// The wish that leadership go to `target`, which a follower passes on.
+        /// A request to transfer leadership to `target`, forwarded by a follower.
         case transfer(target: ReplicaID, to: ReplicaID, term: Term)
         case persisted(ReplicaID, InteractionNode.WriteTask)
         case applied(ReplicaID, [Entry])
@@ -33,7 +33,7 @@ extension InteractionScenario {
     static let dropped = "raft proposal dropped"
     static let unknownPeer = "raft: cannot step as peer not found"
 
-    /// Proposes at a node, which passes it on where it follows.
+    /// Proposes at a node; a follower forwards the proposal.
     func propose(at node: InteractionNode, _ kind: EntryKind, _ payload: [UInt8]) throws {
         let entry = ProposedEntry(kind: kind, time: 0, payload: payload, group: GroupID(0))
         do {
@@ -50,11 +50,11 @@ extension InteractionScenario {
         }
     }
 
-    /// Hands leadership over; a follower passes the wish on, and what cannot be is ignored.
+    /// Transfers leadership; a follower forwards the request, and an impossible transfer is ignored.
     func transfer(at node: InteractionNode, to target: ReplicaID) {
         switch node.core.role {
         case .leader:
-            // To itself means to nobody.
+            // A transfer to the leader itself cancels the current transfer.
             if target == node.replica { node.core.transferTarget = nil }
             try? node.core.transferLeadership(to: target)
         case .follower:
@@ -141,7 +141,7 @@ extension InteractionScenario {
             + MessageText.apply(node.replica, page, isAnswer: true)
     }
 
-    /// Hands over what is on its way to a replica; nil where nothing is.
+    /// Delivers the pending messages for a replica; nil if there are none.
     func deliver(to replica: ReplicaID, kind: String? = nil, count: Int = .max, dropping: Bool = false) -> [String]? {
         func isMine(_ envelope: Envelope) -> Bool {
             envelope.to == replica && kind.map(MessageText.kinds(envelope).contains) ?? true
@@ -181,7 +181,7 @@ extension InteractionScenario {
             if term == node.core.term { transfer(at: node, to: target) }
         case .persisted(_, let task):
             node.persisted(task.ticket)
-            // What a leader wrote before it applied its own removal.
+            // The leader wrote this before it applied its own removal.
             if task.own != nil, !node.core.configuration.contains(node.replica) {
                 throw RaftError.unknownPeer(node.replica)
             }

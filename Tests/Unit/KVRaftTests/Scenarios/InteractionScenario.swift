@@ -2,14 +2,14 @@ import KVBase
 
 @testable import KVRaft
 
-/// Runs the interaction scenarios, whole groups of replicas.
+/// Runs the interaction scenarios, which involve whole groups.
 ///
-/// What must be the same are outcomes: states, progress, logs, reads and errors. How many messages it took to get there is each
-/// implementation's own business; it is printed and compared too, for who wants to know.
+/// Outcomes must match: states, progress, logs, reads and errors. Messages may differ between implementations, and are
+/// compared only for information.
 final class InteractionScenario {
     /// One command's result.
     struct Result {
-        /// All that it printed but the log.
+        /// The command's output, without log lines.
         var output: [String] = []
         var expectedOutcome: [String] = []
         var outcome: [String] = []
@@ -17,7 +17,7 @@ final class InteractionScenario {
 
     var nodes: [InteractionNode] = []
     var envelopes: [Envelope] = []
-    /// What nodes said to messages that they refused.
+    /// The errors of refused messages.
     var errors: [String] = []
     private var isSilent = false
 
@@ -28,11 +28,11 @@ final class InteractionScenario {
         "raft-log",
         "raft-state", "status",
     ])
-    /// Those that carry messages and entries, and tell which: of their output only errors are outcomes.
+    /// The commands that print messages and entries; only the errors in their output must match.
     private static let carrying: Set<String> = [
         "process-ready", "process-append-thread", "process-apply-thread", "deliver-msgs", "stabilize", "send-snapshot",
     ]
-    /// Those that the files of others do not know.
+    /// The commands that only this project's scenarios use.
     private static let own: Set<String> = [
         "crash", "restart", "duplicate-msgs", "reverse-msgs", "read-index", "read-lease", "reads", "positions",
     ]
@@ -48,7 +48,7 @@ final class InteractionScenario {
             result.output += failure
         }
         let expected = Self.withoutLog(block.expected)
-        // In a silence nothing is said, also not why a command was refused; one that is silent by itself, or speaks in a silence, says that only.
+        // Log level `none` suppresses all output, even errors. A command that overrides the level prints only errors.
         let isSilentItself = block.value("log-level").map(Self.isNone)
         let isHidden = isSilent || isSilentItself == true
         if isHidden { result.output = isSilentItself ?? isSilent == isSilent ? [] : failure }
@@ -65,7 +65,7 @@ final class InteractionScenario {
 
     private static func isNone(_ level: String) -> Bool { level.lowercased() == "none" }
 
-    /// An output without what a logger said; empty where it says that all is well.
+    /// The output without log lines; empty if it only reports success.
     static func withoutLog(_ lines: [String]) -> [String] {
         let rest = lines.filter { line in
             let text = line.trimmingPrefix { $0 == " " }
@@ -74,7 +74,7 @@ final class InteractionScenario {
         return rest == ["ok"] || rest == ["ok (quiet)"] ? [] : rest
     }
 
-    /// The same without repetitions: how often an error occurs depends on how many messages there are.
+    /// Removes repeated lines, since the number of errors depends on the number of messages.
     private static func once(_ lines: [String]) -> [String] {
         var result: [String] = []
         for line in lines where !result.contains(line) { result.append(line) }
@@ -140,13 +140,13 @@ final class InteractionScenario {
         return []
     }
 
-    /// Commands that the files of others do not know (docs/develop/testing.md).
+    /// Runs a command that only this project's scenarios use (docs/develop/testing.md).
     private func performOwn(_ block: ScenarioFile.Block, _ ids: [ReplicaID]) throws -> [String] {
         switch block.command {
         case "crash":
             let node = try node(ids)
             node.crash(keeping: Int(block.value("keep") ?? "") ?? 0)
-            // What was under way inside of it ends with it.
+            // The node's pending messages to itself are lost with it.
             envelopes.removeAll { $0.isLocal && $0.to == node.replica }
         case "restart":
             try storedNode(ids).restart()
@@ -213,7 +213,7 @@ final class InteractionScenario {
         }
     }
 
-    /// The places of the messages on their way to these nodes, to all where none is named, of one kind where it is.
+    /// The indexes of the pending messages, filtered by `ids` and by the block's message kind if these are given.
     private func waiting(_ block: ScenarioFile.Block, for ids: [ReplicaID]) -> [Int] {
         envelopes.indices.filter { place in
             let envelope = envelopes[place]

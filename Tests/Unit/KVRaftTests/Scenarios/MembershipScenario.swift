@@ -38,7 +38,7 @@ struct MembershipScenario {
     }
 }
 
-/// How scenarios write what the core knows.
+/// Parses and formats the core's state in the scenarios' notation.
 enum ScenarioText {
     /// `v1 l2 r3 u4`.
     static func items(_ lines: [String]) throws(ScenarioError) -> [ConfigurationChange.Item] {

@@ -2,9 +2,9 @@ import KVBase
 
 @testable import KVRaft
 
-/// How the interaction scenarios write messages, and what a replica hands to its host.
+/// Formats messages and effects in the notation of the interaction scenarios.
 ///
-/// The names are those of the files; where the core sends what they know nothing of, it is written in their manner.
+/// Messages that the files do not know are written in the same style.
 enum MessageText {
     private static let names: [MessageKind: String] = [
         .preVote: "MsgPreVote", .preVoteResponse: "MsgPreVoteResp", .vote: "MsgVote", .voteResponse: "MsgVoteResp",
@@ -13,7 +13,7 @@ enum MessageText {
         .readIndex: "MsgReadIndex", .readIndexResponse: "MsgReadIndexResp",
     ]
 
-    /// The names of what is on its way: of more than one message where a write is answered, since the runner has one for all of that.
+    /// The message names of an envelope; a completed write has several, since one envelope holds all its responses.
     static func kinds(_ envelope: InteractionScenario.Envelope) -> [String] {
         switch envelope {
         case .message(let message): [names[message.kind] ?? ""]
@@ -53,7 +53,7 @@ enum MessageText {
         return [text, "  Snapshot: " + snapshot(message.index, message.logTerm, configuration)]
     }
 
-    /// Several entries stand on a line each.
+    /// Appends entries to `text`, one per line if there are several.
     private static func withEntries(_ text: String, _ entries: [Entry]) -> [String] {
         guard let first = entries.first else { return [text] }
         guard entries.count > 1 else { return ["\(text) Entries:[\(ScenarioText.entry(first))]"] }
@@ -71,7 +71,7 @@ enum MessageText {
         "Term:\(state.term)" + (state.vote.map { " Vote:\($0)" } ?? "") + " Commit:\(state.commit)"
     }
 
-    // MARK: What the core hands out
+    // MARK: Effects
 
     static func ready(
         _ effects: Effects,
@@ -108,7 +108,7 @@ enum MessageText {
         return messages.isEmpty ? lines : lines + ["Messages:"] + messages
     }
 
-    /// What is given to write; with the answers that it will have where they are shown.
+    /// Formats a write, with its responses if `isAnswered` is set.
     static func append(_ task: InteractionNode.WriteTask, isAnswered: Bool) -> [String] {
         var text = "\(task.replica)->AppendThread MsgStorageAppend Term:\(task.shown?.term ?? 0) Log:0/0"
         if let state = task.shown, state.commit > 0 { text += " Commit:\(state.commit)" }
@@ -121,7 +121,7 @@ enum MessageText {
         return lines.dropLast() + [last + " Responses:["] + answers.map { "  " + $0 } + ["]"]
     }
 
-    /// What leaves when a write is done: to others, and to the replica itself.
+    /// The messages sent when a write completes, to other replicas and to this one.
     static func answers(_ task: InteractionNode.WriteTask) -> [String] {
         task.answers.flatMap(Self.lines) + ownAnswers(task)
     }

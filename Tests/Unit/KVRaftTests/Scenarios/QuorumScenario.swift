@@ -1,10 +1,10 @@
 import KVBase
 import KVRaft
 
-/// Runs the quorum scenarios: `committed` and `vote`, of one majority or (with `cfgj`) of two.
+/// Runs the quorum scenarios `committed` and `vote`, for one majority or (with `cfgj`) for two.
 ///
-/// Beside the output, what must hold for every input is checked as the scenarios' authors did: a joint quorum does not depend on
-/// the order of its halves, one with itself or with nothing is the single one, and what lies above the result does not matter.
+/// Like the scenarios' authors, it also checks three properties. A joint quorum is symmetric. Joining a majority with
+/// itself or with nothing changes nothing. Indexes above the result do not affect it.
 enum QuorumScenario {
     static func run(_ block: ScenarioFile.Block) -> [String] {
         let first = voters(block.values("cfg"))
@@ -33,7 +33,7 @@ enum QuorumScenario {
         return voters
     }
 
-    /// In the form of the files' authors, where yes is 2, no is 1, and nothing is 0.
+    /// Formats the mismatch as the scenario files do: 2 is yes, 1 is no, and 0 is no answer.
     private static func mismatch(_ voters: [ReplicaID], _ answers: [String]) -> String {
         let numbers = ["_": "0", "n": "1", "y": "2"]
         let names = voters.sorted().map { "\($0):{}" }.joined(separator: " ")
@@ -87,7 +87,7 @@ enum QuorumScenario {
         ]
     }
 
-    /// A line for each voter: a bar as long as there are voters strictly behind it, then its index.
+    /// One line per voter: a bar whose length is the number of voters with a lower index, then its own index.
     private static func picture(_ quorum: JointQuorum, _ indexes: [ReplicaID: LogIndex]) -> [String] {
         let voters = Set(quorum.incoming.voters + quorum.outgoing.voters).sorted()
         guard !voters.isEmpty else { return [] }

@@ -8,8 +8,8 @@ import Foundation
 ///     ----
 ///     the expected output, up to the first blank line
 ///
-/// Output with blank lines in it stands between `----` twice and `----` twice. A line that ends in `\` goes on in the next one. Lines may end as
-/// they do in Windows.
+/// Output that contains blank lines is enclosed in double `----` lines. A trailing `\` continues a line.
+/// CRLF line endings are accepted.
 struct ScenarioFile {
     struct Block {
         let line: Int
@@ -17,7 +17,7 @@ struct ScenarioFile {
         let arguments: [Argument]
         let input: [String]
         let expected: [String]
-        /// Which lines of the file the output is, counted from 0.
+        /// The zero-based lines of the expected output in the file.
         let output: Range<Int>
 
         func values(_ key: String) -> [String]? { arguments.first { $0.key == key }?.values }
@@ -32,7 +32,6 @@ struct ScenarioFile {
         let values: [String]
     }
 
-    /// What is wrong with a file, and where.
     struct SyntaxError: Error, CustomStringConvertible {
         let file: String
         let line: Int
@@ -118,7 +117,7 @@ struct ScenarioFile {
     }
 
     private static func lines(_ text: String) -> [String] {
-        // Swift takes the two characters that end such a line for one.
+        // Swift treats CRLF as a single character, which does not match "\n".
         text.replacingOccurrences(of: "\r\n", with: "\n").split(separator: "\n", omittingEmptySubsequences: false)
             .map(String.init)
     }
@@ -131,7 +130,7 @@ struct ScenarioFile {
         return first.flatMap { split($0).words.first }.map(commands.contains) ?? false
     }
 
-    /// Words, where blanks between parentheses separate nothing; and whether every parenthesis is closed.
+    /// Splits a line at blanks outside parentheses, and reports whether all parentheses are closed.
     private static func split(_ line: String) -> (words: [String], isClosed: Bool) {
         var words: [String] = []
         var word = ""

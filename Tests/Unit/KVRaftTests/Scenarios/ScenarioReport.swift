@@ -5,15 +5,15 @@ import Foundation
 ///     quorum/majority_vote.txt  exact  passed
 ///     interaction/prevote.txt  level 1  passed · level 2  3 of 40 outputs differ
 ///
-/// Level 1 are the outcomes of an interaction: states, progress, logs, errors. Level 2 is all that it prints but the lines of a log.
+/// Level 1 compares outcomes: states, progress, logs and errors. Level 2 compares all output except log lines.
 struct ScenarioReport {
     private(set) var lines: [String] = []
-    /// 0 where all that must pass does, 1 where a file fails, 2 where there is none.
+    /// The exit status: 0 for success, 1 if a file fails, 2 if there are no files.
     private(set) var status = 0
 
-    /// Runs all files of the folders, but for those in `trapped`, which ended the whole process before: they failed.
+    /// Runs all files in the folders, calling `begins` before each.
     ///
-    /// `begins` hears of each file before it runs.
+    /// Files in `trapped` crashed an earlier run, and count as failed without running again.
     init(_ folders: [URL], trapped: Set<String> = [], begins: (URL) -> Void = { _ in }) {
         var passed = 0
         var failed = 0

@@ -61,13 +61,13 @@ final class ScenarioReportTests {
         #expect(report.lines.contains("    bad.txt:3: vote"))
     }
 
-    @Test func `where all files pass so does the whole`() throws {
+    @Test func `if all files pass so does the whole`() throws {
         try write("quorum/good.txt", "vote cfg=(1) votes=(y)\n----\nVoteWon\n")
         #expect(report.status == 0)
         #expect(report.lines.last == "1 files: 1 passed, 0 failed")
     }
 
-    @Test func `what is absent or no scenario is skipped, and where nothing is left that is an error`() throws {
+    @Test func `what is absent or no scenario is skipped, and if nothing is left that is an error`() throws {
         #expect(report.status == 2)
         #expect(report.lines.first == "\(folder.path)  skipped: no such folder")
         try write("quorum/readme.md", "")

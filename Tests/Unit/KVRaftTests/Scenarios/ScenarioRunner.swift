@@ -1,6 +1,6 @@
 import Foundation
 
-/// Which kind of scenario a file holds: its commands tell, since no two kinds share one; else the name of the folder it stands in.
+/// The kind of a scenario file, determined by its commands or else by its folder's name.
 enum ScenarioKind: String, CaseIterable {
     case quorum
     case membership = "confchange"
@@ -17,13 +17,12 @@ enum ScenarioKind: String, CaseIterable {
 
 /// Runs one file.
 enum ScenarioRunner {
-    /// What came of a file.
     struct Outcome {
-        /// Differences of what must be the same: everything, or for an interaction the outcomes.
+        /// The differences that fail the file: any output, or only the outcomes for an interaction.
         var differences: [ScenarioDifference] = []
-        /// For an interaction how many outputs differ in anything but the log, and of how many.
+        /// For an interaction: the number of outputs that differ apart from log lines, and the total.
         var structure: (different: Int, all: Int)?
-        /// What each command printed, for the file's own form.
+        /// Each command's output, for rewriting the file.
         var outputs: [[String]] = []
     }
 
@@ -83,7 +82,7 @@ enum ScenarioRunner {
         return outcome
     }
 
-    /// The text files of a folder and the folders in it, by name; or the file itself where it is one.
+    /// All text files below a folder, sorted by name; if `folder` is a file, just that file.
     static func files(in folder: URL) -> [URL] {
         var isFolder: ObjCBool = false
         guard FileManager.default.fileExists(atPath: folder.path, isDirectory: &isFolder) else { return [] }

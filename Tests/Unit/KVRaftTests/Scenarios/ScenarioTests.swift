@@ -2,8 +2,9 @@ import Foundation
 import KVTestSupport
 import Testing
 
-/// The scenarios in Tests/Fixtures/raft and ../shared/fixtures/raft, or instead of the latter in the folders that KV_RAFT_SCENARIOS names, a
-/// line each.
+/// Runs the scenarios in Tests/Fixtures/raft and ../shared/fixtures/raft.
+///
+/// KV_RAFT_SCENARIOS replaces the second folder with a list of folders, one per line.
 @Suite struct ScenarioTests {
     @Test(arguments: ScenarioFolders.own)
     func `the outcome of an own scenario is the expected one`(_ file: URL) throws {
@@ -18,7 +19,7 @@ import Testing
         for difference in try ScenarioRunner.run(file).differences { Issue.record("\(difference)") }
     }
 
-    /// What `scripts/raft-scenarios` runs; the first line of the report is the exit status.
+    /// The entry point of `scripts/raft-scenarios`; the report's first line is the exit status.
     @Test(.enabled(if: ScenarioFolders.reportFile != nil, "scripts/raft-scenarios runs this"))
     func `a verdict for each file`() throws {
         let file = try #require(ScenarioFolders.reportFile)
@@ -26,7 +27,7 @@ import Testing
         let report = ScenarioReport(
             ScenarioFolders.named,
             trapped: Set(trapped.split(separator: "\n").map(String.init)),
-            // Where a file ends the process, the script knows which.
+            // Lets the script identify a file that crashes the process.
             begins: { try? $0.path.write(toFile: file + ".running", atomically: false, encoding: .utf8) }
         )
         try ("\(report.status)\n" + report.lines.joined(separator: "\n") + "\n")
@@ -34,7 +35,7 @@ import Testing
     }
 
     @Test(.enabled(if: ScenarioFolders.variable("KV_WRITE_FIXTURES") != nil, "KV_WRITE_FIXTURES=1 writes them anew"))
-    func `what our own scenarios print is written anew`() throws {
+    func `what our own scenarios print is rewritten`() throws {
         for url in ScenarioFolders.own {
             let file = try ScenarioFile(url)
             let outputs = try ScenarioRunner.run(url).outputs

@@ -1,7 +1,7 @@
 import KVBase
 import KVRaft
 
-/// Everything that a core asked its host to do, chained into one number (FNV-1a over words): two cores that decided alike have the same.
+/// A hash (FNV-1a over words) of all of a core's effects; cores that decide alike have equal digests.
 struct EffectsDigest {
     private(set) var value: UInt64 = 0xcbf2_9ce4_8422_2325
 

@@ -1,11 +1,11 @@
 import KVBase
 import KVRaft
 
-/// Several replicas and the messages between them; what is delivered when is the test's choice.
+/// Several replicas and their pending messages; the test controls delivery.
 final class TestCluster {
     var hosts: [TestHost] = []
     var messages: [Message] = []
-    /// Replicas that nothing reaches and that reach nobody.
+    /// The replicas that can neither send nor receive.
     var cutOff: Set<ReplicaID> = []
 
     init(
@@ -73,7 +73,6 @@ final class TestCluster {
         host.core.checkInvariants()
     }
 
-    /// Elects a replica.
     @discardableResult
     func elect(_ number: UInt64) throws -> TestHost {
         self[number].core.campaign()
@@ -124,7 +123,6 @@ extension TestHost {
         .first
     }
 
-    /// Proposes a change of the configuration.
     @discardableResult
     func propose(_ change: ConfigurationChange) throws -> LogIndex {
         try core.propose(

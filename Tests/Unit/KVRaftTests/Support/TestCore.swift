@@ -1,6 +1,6 @@
 @testable import KVRaft
 
-/// A core without a host: the test does, or does not do, what is to be done.
+/// A core without a host; the test carries out or ignores its effects.
 final class TestCore {
     var core: RaftCore
 
@@ -8,7 +8,7 @@ final class TestCore {
         self.core = core
     }
 
-    /// What is to be done next.
+    /// Takes the next batch of effects.
     func next() -> Effects {
         var effects = Effects()
         core.takeEffects(into: &effects)

@@ -1,4 +1,4 @@
-/// Random numbers of a test that repeat from its seed (xorshift64*).
+/// A seeded random number generator (xorshift64*).
 struct TestGenerator: RandomNumberGenerator {
     private var state: UInt64
 
@@ -13,6 +13,6 @@ struct TestGenerator: RandomNumberGenerator {
         return state &* 0x2545_f491_4f6c_dd1d
     }
 
-    /// True once in `count` times, about.
+    /// True with a probability of 1 in `count`.
     mutating func oneIn(_ count: Int) -> Bool { Int.random(in: 0..<count, using: &self) == 0 }
 }

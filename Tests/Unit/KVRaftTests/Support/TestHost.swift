@@ -1,14 +1,14 @@
 import KVBase
 import KVRaft
 
-/// What one replica keeps on its simulated disk.
+/// One replica's simulated disk.
 struct TestDisk {
     var hardState = HardState()
     var truncatedIndex: LogIndex = 0
     var truncatedTerm: Term = 0
-    /// The log above the cut.
+    /// The entries after the truncation point.
     var entries: [Entry] = []
-    /// What was applied, as far as it is flushed: the state machine is the list of all entries, entry 1 first.
+    /// The flushed state, which is simply the list of applied entries from index 1.
     var state: [Entry] = []
     var applied: LogIndex = 0
     var configuration = Configuration()
@@ -35,7 +35,7 @@ struct TestDisk {
         truncatedTerm = term
     }
 
-    /// Starts as `RestoredState.founding` does; the place of the entry that never was is taken.
+    /// Initializes the disk like `RestoredState.founding`, with a placeholder for entry 1.
     mutating func found() {
         let founding = RestoredState.founding(ReplicaID(1), configuration: configuration)
         truncatedIndex = founding.truncatedIndex
@@ -49,7 +49,7 @@ struct TestDisk {
         index > truncatedIndex && index <= lastIndex ? entries[Int(index - truncatedIndex) - 1] : nil
     }
 
-    /// Throws where a message promises what this disk does not hold.
+    /// Throws if a message acknowledges anything that this disk does not hold.
     func check(promise message: Message) throws {
         let isKept: Bool
         switch message.kind {
@@ -73,7 +73,7 @@ struct TestDisk {
     }
 }
 
-/// A host for one core in one thread: writes wait until the test lets them finish, everything else happens at once.
+/// A single-threaded host for one core; writes finish when the test allows, and all else is immediate.
 final class TestHost {
     struct Write {
         let entries: [Entry]
@@ -89,7 +89,7 @@ final class TestHost {
     var disk: TestDisk
     var writes: [Write] = []
     var outbox: [Message] = []
-    /// The state machine in memory, entry 1 first; the disk's follows it when flushed.
+    /// The applied entries from index 1; `flush` copies them to the disk.
     var state: [Entry]
     var ready: [ReadyRead] = []
     var failed: [UInt64] = []
@@ -100,7 +100,7 @@ final class TestHost {
     var leaveJointWanted = false
     var isDown = false
     var writesAreImmediate = true
-    /// What this replica decided so far.
+    /// A digest of this replica's effects so far.
     var digest = EffectsDigest()
 
     init(_ replica: ReplicaID, settings: RaftSettings, disk: TestDisk, seed: UInt64, evicting: Int = 0) throws {
@@ -200,7 +200,7 @@ final class TestHost {
         writes.removeFirst(min(count, writes.count))
     }
 
-    /// Makes what is applied durable, so that the log may be cut.
+    /// Makes the applied state durable, so that the log may be truncated.
     func flush() {
         disk.state = state
         disk.applied = core.applied
@@ -230,7 +230,7 @@ final class TestHost {
         flush()
     }
 
-    /// Loses what is not durable, but for `kept` writes whose report got lost.
+    /// Loses all unsynced state, except that `kept` pending writes reach the disk unreported.
     func crash(keeping kept: Int) throws {
         for write in writes.prefix(kept) { try disk.write(write.entries, write.hardState) }
         writes = []

@@ -47,7 +47,7 @@ struct EntryClockTests {
         #expect(!SlowLog(thresholdNanoseconds: 0).isSlow(UInt64.max))
     }
 
-    @Test func `a slow request's key is cut and shown as text`() {
+    @Test func `a slow request's key is shortened and shown as text`() {
         var key = Array("a b\\".utf8)
         key.append(contentsOf: [0, 255])
         #expect(request(index: 1, key: key).keyText == "a\\x20b\\x5c\\x00\\xff")

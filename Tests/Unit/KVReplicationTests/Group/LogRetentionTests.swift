@@ -10,7 +10,7 @@ struct LogRetentionTests {
         #expect([0, 0, 5].map { retention.takeEvictable(applied: $0) } == [1, nil, 3])
     }
 
-    @Test func `a snapshot transfer holds the cut back`() {
+    @Test func `a snapshot transfer holds the truncation point back`() {
         let retention = LogRetention(truncation: TruncationPoint(index: 10, term: 2), memoryBytesMax: 100)
         let truncations = [nil, 11, 10, 1].map {
             retention.allowedTruncation(keepingFrom: $0, termAt: { _ in 2 })?.index

@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVReplication
 
-/// Notes what it is told.
+/// Records the replies that it receives.
 // SENDABLE: each test uses it from one thread.
 final class Listener: ReplySink, @unchecked Sendable {
     private(set) var heard: [UInt64: ServiceError.Code?] = [:]
@@ -43,7 +43,7 @@ struct ProposalsTests {
         }
     }
 
-    @Test func `an entry takes few transactions, since all that they are answered is in memory at once`() throws {
+    @Test func `an entry takes few transactions, since all their replies are in memory together`() throws {
         var proposals = Proposals(entryBytesMax: 1 << 20)
         for tag in 0..<40 {
             var batch = RequestBatch()
@@ -51,7 +51,7 @@ struct ProposalsTests {
             key.withUnsafeBytes { key in for _ in 0..<3 { batch.get(key, tag: 0) } }
             let isOne = batch.joinAsTransaction(from: 0, flags: [], tag: UInt64(tag))
             #expect(isOne)
-            // One that is done once is one as well.
+            // A transaction inside a session also counts as a transaction.
             if tag % 2 == 1 { batch.putLastInSession(SessionStamp(session: 1, sequence: 1, lowestOutstanding: 1)) }
             batch.bytes.withUnsafeBytes { bytes in
                 proposals.add(
@@ -84,7 +84,7 @@ struct ProposalsTests {
         #expect(listener.heard == [1: .unknownOutcome])
     }
 
-    @Test func `a write that joins the one before stands in its entry, however full that is`() throws {
+    @Test func `a write that joins the one before shares its entry, however full that is`() throws {
         var proposals = Proposals(entryBytesMax: 50)
         add(&proposals, tag: 1)
         add(&proposals, tag: 2, joinsPrevious: true)

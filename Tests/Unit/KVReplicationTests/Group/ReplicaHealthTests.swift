@@ -10,7 +10,7 @@ struct ReplicaHealthTests {
         ReplicaHealth.Sample(index: index, digest: digest)
     }
 
-    /// Whether the leader is the one that is wrong, after what another said.
+    /// Whether the leader differs from the majority after another replica's report.
     private func isWrong(
         _ health: inout ReplicaHealth,
         _ sample: ReplicaHealth.Sample,
@@ -73,7 +73,7 @@ struct ReplicaHealthTests {
         #expect(health.contradicts(sample(64, 1)))
         #expect(!health.contradicts(sample(64, 7)))
         #expect(!health.contradicts(sample(192, 1)))
-        // It went back: what it noted before is of another state.
+        // The index went backward, so the earlier samples belong to another state.
         health.note(sample(64, 9))
         #expect(!health.contradicts(sample(128, 1)))
         health.reset()

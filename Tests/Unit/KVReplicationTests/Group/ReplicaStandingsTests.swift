@@ -23,7 +23,7 @@ struct ReplicaStandingsTests {
         return ReplicaProgress(progress)
     }
 
-    /// A leader of whom replica 2 holds all, for `seconds` with 100 entries each, and who hears both all the time; 3 is at `match`.
+    /// Simulates a leader that commits 100 entries a second; replica 2 keeps up, 3 is at `match`, and both respond.
     private func reign(_ seconds: ClosedRange<UInt64>, match: (UInt64) -> LogIndex) -> [[Shortfall]?] {
         var standings = ReplicaStandings(silenceNanoseconds: Self.second)
         standings.beginReign(at: seconds.lowerBound * Self.second, lastIndex: seconds.lowerBound * 100)
@@ -47,7 +47,7 @@ struct ReplicaStandingsTests {
     }
 
     @Test func `one that falls behind by more than three seconds is named until it is within one`() {
-        // At second 20 it stops, at 26 it goes on twice as fast as the leader.
+        // Replica 3 stops at second 20, and resumes at second 26 at twice the leader's speed.
         let seen = reign(10...40) { second in
             switch second {
             case ...20: second * 100
@@ -60,7 +60,7 @@ struct ReplicaStandingsTests {
         #expect(seen[26 - 10] == [Shortfall(replica: ReplicaID(3), entries: 600)])
     }
 
-    @Test func `one that needs a snapshot is named at once, however little it lacks`() {
+    @Test func `one that needs a snapshot is named immediately, however little it lacks`() {
         var standings = ReplicaStandings(silenceNanoseconds: Self.second)
         standings.beginReign(at: 0, lastIndex: 50)
         standings.heard(from: ReplicaID(3), at: 0)

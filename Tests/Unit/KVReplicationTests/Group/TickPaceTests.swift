@@ -2,7 +2,7 @@ import Testing
 
 @testable import KVReplication
 
-/// When ticks pass of which all but the last do nothing.
+/// The batching of idle ticks.
 struct TickPaceTests {
     private func paced(due: Int, at now: UInt64 = 1_000) -> TickPace {
         var pace = TickPace()
@@ -41,7 +41,7 @@ struct TickPaceTests {
         #expect(isSooner && pace.planned == 6)
         let isNow = pace.draw(to: 1, at: 1_025)
         #expect(isNow && pace.planned == 3)
-        // Its time has come already: it is taken when it was to be.
+        // The batch is already due, so the plan does not change.
         let isPast = pace.draw(to: 1, at: 1_900)
         #expect(!isPast && pace.planned == 3)
     }

@@ -4,7 +4,7 @@ import Testing
 @testable import KVReplication
 
 struct TurnEndTests {
-    /// An event loop that hears its sockets only when no job is left.
+    /// An event loop that polls its sockets only when it has no jobs.
     // SENDABLE: one thread.
     private final class Loop: Scheduler, @unchecked Sendable {
         private final class Timer: ScheduledJob {
@@ -38,7 +38,7 @@ struct TurnEndTests {
         }
     }
 
-    @Test func `work that goes on for many turns lets the loop hear its sockets`() {
+    @Test func `work that goes on for many turns lets the loop poll its sockets`() {
         let loop = Loop()
         let end = TurnEnd(loop)
         var left = 100

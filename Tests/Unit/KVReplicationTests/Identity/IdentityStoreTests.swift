@@ -4,7 +4,7 @@ import KVReplication
 import KVSimulation
 import Testing
 
-/// Whose a data directory is, and what it remembers of its peers.
+/// A data directory's stored identity and peers.
 struct IdentityStoreTests {
     static let cluster = ClusterID(high: 0x0123_4567_89ab_cdef, low: 7)
     let disk = SimulatedFileSystem(seed: 1)
@@ -28,7 +28,7 @@ struct IdentityStoreTests {
         identity.isJoined = true
         identity.isRemoved = true
         #expect(try NodeIdentity(parsing: Array(identity.text.utf8)) == identity)
-        // After a recovery the log goes on under the name that it has.
+        // After a recovery, the log keeps its old cluster id.
         identity.cluster = ClusterID(high: 1, low: 2)
         #expect(identity.logCluster == Self.cluster)
         #expect(try NodeIdentity(parsing: Array(identity.text.utf8)) == identity)
@@ -70,7 +70,7 @@ struct IdentityStoreTests {
         identity.isFormed = true
         disk.setContent(Array(identity.text.utf8), of: "data/node.yaml")
         let other = ClusterID(high: 1, low: 1)
-        // One of an older version does not say which name it has: it is written down where the configuration fits.
+        // An older version's identity lacks the cluster's name, which is added if the configuration matches.
         #expect(try open(cluster: other, name: "any").identity == identity)
         #expect(try open(name: "kv").identity.nameDigest == NodeIdentity.digest(ofName: "kv"))
         #expect(try open(cluster: other, name: "kv").identity.cluster == Self.cluster)
@@ -159,7 +159,7 @@ struct IdentityStoreTests {
         )
     }
 
-    /// What a refusal says; nil where there is none.
+    /// The text of the thrown error, if any.
     private func failure(_ body: () throws -> IdentityStore) -> String? {
         do {
             _ = try body()

@@ -6,7 +6,7 @@ import KVReplication
 import KVSimulation
 import Testing
 
-/// A log whose disk is full: it goes on in small steps, and acknowledges nothing that is not there.
+/// On a full disk the log continues in small segments, and acknowledges only durable data.
 struct FullDiskLogTests {
     private func makeNode(_ seed: UInt64) throws -> LogNode {
         let node = LogNode(seed: seed)
@@ -16,12 +16,12 @@ struct FullDiskLogTests {
         return node
     }
 
-    /// Lets a while pass; retries go on for ever, so not until idle.
+    /// Runs for a fixed time, because retries keep the simulator from becoming idle.
     private func pass(_ node: LogNode, _ seconds: UInt64) {
         node.world.run(until: node.world.now + seconds * 1_000_000_000)
     }
 
-    @Test func `entries go into small segments, a bounded number of them, until the log is cut`() throws {
+    @Test func `entries go into small segments, a bounded number of them, until the log is truncated`() throws {
         let node = try makeNode(31)
         // The next whole segment is ready, and there is none after it.
         node.disk.faults.capacityBytes = node.disk.usedBytes + 40_000
@@ -38,7 +38,7 @@ struct FullDiskLogTests {
         #expect(last > 1000 && last < 3000)
         #expect(node.seen.failures.isEmpty)
         #expect(node.seen.acknowledged[GroupID(1)]?.count == Int(last), "all that was taken is acknowledged")
-        // What is left is for terms and votes.
+        // The remaining space is reserved for terms and votes.
         node.append(1, (last + 1)...(last + 1), state: HardState(term: 2, vote: ReplicaID(1), commit: 1))
         pass(node, 1)
         #expect(node.seen.states[GroupID(1)]?.term == 2)

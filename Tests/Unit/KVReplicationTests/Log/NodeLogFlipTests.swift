@@ -5,7 +5,7 @@ import KVReplication
 import KVSimulation
 import Testing
 
-/// Single bits flipped in a node's log: what it gives is what was appended, or an error.
+/// After any single bit flip, a node's log returns either the appended data or an error.
 struct NodeLogFlipTests {
     private func makeNode() throws -> LogNode {
         let node = LogNode(seed: 3)

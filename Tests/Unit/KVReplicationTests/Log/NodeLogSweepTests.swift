@@ -8,7 +8,7 @@ import Testing
 
 /// Crashes at every operation of a node's log: what was acknowledged is never lost.
 struct NodeLogSweepTests {
-    /// Three groups, overwritten suffixes, cuts, dropped segments; returns nothing: the node remembers what was acknowledged.
+    /// Runs three groups through overwrites, truncations and dropped segments; the node records all acknowledgements.
     private func work(_ node: LogNode) throws(LogError) {
         try node.start()
         var last: [UInt32: LogIndex] = [:]
@@ -34,7 +34,7 @@ struct NodeLogSweepTests {
                 let term = node.log?.term(GroupID(group), at: through)
                 guard let term, through > truncatedIndex(node, group), node.seen.failures.isEmpty else { continue }
                 let point = TruncationPoint(index: through, term: term)
-                // The manifest is written first; here it is memory that survives.
+                // The manifest is written first; this dictionary simulates it.
                 node.truncations[GroupID(group)] = point
                 node.onHome { $0.truncatePrefix(GroupID(group), to: point) }
             }
@@ -86,7 +86,7 @@ struct NodeLogSweepTests {
             let context = "crash at \(operation), \(survival)"
             #expect(throws: Never.self, "\(context)") { try node.start() }
             try check(node, context)
-            // And once more, in the middle of the recovery.
+            // Crash again, in the middle of the recovery.
             node.kill(nil)
             node.disk.resetCounters()
             node.disk.faults.crashAt = 1 + operation % 11

@@ -14,7 +14,7 @@ final class LogNode {
     let disk: SimulatedFileSystem
     var options = NodeLogOptions()
     var truncations: [GroupID: TruncationPoint] = [:]
-    /// Whether snapshots that were installed made the cuts.
+    /// Whether the truncation points come from installed snapshots.
     var truncationsAreInstalled = false
 
     private(set) var log: NodeLog?
@@ -25,7 +25,7 @@ final class LogNode {
     private var domain = SimulatedDomain("n1")
     let seen = Seen()
 
-    /// What the log told, in the simulator's one thread.
+    /// The log's acknowledgements and events.
     // SENDABLE: the simulator runs in one thread.
     final class Seen: @unchecked Sendable {
         var acknowledged: [GroupID: [LogIndex: Entry]] = [:]
@@ -41,7 +41,7 @@ final class LogNode {
         options.segmentBytes = 4096
         options.retainedBytes = 0
         home = world.makeScheduler("home", in: domain)
-        thread = world.makeScheduler("lane", in: domain)
+        thread = world.makeScheduler("log", in: domain)
         pool = world.makeWorkerPool("pool", in: domain)
     }
 
@@ -64,7 +64,7 @@ final class LogNode {
         self.recovered = recovered
     }
 
-    /// The process ends without a word; the machine may go with it.
+    /// Kills the process; with `survival`, the machine loses power too.
     func kill(_ survival: CrashSurvival?) {
         domain.kill()
         log = nil
@@ -72,7 +72,7 @@ final class LogNode {
         if let survival { disk.crash(survival) }
         domain = SimulatedDomain("n1")
         home = world.makeScheduler("home", in: domain)
-        thread = world.makeScheduler("lane", in: domain)
+        thread = world.makeScheduler("log", in: domain)
         pool = world.makeWorkerPool("pool", in: domain)
     }
 

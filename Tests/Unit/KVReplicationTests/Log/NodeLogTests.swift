@@ -33,7 +33,7 @@ struct NodeLogTests {
         let node = LogNode(seed: 1)
         try node.start()
         node.append(1, 1...20, state: HardState(term: 3, vote: ReplicaID(2), commit: 7))
-        // The state that belongs to them is written behind them.
+        // The hard state for these entries is written after them.
         node.append(1, 21...25, term: 5)
         node.run()
         for _ in 0..<2 {
@@ -58,7 +58,7 @@ struct NodeLogTests {
         node.run()
         #expect(node.disk.statistics.fileSyncs - before <= 2)
         #expect(node.seen.acknowledged.count == 4)
-        // The marks when idle are written without a sync.
+        // Idle marks are written without a sync.
         #expect(node.seen.order == [0] + Array(2...40))
     }
 
@@ -120,7 +120,7 @@ struct NodeLogTests {
         #expect(pages.failures == [.unavailable(401)])
     }
 
-    @Test func `segments go once every group's cut is past them, and votes stay`() throws {
+    @Test func `segments go once every group's truncation point is past them, and votes stay`() throws {
         let node = LogNode(seed: 5)
         try node.start()
         let idle = HardState(term: 9, vote: ReplicaID(3), commit: 2)
@@ -186,7 +186,7 @@ struct NodeLogTests {
         let bytes = try #require(node.log?.retainedBytes)
         #expect(bytes <= 20_000 && bytes > 12_000)
 
-        // Where the disk is full its room is worth more.
+        // On a full disk, nothing is retained for slow followers.
         node.onHome {
             $0.noteFullDisk(0)
             $0.dropExpired()
@@ -206,7 +206,7 @@ struct NodeLogTests {
         node.onHome { $0.truncatePrefix(GroupID(1), to: TruncationPoint(index: 1000, term: 1)) }
         node.run()
         let first = try #require(node.log?.firstIndex(GroupID(1)))
-        // Whole segments go, of some fifty entries.
+        // Only whole segments are dropped, of about fifty entries each.
         #expect(first <= 801 && first > 700)
     }
 
@@ -259,7 +259,7 @@ struct NodeLogTests {
     }
 
     @Test(arguments: [TruncationPoint(index: 50, term: 4), TruncationPoint(index: 20, term: 4)])
-    func `a log behind the cut of an installed snapshot, or of another term there, is voided for good`(
+    func `a log behind the truncation point of an installed snapshot, or of another term there, is voided for good`(
         truncation: TruncationPoint
     ) throws {
         let node = LogNode(seed: 9)
@@ -280,7 +280,7 @@ struct NodeLogTests {
     }
 
     @Test(arguments: [TruncationPoint(index: 50, term: 4), TruncationPoint(index: 20, term: 4)])
-    func `a log that lacks what its manifest's cut was made of is refused, each time`(
+    func `a log that lacks what its manifest's truncation point was made of is refused, each time`(
         truncation: TruncationPoint
     ) throws {
         let node = LogNode(seed: 9)
@@ -319,7 +319,7 @@ struct NodeLogTests {
         try node.start()
         node.run()
         for batch in 0..<40 { node.append(1, LogIndex(batch * 5 + 1)...LogIndex(batch * 5 + 5)) }
-        // Until it is told; retries go on for ever, so not until idle.
+        // Run for a fixed time, because retries keep the simulator from becoming idle.
         node.world.run(until: 3_000_000_000)
         #expect(node.seen.failures.isEmpty)
         let space = try #require(node.seen.space.first)

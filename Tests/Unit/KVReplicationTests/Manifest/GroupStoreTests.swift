@@ -5,7 +5,7 @@ import KVReplication
 import KVSimulation
 import Testing
 
-/// A group's directory: an edit is whole or not there, acknowledged ones stay, and nothing else is believed.
+/// Edits of a group's manifest are atomic, acknowledged edits survive, and damage is refused.
 struct GroupStoreTests {
     @Test func `every field of the state comes back from its bytes`() throws {
         let state = state(7)
@@ -79,7 +79,7 @@ struct GroupStoreTests {
         }
     }
 
-    @Test func `after one error the file is written anew, and nobody notices`() throws {
+    @Test func `after one error the file is rewritten, and nobody notices`() throws {
         let measure = GroupFixture(seed: 0)
         try work(measure)
         for operation in 1...measure.disk.operationCount {
@@ -134,7 +134,7 @@ struct GroupStoreTests {
         }
     }
 
-    /// Cut between two edits it reads well, and says what was the state once.
+    /// A file truncated between two edits would otherwise parse, and yield an outdated state.
     @Test(arguments: [false, true])
     func `a manifest that was cut short is refused, and its inspection names it`(isClosed: Bool) throws {
         let group = GroupFixture(seed: 6)
@@ -148,7 +148,7 @@ struct GroupStoreTests {
         let whole = try #require(group.disk.content(of: path))
         let written = whole.lastIndex { $0 != 0 } ?? 0
         #expect(written > 500)
-        // A closed one has its end twice: the first is enough.
+        // A closed manifest has two end markers, and the first is enough.
         for length in 1...(isClosed ? whole.count - 1 - LogFormat.chunkHeaderBytes : written) {
             let copy = GroupFixture(seed: 7, disk: group.disk.copy())
             copy.disk.setContent(Array(whole[..<length]), of: path)
@@ -196,7 +196,7 @@ struct GroupStoreTests {
         group.world.runUntilIdle()
     }
 
-    /// A state unlike those of other numbers.
+    /// A distinct state for each number.
     private func state(_ number: UInt64) -> GroupManifestState {
         var state = GroupManifestState()
         state.membership = (0..<UInt8(number)).map { $0 }
@@ -239,14 +239,14 @@ private final class GroupFixture {
             self.disk = disk
         } else {
             self.disk = SimulatedFileSystem(seed: seed)
-            // What the node makes durable before its groups.
+            // A node creates this directory durably before it opens any group.
             self.disk.setContent([], of: "data/groups/made")
         }
     }
 
     /// The last state whose change was acknowledged without an error.
     var acknowledged: GroupManifestState? { seen.acknowledged }
-    /// How many changes were told to have failed.
+    /// The number of changes that reported an error.
     var failures: Int { seen.failures }
 
     func path(_ name: String) -> String { Self.directory + "/" + name }

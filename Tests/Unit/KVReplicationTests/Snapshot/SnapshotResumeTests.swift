@@ -24,9 +24,9 @@ final class Transfer: @unchecked Sendable {
     var sentCount = 0
     /// Whether the chunk with this number, counted over all that were sent, arrives.
     var arrives: (Int) -> Bool = { _ in true }
-    /// Whether the answer with this number does.
+    /// Whether the answer with this number arrives.
     var isHeard: (Int) -> Bool = { _ in true }
-    /// Whether the receiver is not told which tables are sent: an older sender does not say it, and an older receiver does not listen.
+    /// Whether table UIDs are left out, as if the sender or the receiver ran an older release.
     var isOneOld = false
     private var answerCount = 0
     static let size = 10_000
@@ -59,7 +59,7 @@ final class Transfer: @unchecked Sendable {
 
     static func content(_ name: String) -> [UInt8] { (0..<size).map { UInt8(truncatingIfNeeded: $0 * 7 + name.count) } }
 
-    /// Another snapshot is to be sent, to a receiver that was started anew.
+    /// Starts sending another snapshot, to a restarted receiver.
     func begin(_ manifest: SnapshotManifest, in folder: String) {
         sender?.end()
         (sender, receiver, isDelivered, sentCount) = (nil, nil, false, 0)
@@ -123,7 +123,7 @@ final class Transfer: @unchecked Sendable {
         }
     }
 
-    /// What a node does that knows nothing of the transfer.
+    /// Answers like a node that has forgotten the transfer.
     private func forgotten(_ chunk: SnapshotChunk) {
         guard chunk.file == SnapshotManifest.fileName else {
             return sender?.progressed(chunks: 0, held: [], now: world.now) ?? ()
@@ -159,7 +159,7 @@ final class Transfer: @unchecked Sendable {
     }
 
     @Test(arguments: 1...22)
-    func `goes on where a connection lost a chunk`(_ lost: Int) throws {
+    func `goes on if a connection lost a chunk`(_ lost: Int) throws {
         let transfer = try Transfer()
         transfer.arrives = { $0 != lost }
         transfer.start()
@@ -170,7 +170,7 @@ final class Transfer: @unchecked Sendable {
     }
 
     @Test(arguments: 1...22)
-    func `goes on where a connection lost an answer`(_ lost: Int) throws {
+    func `goes on if a connection lost an answer`(_ lost: Int) throws {
         let transfer = try Transfer()
         transfer.isHeard = { $0 != lost }
         transfer.start()
@@ -179,7 +179,7 @@ final class Transfer: @unchecked Sendable {
         #expect(transfer.sentCount <= 22 + 8)
     }
 
-    @Test func `goes on where a connection lost all that was on its way, again and again`() throws {
+    @Test func `goes on if a connection lost all that was on its way, again and again`() throws {
         let transfer = try Transfer()
         transfer.arrives = { $0 % 20 < 6 }
         transfer.start()
@@ -187,7 +187,7 @@ final class Transfer: @unchecked Sendable {
         try transfer.expectWhole()
     }
 
-    @Test func `begins anew for a receiver that was started anew, with the same snapshot`() throws {
+    @Test func `begins again for a receiver that restarted, with the same snapshot`() throws {
         let transfer = try Transfer()
         transfer.arrives = { $0 < 12 }
         transfer.start()

@@ -2,11 +2,11 @@ import Testing
 
 @testable import KVReplication
 
-/// Seconds as a clock counts them.
+/// Converts seconds to nanoseconds.
 private func seconds(_ count: UInt64) -> UInt64 { count * 1_000_000_000 }
 
 struct SnapshotRetriesTests {
-    /// Whether people hear of a setback.
+    /// Records a setback; returns whether it is reported to the operator.
     private func isHeard(_ retries: inout SnapshotRetries, _ setback: SnapshotRetries.Setback, _ now: UInt64) -> Bool {
         retries.note(setback, now: now)
     }
@@ -27,7 +27,7 @@ struct SnapshotRetriesTests {
         #expect(isHeard(&retries, .outgrown(bytesLeft: 950, "the log grew"), seconds(200)))
         #expect(retries.restsUntil == seconds(260))
         #expect(retries.reason == "the log grew")
-        // What gets on again needs nobody.
+        // A transfer that makes progress again is not reported.
         #expect(!isHeard(&retries, .outgrown(bytesLeft: 500, "the log grew"), seconds(300)))
         #expect(!retries.isAlarming)
     }

@@ -35,7 +35,7 @@ private final class Source {
         return options
     }
 
-    /// Writes keys in a range of the first byte.
+    /// Writes keys whose first byte is in the given range.
     func write(_ count: Int, from first: UInt8, to last: UInt8) throws {
         for _ in 0..<count {
             index += 1
@@ -52,7 +52,7 @@ private final class Source {
         _ = transfer.world.runUntilIdle()
     }
 
-    /// A snapshot of now, in a folder of its own.
+    /// Creates a snapshot of the current state in `folder`.
     func snapshot(_ folder: String) throws -> SnapshotManifest {
         let done = Done()
         tablet.checkpoint(into: folder + "/0") { result in done.isDone = (try? result.get()) != nil }
@@ -120,7 +120,7 @@ private final class Source {
         transfer.world.runUntilIdle()
         let tables = ReceivedSSTables(transfer.disk, ofGroupIn: "/group")
         #expect(try tables.bytes() > 0)
-        // The same keys in tables of its own.
+        // Compaction rewrites the same keys into new tables.
         source.tablet.compactAll { _ in }
         transfer.world.runUntilIdle()
         transfer.arrives = { $0 < 2 }
@@ -133,7 +133,7 @@ private final class Source {
         try source.expectArrived()
     }
 
-    @Test func `is sent whole where one of the two nodes is older`() throws {
+    @Test func `is sent whole if one of the two nodes is older`() throws {
         let source = try Source()
         let transfer = source.transfer
         try source.write(1_000, from: 0, to: 100)

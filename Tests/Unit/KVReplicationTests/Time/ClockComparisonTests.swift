@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test func `without a majority nobody can tell`() {
-        // One of two, two of four, one that is known of three, and a node alone.
+        // No majority: one of two agrees, two of four agree, one of three is known, or the node is alone.
         for (clocks, members) in [([0, 20_000], 2), ([0, 1, 20_000, 20_001], 4), ([7], 3), ([7], 1)] as [([Int64], Int)]
         {
             let comparison = compare(clocks, of: members)

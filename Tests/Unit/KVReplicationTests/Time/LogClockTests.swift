@@ -40,14 +40,14 @@ import Testing
         #expect(times.last == Self.start + 199_900)
     }
 
-    @Test func `it never goes back, also where real time does`() {
+    @Test func `it never goes back, even if real time does`() {
         var clock = LogClock()
         clock.note(Self.start, at: 0)
         #expect(clock.time(at: 0, real: Self.start - 3_600_000) == Self.start)
         #expect(clock.time(at: 5_000 * Self.millisecond, real: Self.start - 3_595_000) == Self.start + 4_950)
     }
 
-    @Test func `a follower goes by what its leader logs, also where its monotonic clock is fast`() {
+    @Test func `a follower goes by what its leader logs, even if its monotonic clock is fast`() {
         var clock = LogClock()
         let ahead = Self.start + 86_400_000
         for second: UInt64 in 0...1_000 { clock.note(ahead + second * 990, at: second * 1_100 * Self.millisecond) }

@@ -8,7 +8,7 @@ import Testing
 
     private var time = SteadyTime(own: 0, now: 0)
 
-    /// Shows it the own clock and those of two others once a second, of which some may be unknown.
+    /// Feeds in the local clock and the known peers' clocks once a second.
     private mutating func pass(_ seconds: Range<UInt64>, own: Int64, others: [Int64] = [], of members: Int = 3) {
         for moment in seconds {
             var clocks = [NodeID(1): own]

@@ -28,7 +28,7 @@ struct JoinAnswerTests {
             for bit in 0..<8 {
                 var bytes = whole
                 bytes[place] ^= UInt8(1 << bit)
-                // Read or refused; either is fine, trapping is not.
+                // Decoding may succeed or throw, but must not trap.
                 _ = try? JoinAnswer(decoding: bytes)
             }
         }
