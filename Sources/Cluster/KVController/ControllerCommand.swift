@@ -149,7 +149,6 @@ package enum ControllerCommand: Sendable, Equatable {
         }
     }
 
-    /// A replica of a group.
     package struct Replica: Sendable, Equatable {
         package var group: GroupID
         package var replica: ReplicaID

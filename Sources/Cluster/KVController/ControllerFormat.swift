@@ -9,7 +9,7 @@ package enum ControllerFormat {
     package static let groupsMax = 4096
     /// The greatest number of replicas of a group.
     package static let replicasMax = 1024
-    /// The greatest number of replicas of a group while placement is off, which earlier releases can read.
+    /// The limit on a group's replicas while placement is off; earlier releases cannot read more.
     package static let unplacedReplicasMax = 64
     /// The greatest number of addresses of a node.
     package static let addressesMax = 16

@@ -69,7 +69,7 @@ extension ControllerState {
         return .applied
     }
 
-    /// The voters among the placements are the group's first configuration.
+    /// Creates a group whose initial configuration consists of the voters among `placements`.
     private mutating func found(_ group: GroupID, _ placements: [ReplicaID: Placement]) {
         groups[group] = placements.mapValues {
             Placement(node: $0.node, incarnation: $0.incarnation, isVoter: $0.isVoter)

@@ -22,7 +22,7 @@ struct LeaderReads: Sendable {
     /// Reads from before the term's first commit.
     private var early: [(from: ReplicaID, context: UInt64)] = []
     private var waiting: Deque<Read> = []
-    /// The newest position that heartbeats carry.
+    /// The number of the latest round started, which heartbeats carry.
     private(set) var started: UInt64 = 0
     private(set) var confirmed: UInt64 = 0
     /// The followers that formed the quorum of a round since the last tick; empty if there was none.

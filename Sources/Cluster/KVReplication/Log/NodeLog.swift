@@ -124,7 +124,7 @@ package final class NodeLog: @unchecked Sendable {
     /// How many pieces of work became durable.
     package private(set) var workCount = 0
     package private(set) var timings = LogTimings()
-    /// When the write whose completions run now began and ended, in monotonic nanoseconds.
+    /// The start and end of the latest write, in monotonic nanoseconds, for its completions to read.
     package private(set) var lastWrite: (began: UInt64, ended: UInt64) = (0, 0)
 
     let fileSystem: any FileSystem

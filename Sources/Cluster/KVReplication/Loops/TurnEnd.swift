@@ -26,7 +26,9 @@ package final class TurnEnd: @unchecked Sendable {
         self.job = job
     }
 
-    /// Schedules the job after the queued events; if the job keeps requesting itself, pauses let I/O through.
+    /// Schedules the job after the queued events.
+    ///
+    /// If the job keeps requesting itself, it is delayed now and then so that the loop can poll its sockets.
     package func ask() {
         guard !isAsked else { return }
         isAsked = true

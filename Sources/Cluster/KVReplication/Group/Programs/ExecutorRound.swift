@@ -56,10 +56,10 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
         }
     }
 
-    /// The round's entry: first one command for each request that ran, whose reply releases that request's answer; then
-    /// the writes.
+    /// Builds the round's entry: one command for each request that ran, followed by the writes.
     ///
-    /// A request that wrote nothing is logged too. That proves that the state it read was current.
+    /// Applying a command releases its request's answer. Read-only requests are logged too, to prove that the state
+    /// they read was current.
     func entry() -> Proposals.Filling {
         var filled = Proposals.Filling()
         for (program, outcome) in zip(programs, outcomes) where !outcome.isMoving {
