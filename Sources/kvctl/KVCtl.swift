@@ -5,7 +5,7 @@ import KVBase
 import KVPosix
 import SystemPackage
 
-/// `kvctl`: reads and writes keys of a cluster and shows how it stands.
+/// The command-line tool that reads and writes keys, and administers a cluster.
 @main
 struct KVCtl: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -28,14 +28,14 @@ struct KVCtl: AsyncParsableCommand {
         ]
     )
 
-    /// What the words ask for.
-    /// - Throws: what is wrong with them.
+    /// Parses the arguments into a command.
+    /// - Throws: a usage error.
     static func command(for words: [String]) throws -> any ParsableCommand {
         if let problem = unknownCommand(words) { throw ValidationError(problem) }
         return try parseAsRoot(words)
     }
 
-    /// As ArgumentParser's own, but a usage error exits with 2 as all our programs do, and options may come before the command.
+    /// Replaces ArgumentParser's `main`, so that usage errors exit with 2 and options may precede the command.
     static func main() async {
         silenceDispatchLog()
         do {
@@ -53,7 +53,7 @@ struct KVCtl: AsyncParsableCommand {
     }
 }
 
-/// What the process ends with.
+/// The exit codes.
 enum CtlExit: Int32 {
     case ok = 0
     case error = 1

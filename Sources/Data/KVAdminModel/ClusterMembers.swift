@@ -1,22 +1,22 @@
 package import KVBase
 
-/// Who belongs to the cluster, as one node knows it.
+/// The cluster's members, as one node sees them.
 public struct ClusterMembers: Sendable, Equatable, Codable {
-    /// A host.
+    /// A node of the cluster.
     public struct Member: Sendable, Equatable, Codable {
-        /// The host's id.
+        /// The node's id.
         public var id: String
-        /// The life of its data directory, once it was heard from.
+        /// The random id of the node's data directory; nil until the node has connected.
         public var incarnation: String?
-        /// `voter` or `learner`, as it is to be.
+        /// The intended role: `voter` or `learner`.
         public var role: String
         /// `steady`, `awaited`, `catching_up` or `leaving`.
         public var state: String
-        /// Whether the node that says this is connected to it, or is it.
+        /// Whether the reporting node is this member or is connected to it.
         public var isReachable: Bool
-        /// Its addresses by edge, and `peer`.
+        /// The member's addresses by protocol, including `peer`.
         public var addresses: [String: String]
-        /// Its part in each group.
+        /// The member's replicas, sorted by group.
         public var replicas: [Replica]
 
         package init(
@@ -37,7 +37,7 @@ public struct ClusterMembers: Sendable, Equatable, Codable {
             self.replicas = replicas
         }
 
-        /// Whether nothing is under way.
+        /// Whether no membership change is in progress for this member.
         public var isSteady: Bool { state == State.steady.rawValue }
     }
 
@@ -53,15 +53,15 @@ public struct ClusterMembers: Sendable, Equatable, Codable {
         case leaving
     }
 
-    /// A member's part in a group.
+    /// A member's replica of one group.
     public struct Replica: Sendable, Equatable, Codable {
         /// The group.
         public var group: String
-        /// The replica's id in it.
+        /// The replica's id within the group.
         public var replica: String
-        /// `voter`, `learner`, `outgoing` or `planned`.
+        /// `voter`, `learner`, `outgoing` (leaving a joint configuration) or `planned`.
         public var role: String
-        /// How many entries it is behind, where the node that says this knows it.
+        /// How many log entries the replica is behind its leader, if known.
         public var lag: UInt64?
 
         private enum CodingKeys: String, LenientKey {
@@ -82,9 +82,9 @@ public struct ClusterMembers: Sendable, Equatable, Codable {
 
     /// The cluster.
     public var cluster: String
-    /// The node that takes changes, where known.
+    /// The leader of group 0, which accepts membership changes; nil if unknown.
     public var leader: String?
-    /// Its members by id.
+    /// The members, sorted by id.
     public var members: [Member]
     /// Warnings for an operator who adds a member.
     public var notes: [String] = []
@@ -125,13 +125,13 @@ extension ClusterMembers.Member: CustomResponse {
     }
 }
 
-/// A group's leadership that was handed over, or was to be.
+/// The outcome of an attempt to transfer a group's leadership.
 public struct LeadershipTransfer: Sendable, Equatable, Codable {
     /// The group.
     public var group: String
-    /// Who was asked to lead.
+    /// The node that was asked to lead.
     public var target: String
-    /// Who leads now, as far as the node knows that handed over.
+    /// The current leader, if the previous leader knows it.
     public var leader: String?
 
     package init(group: GroupID, target: NodeID, leader: NodeID?) {

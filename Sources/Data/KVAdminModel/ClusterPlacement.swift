@@ -10,11 +10,11 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var zone: String = ""
         /// Whether it answers the driver.
         public var isReachable: Bool = true
-        /// Whether it is being emptied or kept empty.
+        /// Whether the node must hold no data, because it is drained or being removed.
         public var isDraining: Bool = false
         /// The size of its replicas.
         public var bytes: UInt64 = 0
-        /// How much of its capacity its replicas use.
+        /// The size of the node's tablets, as the node reports it.
         public var usedBytes: UInt64 = 0
         /// How much data it can hold, given its free disk space and `placement.capacity`; 0 if unknown.
         public var capacityBytes: UInt64 = 0
@@ -86,9 +86,9 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var goal: String?
         /// The group that changes.
         public var group: String
-        /// The node that gives.
+        /// The node that loses a replica, a vote or the leadership.
         public var from: String?
-        /// The node that takes.
+        /// The node that gains a replica, a vote or the leadership.
         public var to: String?
         /// About how many bytes it sends.
         public var bytes: UInt64 = 0
@@ -133,9 +133,11 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
     public var isPaused: Bool = false
     /// Whether no step is under way or due; goals may still be blocked.
     public var isAtRest: Bool = false
-    /// The desired number of replicas of each group.
+    /// The desired number of replicas of each group; the number of voters if placement is off.
     public var replicas: Int = 0
-    /// The node that runs the driver; nil if it could not be asked, so that the other fields may be outdated.
+    /// The node that runs the driver.
+    ///
+    /// If nil, the driver was unreachable and the other fields may be stale.
     public var driver: String?
     /// The nodes that vote in group 0.
     public var controllers: [String] = []
@@ -162,9 +164,9 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
 
 /// The steps that the placement driver expects to take until it is at rest.
 public struct PlacementPlan: Sendable, Equatable, Codable {
-    /// Whether the order changed anything, or would do so if it were not a dry run.
+    /// Whether the request changed anything, or would have without the dry run.
     public var isChanged: Bool = false
-    /// The group that the order added.
+    /// The new group, if the request added one.
     public var group: String?
     /// The steps in their order.
     public var steps: [ClusterPlacement.Step] = []

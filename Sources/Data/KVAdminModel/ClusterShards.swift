@@ -12,9 +12,9 @@ public struct ClusterShards: Sendable, Equatable, Codable {
         public var lastSlot: Int
         /// The group that owns it.
         public var group: String
-        /// The count of its ownerships and of the attempts to move it.
+        /// The ownership epoch, which starts at 1 and increases with every attempt to move the shard.
         public var epoch: UInt64
-        /// Where it is to go; nil where it stays.
+        /// The destination group; nil if the shard is not moving.
         public var movingTo: String?
 
         package init(id: ShardID, slots: Range<Int>, group: GroupID, epoch: Epoch, target: GroupID?) {
@@ -27,11 +27,13 @@ public struct ClusterShards: Sendable, Equatable, Codable {
         }
     }
 
-    /// The node that takes changes, where known.
+    /// The leader of group 0, which accepts shard changes; nil if unknown.
     public var leader: String?
     /// The groups that can own shards.
     public var groups: [String]
-    /// The number that the next group gets; nil if the node does not say.
+    /// The number of the next new group, if known.
+    ///
+    /// Numbers of removed groups are not reused.
     public var nextGroup: String?
     /// The shards by number.
     public var shards: [Shard]
@@ -49,13 +51,13 @@ extension ClusterShards: CustomResponse {
     }
 }
 
-/// A shard that goes, or would go, from one group to another.
+/// A shard's planned or ongoing move between two groups.
 public struct ShardMove: Sendable, Equatable, Codable {
     /// The shard.
     public var shard: String
-    /// The group that owns it.
+    /// The source group.
     public var from: String
-    /// The group that is to own it.
+    /// The destination group.
     public var to: String
 
     package init(shard: ShardID, from: GroupID, to: GroupID) {

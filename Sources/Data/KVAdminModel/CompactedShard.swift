@@ -1,14 +1,14 @@
 package import KVBase
 
-/// What a compaction did to a node's tablet of a shard.
+/// The result of compacting one shard on one node.
 public struct CompactedShard: Codable, Sendable, Equatable {
     /// The group.
     public let group: String
     /// The shard.
     public let shard: String
-    /// The bytes of its tables before.
+    /// The size of the shard's tables before the compaction.
     public let bytesBefore: UInt64
-    /// The bytes of its tables after.
+    /// The size of the shard's tables after the compaction.
     public let bytesAfter: UInt64
 
     package init(group: GroupID, shard: ShardID, bytesBefore: UInt64, bytesAfter: UInt64) {

@@ -1,6 +1,6 @@
 package import KVBase
 
-/// A snapshot that a node holds until it is ended or not read for long.
+/// A snapshot that a node holds for a backup, until it is released or left unread for too long.
 public struct HeldSnapshot: Codable, Equatable, Sendable {
     /// A file of a tablet.
     public struct File: Codable, Equatable, Sendable {
@@ -15,19 +15,21 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         }
     }
 
-    /// A shard.
+    /// One shard's files and state.
     public struct Tablet: Codable, Equatable, Sendable {
         /// The shard.
         public let shard: UInt32
         /// Its ownership epoch.
         public let epoch: UInt64
-        /// Its directory in the node: a table of the same name and size in the same directory is the same table.
+        /// The tablet's directory on the node.
+        ///
+        /// Tables with the same directory, name and size are identical.
         public let directory: String
-        /// The last entry that concerned it.
+        /// The index of the last log entry that affected the shard.
         public let appliedIndex: UInt64
         /// Its revision counter.
         public let revision: UInt64
-        /// The leader's time that was logged last, in milliseconds since 1970.
+        /// The latest timestamp that a leader logged, in milliseconds since 1970.
         public let loggedTimeMs: UInt64
         /// The hash over all its mutations.
         public let chainedHash: String
@@ -59,9 +61,9 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
     public struct Group: Codable, Equatable, Sendable {
         /// The group.
         public let group: UInt32
-        /// The index.
+        /// The applied log index at which the shards were captured.
         public let index: UInt64
-        /// The term of the entry there.
+        /// The term of the entry at `index`.
         public let term: UInt64
         /// The shards.
         public let tablets: [Tablet]
@@ -74,17 +76,17 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         }
     }
 
-    /// What it is read and ended by.
+    /// The id for reading and releasing the snapshot.
     public let id: String
     /// The cluster.
     public let cluster: String
     /// The node.
     public let node: String
-    /// The life of the node's data directory.
+    /// The random id of the node's data directory.
     public let incarnation: String
     /// How many shards the cluster has.
     public let shardCount: Int
-    /// Whether it is one moment of the whole cluster.
+    /// Whether all shards were captured at the same point in time.
     public let fenced: Bool
     /// The number of replicas of each group; nil if placement is off.
     public let replicas: Int?
@@ -120,11 +122,11 @@ extension HeldSnapshot: CustomResponse {
 
 /// Applied entries of a group's log.
 public struct LogPiece: Equatable, Sendable {
-    /// The last of these entries; the index before the first asked for where there is none.
+    /// The index of the last returned entry; one less than the requested index if there are no entries.
     public let last: UInt64
-    /// The last that the node has applied.
+    /// The node's applied index.
     public let applied: UInt64
-    /// The entries, as a record of the log holds them.
+    /// The entries, encoded like a `raftEntries` record (docs/formats/log.md); empty if there are none.
     public let bytes: [UInt8]
 
     package init(last: UInt64, applied: UInt64, bytes: [UInt8]) {

@@ -1,8 +1,8 @@
 /// A setting of a running node.
 public struct NodeSetting: Codable, Sendable, Equatable {
-    /// Its keys from the root, joined by dots.
+    /// The setting's dotted path, such as `logging.level`.
     public let name: String
-    /// What it is; nil where nobody set it and there is no default.
+    /// The value in the syntax of a flag; nil if the setting is unset and has no default.
     public let value: String?
     /// Where the value comes from.
     public let origin: String

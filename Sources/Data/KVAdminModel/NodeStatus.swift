@@ -1,18 +1,20 @@
 package import KVBase
 
-/// How a node stands, as its `/status` says.
+/// A node's status, as `GET /status` and `kvctl status` report it.
+///
+/// Fields that are not public are for use within the server, and are not part of the JSON.
 public struct NodeStatus: Sendable, Equatable, Codable {
     /// One group's replica on the node.
     public struct Group: Sendable, Equatable, Codable {
         /// The group.
         public var id: String
-        /// The node's replica in it.
+        /// The replica's id within the group.
         public var replica: String
         /// `leader`, `follower` or `candidate`.
         public var role: String
         /// Its term.
         public var term: UInt64
-        /// The node that leads it, where known.
+        /// The group's leader, if known.
         public var leader: String?
         /// The highest index known to be committed.
         public var commitIndex: UInt64
@@ -22,7 +24,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         public var firstIndex: UInt64
         /// The last index in the log.
         public var lastIndex: UInt64
-        /// The bytes that its entries take in the log.
+        /// The size on disk of the node's log, which all groups share.
         public var logBytes: UInt64
         /// On the leader: how many entries each other node is behind.
         public var lag: [String: UInt64]
@@ -71,7 +73,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         public var leader: String?
         /// The leader's term; 0 if unknown.
         public var term: UInt64
-        /// The nodes that hold its data.
+        /// The nodes that hold the group's data, excluding replicas that are still being copied.
         public var nodes: [String]
         /// How many replicas vote; during a membership change, the smaller of the old and new counts.
         package var voterCount = 0
@@ -93,9 +95,9 @@ public struct NodeStatus: Sendable, Equatable, Codable {
     public struct Peer: Sendable, Equatable, Codable {
         /// The node.
         public var id: String
-        /// Whether a connection stands.
+        /// Whether the reporting node is connected to this peer.
         public var isConnected: Bool
-        /// Its addresses for clients by edge, `resp` and `http`.
+        /// The addresses that the peer advertises, by protocol, such as `resp` and `http`.
         public var addresses: [String: String]
 
         private enum CodingKeys: String, LenientKey {
@@ -111,7 +113,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         }
     }
 
-    /// What storage did since the process started.
+    /// Storage statistics; counters start at 0 when the process starts.
     public struct Storage: Sendable, Equatable, Codable {
         /// Memtables written to tables.
         public var flushes: UInt64 = 0
@@ -119,9 +121,9 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         public var compactions: UInt64 = 0
         /// Log segments removed.
         public var logCuts: UInt64 = 0
-        /// Tables now.
+        /// The current number of tables.
         public var tables: UInt64 = 0
-        /// Bytes of tables now.
+        /// The current size of all tables.
         public var tableBytes: UInt64 = 0
         /// Snapshots installed from a peer.
         public var snapshotsInstalled: UInt64 = 0
@@ -134,17 +136,17 @@ public struct NodeStatus: Sendable, Equatable, Codable {
             case flushes, compactions, logCuts, tables, tableBytes, snapshotsInstalled
         }
 
-        /// Nothing done.
+        /// Creates statistics that are all 0.
         public init() {}
     }
 
     /// A disk that the node writes to.
     public struct Disk: Sendable, Equatable, Codable {
-        /// What it holds: `data`, `log`.
+        /// The disk's purpose: `data` or `log`.
         public var place: String
         /// How many bytes were free a few seconds ago.
         public var freeBytes: UInt64
-        /// How many it has.
+        /// The disk's total size.
         public var sizeBytes: UInt64
 
         private enum CodingKeys: String, LenientKey {
@@ -158,21 +160,21 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         }
     }
 
-    /// A group's snapshot that another node gets from this one, or needs and does not get.
+    /// A snapshot transfer from this node to another, in progress or blocked.
     public struct Snapshot: Sendable, Equatable, Codable {
         /// The group.
         public var group: String
-        /// The node that it is for.
+        /// The receiving node.
         public var node: String
-        /// How many bytes it has; 0 before it is made.
+        /// The snapshot's size; 0 until it has been created.
         public var totalBytes: UInt64
-        /// How many of them are there.
+        /// How many bytes the receiver has.
         public var arrivedBytes: UInt64
-        /// How many of those were there before, from an earlier transfer.
+        /// How many bytes the receiver kept from an earlier transfer.
         public var reusedBytes: UInt64
-        /// How fast they arrive, since the transfer began.
+        /// The average rate since the transfer began.
         public var bytesPerSecond: UInt64
-        /// Why nothing is sent; empty where it is.
+        /// Why the transfer is blocked; empty if it is running.
         public var problem: String
 
         private enum CodingKeys: String, LenientKey {
@@ -220,27 +222,27 @@ public struct NodeStatus: Sendable, Equatable, Codable {
     public var node: String
     /// Its cluster.
     public var cluster: String
-    /// The life of its data directory.
+    /// The random id of the node's data directory.
     public var incarnation: String
     /// The program's version.
     public var softwareVersion: String
-    /// Whether it serves.
+    /// Whether the node is ready to serve requests.
     public var isReady: Bool
-    /// Whether the cluster removed it, so that it takes no part any more and its other members here are of then.
+    /// Whether the node was removed from the cluster, in which case the other fields may be stale.
     public var isRemoved: Bool = false
-    /// What an operator should look at.
+    /// Problems that need an operator's attention.
     public var alarms: [String]
-    /// Its groups.
+    /// The groups that have a replica on this node.
     public var groups: [Group]
     /// All groups of the cluster; empty if the node runs an older version.
     public var locations: [GroupLocation] = []
     /// The other nodes.
     public var peers: [Peer]
-    /// What storage did.
+    /// The storage statistics.
     public var storage: Storage
-    /// Its disks; empty where it does not say.
+    /// The node's disks; empty if it does not report them.
     public var disks: [Disk] = []
-    /// Snapshots for other nodes; empty where it does not say.
+    /// The outgoing snapshot transfers.
     public var snapshots: [Snapshot] = []
     /// The group of each slot, in ascending order; empty if unknown.
     package var slotRanges: [SlotRange] = []

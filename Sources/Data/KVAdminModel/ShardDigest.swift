@@ -1,6 +1,6 @@
 package import KVBase
 
-/// What one tablet of a node holds, for comparing replicas.
+/// The key count and content hash of one shard on one node, for comparing replicas.
 public struct ShardDigest: Sendable, Equatable, Codable {
     /// The group.
     public var group: String

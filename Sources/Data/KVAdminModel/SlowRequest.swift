@@ -1,26 +1,26 @@
 package import KVBase
 
-/// A request that was slow, as the node that answered it kept it.
+/// An entry in a node's log of slow requests.
 public struct SlowRequest: Codable, Sendable {
-    /// Tells it from others of that node's process.
+    /// An id that is unique on the node until it restarts.
     public let id: String
     /// When it was answered, in milliseconds since 1970.
     public let finishedAtMs: UInt64
-    /// What it did.
+    /// The name of the operation.
     public let operation: String
-    /// `resp`, `http` or `grpc`; nil if `command` is.
+    /// `resp`, `http` or `grpc`; nil if `command` is nil.
     public let transport: String?
-    /// The client's command, route or method; nil in the record of a leader that did not see the client.
+    /// The client's command, route or method; nil if the node saw only a forwarded request.
     public let command: String?
-    /// The client's user; nil if `command` is.
+    /// The client's user; nil if `command` is nil.
     public let user: String?
-    /// Its key as text, cut off where it is long; what is not printable is escaped.
+    /// The key, truncated if it is long, with unprintable bytes escaped.
     public let key: String
     /// Its group; empty if unknown.
     public let group: String
     /// Its shard; empty if unknown.
     public let shard: String
-    /// How many requests shared its entry or round.
+    /// How many requests were batched into the same log entry or read round.
     public let requests: UInt64
     /// How long it took, in microseconds.
     public let totalUs: UInt64

@@ -2,13 +2,13 @@ import KVBase
 
 /// A user as administrators see it.
 public struct UserDescription: Codable, Sendable, Equatable {
-    /// What it may do with the keys under a prefix.
+    /// A user's permissions for the keys with a prefix.
     public struct Grant: Codable, Sendable, Equatable {
         /// `r`, `w` or `rw`.
         public let permissions: String
         /// The prefix in base64; empty for all keys.
         public let prefix: String
-        /// The prefix as text, where it is text.
+        /// The prefix as text, if it is valid UTF-8.
         public let utf8: String?
 
         package init(permissions: String, prefix: [UInt8]) {
@@ -20,11 +20,13 @@ public struct UserDescription: Codable, Sendable, Equatable {
 
     /// Its name.
     public let name: String
-    /// Whether it may do everything.
+    /// Whether the user is an administrator, with all permissions.
     public let admin: Bool
-    /// Whether it has a password; who has none may have tokens.
+    /// Whether the user has a password.
+    ///
+    /// A user without one can still log in with a token.
     public let hasPassword: Bool
-    /// What it may do.
+    /// The user's permissions.
     public let grants: [Grant]
     /// The ids of its tokens.
     public let tokens: [String]
@@ -44,15 +46,15 @@ extension UserDescription.Grant: CustomResponse {
     }
 }
 
-/// Whether clients must prove who they are.
+/// Whether clients must authenticate, and how many users exist.
 public struct AuthenticationStatus: Codable, Sendable, Equatable {
-    /// Whether the cluster asks for it.
+    /// Whether authentication is enabled for the cluster.
     public let enabled: Bool
-    /// Whether the configuration of the node that answered asks for it.
+    /// Whether the responding node's configuration requires authentication.
     public let requiredByConfiguration: Bool
     /// How many users there are.
     public let users: Int
-    /// How many of them administer.
+    /// How many users are administrators.
     public let administrators: Int
 
     package init(enabled: Bool, requiredByConfiguration: Bool, users: Int, administrators: Int) {
@@ -63,9 +65,9 @@ public struct AuthenticationStatus: Codable, Sendable, Equatable {
     }
 }
 
-/// A token as it is shown once.
+/// A new token, whose secret cannot be retrieved again.
 public struct IssuedToken: Codable, Sendable, Equatable {
-    /// By which it is removed.
+    /// The id for revoking the token.
     public let id: String
     /// The secret.
     public let token: String

@@ -3,7 +3,7 @@ import FoundationEssentials
 import Glibc
 import SystemPackage
 
-/// `kvctl recover`: where a majority is lost for good, one data directory becomes a cluster of its own. docs/operations/members.md
+/// Turns one data directory into a new cluster after a majority is permanently lost (docs/operations/members.md).
 struct RecoverCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
@@ -45,7 +45,7 @@ struct RecoverCommand: ParsableCommand {
             [program, "--config", config, "--recover"] + (dataDir.map { ["--data-dir", $0] } ?? [])
             + set.flatMap { ["--set", $0] } + (acceptDataLoss ? ["--accept-data-loss"] : [])
         if let follow { words += ["--follow", follow] }
-        // It takes this process's place: what it says and how it ends are the command's.
+        // kvnode replaces this process, so its output and exit code become the command's.
         var arguments = words.map { strdup($0) } + [nil]
         execv(program, &arguments)
         write(
@@ -55,7 +55,7 @@ struct RecoverCommand: ParsableCommand {
         throw ExitCode(CtlExit.error.rawValue)
     }
 
-    /// Where kvnode stands if both were installed or built together.
+    /// The path of kvnode next to this executable.
     private static var beside: String {
         URL(filePath: "/proc/self/exe").resolvingSymlinksInPath().deletingLastPathComponent()
             .appending(path: "kvnode").path

@@ -235,7 +235,7 @@ struct SnapshotPlanCommand: ParsableCommand {
             members: found,
             versionsFrom: PosixClock().wallMilliseconds * 1_000
         )
-        // What is written must read the same.
+        // Check that the plan can be parsed back.
         do { _ = try RestorePlan(parsing: plan.text) } catch { throw ValidationError("\(error)") }
         write(
             "# Plan for 'kvctl snapshot restore BACKUP --plan FILE'. Each member's cluster.nodes must list these members.\n"

@@ -105,7 +105,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         var failure: ClientError?
         for endpoint in endpoints {
             do {
-                // One that failed may have given part of it.
+                // A node that failed may already have delivered part of the log.
                 let start = failure == nil ? before : try log.extent(after: group.index).last
                 return try await extend(log, group, start, client, endpoint)
             } catch let error as ClientError {
@@ -125,11 +125,11 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         let limit = max(global.timeout.duration, .seconds(60))
         var last = before
         var goal: UInt64?
-        // The backup has every write that was answered before it was asked.
+        // The backup will contain every write acknowledged before this time.
         let asked = UInt64(Date().timeIntervalSince1970 * 1_000)
         var isWhole = true
         while goal.map({ last < $0 }) ?? true {
-            // A file of the log holds a bounded part, so that memory is bounded too.
+            // Limit the size of each log file, because it is assembled in memory.
             let first = last + 1
             var pages: [[UInt8]] = []
             var bytes = 0

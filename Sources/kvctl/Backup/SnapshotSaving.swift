@@ -100,7 +100,8 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
             var manifest = BackupManifest(
                 cluster: first.cluster,
                 node: first.node,
-                // Without an incarnation, no backup from a single node takes another node's tables for its own.
+                // A multi-node backup has no incarnation, so that later backups do not reuse its tables as if they came
+                // from one node.
                 incarnation: parts.count == 1 ? first.incarnation : "",
                 shardCount: first.shardCount,
                 fenced: first.fenced,

@@ -1,10 +1,10 @@
 import KVBase
 import KVClient
 
-/// Imports another cluster: it lists the source's keys, and then carries over the source's changes.
+/// Imports another cluster by copying its keys and then applying its change stream.
 ///
-/// Every write gives a key a value that it has had in the source, and every later change to that key causes another write.
-/// So repeating changes after a restart does no harm, and the target equals the source once the stream has no more changes.
+/// Each write stores a value that the key had in the source, and each later change causes another write. Replaying
+/// changes after a restart is therefore harmless, and the target converges when the stream is drained.
 actor ClusterMirror {
     struct Options {
         /// The state file; nil if the import does not follow.
@@ -106,7 +106,7 @@ actor ClusterMirror {
             }
             let last = page.cursor == nil ? nil : page.rows.last?.key ?? sweptThrough
             if deletesOthers, last != sweptThrough {
-                // Both ends of the range are keys of the source, unless they are the ends of all keys.
+                // The range is bounded by keys of the source, except at the start and end of the key space.
                 try await writer.sweep(ScanQuery(start: sweptThrough, end: last)) { [actions, sweptThrough] key in
                     actions[key] == nil && (key != sweptThrough || key.isEmpty)
                 }

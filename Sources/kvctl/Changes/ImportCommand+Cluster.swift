@@ -28,7 +28,7 @@ struct ClusterSource: ParsableArguments {
 
     /// The HTTP addresses in `kv://HOST:PORT,…`.
     static func endpoints(_ address: String) throws -> [Endpoint] {
-        // The text is not repeated, because it may contain a password.
+        // Do not quote the address in the error, because it may contain a password.
         guard !address.contains("@") else {
             throw ValidationError("--from kv:// takes no login; pass --from-user and --from-password-file")
         }

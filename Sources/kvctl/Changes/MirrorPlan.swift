@@ -30,7 +30,8 @@ struct MirrorPlan: Equatable {
     }
 
     private static func action(for event: ChangeEvent, hasMore: Bool) -> Action? {
-        // A later event follows. Without a backlog the key is still copied, or a busy key might never be carried over.
+        // A later event will cover this key. Without a backlog, copy it anyway, so that a busy key is not skipped
+        // forever.
         if event.isSuperseded { return hasMore ? nil : .copy }
         if event.isRemoval { return .delete }
         return event.value.map { .put($0, expiresAt: event.expiresAt) } ?? .copy

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import KVClient
 
-/// How far an import from another cluster has come, as its state file has it.
+/// The checkpoint of an import from another cluster.
 struct MirrorState: Codable, Equatable {
     var version = 1
     /// The ids of the two clusters; nil if the user may not read them.

@@ -1,7 +1,7 @@
 import KVBase
 import KVClient
 
-/// Gives keys of the target cluster the values that they have in the source cluster, and keeps account of them.
+/// Copies values from the source cluster to the target cluster, and counts the outcomes.
 actor MirrorWriter {
     private enum Outcome {
         case written
@@ -12,14 +12,14 @@ actor MirrorWriter {
         case refused(String)
     }
 
-    /// Each of these may hold a page of a collection in memory.
+    /// Limits concurrent copies, since each may hold a page of a collection in memory.
     private static let copiesMax = 8
 
     private let source: KVClient
     private let target: KVClient
     private let inFlightMax: Int
     private let keyFormat: KeyFormat
-    /// If so, a later event repairs a torn value.
+    /// While following, a later event repairs a value that changed during its copy.
     private let isFollowing: Bool
     private(set) var keysWritten = 0
     private(set) var keysDeleted = 0
@@ -36,7 +36,7 @@ actor MirrorWriter {
         try await perform(actions.filter { $0.value == .copy }, concurrencyMax: min(inFlightMax, Self.copiesMax))
     }
 
-    /// Deletes those of the target's keys that a query lists and `isGone` selects.
+    /// Deletes the target's keys that match both the query and `isGone`.
     func sweep(_ query: ScanQuery, deletingIf isGone: @Sendable ([UInt8]) -> Bool) async throws {
         var query = query
         query.keysOnly = true

@@ -28,7 +28,7 @@ struct WatchCommand: AsyncParsableCommand {
     var time: TimeSpan?
     @Argument(help: "Watch only keys with this prefix.") var prefix: String?
 
-    /// How far the watch has come.
+    /// The number of changes printed, and the latest position.
     private actor Tally {
         private(set) var changes = 0
         private(set) var position: ChangePosition?
@@ -67,7 +67,7 @@ struct WatchCommand: AsyncParsableCommand {
         @Sendable func isOver() -> Bool { signals.count > 0 || end.map { .now >= $0 } == true }
         try await signals.run(cancellingIf: isOver) {
             for try await update in stream {
-                // The position that follows the last change is still taken, so that resuming repeats nothing.
+                // Still accept the position after the last change, so that resuming repeats nothing.
                 let isFull = await tally.changes == count
                 if isFull, case .change = update { break }
                 try printer.print(update)

@@ -3,7 +3,6 @@ import KVBase
 import KVClient
 import SystemPackage
 
-/// Groups and shards as the nodes' standing shows them.
 struct GroupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "group",
@@ -16,7 +15,7 @@ struct GroupCommand: AsyncParsableCommand {
     )
 }
 
-/// One group, put together from what all nodes say.
+/// One group's state, merged from the status of all nodes.
 private struct GroupView: Encodable {
     struct Replica: Encodable {
         let node: String
@@ -40,7 +39,7 @@ private struct GroupView: Encodable {
             for group in status.groups { byID[group.id, default: []].append((status.node, group)) }
         }
         return byID.ordered { (UInt64($0.key) ?? 0) < (UInt64($1.key) ?? 0) }.map { id, found in
-            // Who is cut off from the leader knows the term and no more.
+            // Within a term, prefer a replica that knows the leader; a partitioned replica may not.
             let newest = found.max {
                 ($0.group.term, $0.group.leader == nil ? 0 : 1) < ($1.group.term, $1.group.leader == nil ? 0 : 1)
             }
@@ -63,7 +62,7 @@ private struct GroupView: Encodable {
         }
     }
 
-    /// The groups, with why some nodes said nothing of them.
+    /// Queries the groups; `missing` explains why some nodes did not respond.
     static func ask(_ session: Session) async throws -> (groups: [GroupView], missing: String?) {
         try session.requireHTTP()
         let answers = await session.client.status()
@@ -165,7 +164,7 @@ private struct GroupAdd: AsyncParsableCommand {
 
     func run() async throws {
         try await order.perform { session in
-            // An earlier version does not answer, and cannot remove groups.
+            // Older nodes have no placement route, and cannot remove groups.
             let isRemovable = (try? await session.client.placement().isEnabled) ?? false
             let warning =
                 (isRemovable ? "" : "the group cannot be removed; ")
@@ -203,13 +202,13 @@ struct ShardCommand: AsyncParsableCommand {
     )
 }
 
-/// A shard and who has it.
+/// A shard with its group and leader.
 private struct ShardView: Encodable {
     let shard: String
     let group: String
     let leader: String?
     let nodes: [String]
-    /// Where it is to go; absent where it stays.
+    /// The destination group; nil if the shard is not moving.
     let movingTo: String?
 
     private init(_ shard: String, in group: String, _ groups: [GroupView], movingTo: String? = nil) {
@@ -221,9 +220,9 @@ private struct ShardView: Encodable {
         self.movingTo = movingTo
     }
 
-    /// The shards as the leader of group 0 has them; where it does not say, as the nodes show them.
+    /// Lists the shards from the shard map if it is available, or else from the nodes' status.
     static func all(_ groups: [GroupView], _ placement: ClusterShards?) -> [ShardView] {
-        // While a shard is taken over, its former group does not show it any more and its new one not yet.
+        // Prefer the shard map, because during a handover neither group reports the shard.
         let shards: [ShardView] =
             if let placement {
                 placement.shards.map { ShardView($0.shard, in: $0.group, groups, movingTo: $0.movingTo) }
@@ -246,7 +245,7 @@ private struct ShardList: AsyncParsableCommand {
     func run() async throws {
         try await global.perform { session in
             let (groups, missing) = try await GroupView.ask(session)
-            // An earlier version does not say; then nothing moves.
+            // Older nodes do not serve the shard map, but they cannot move shards either.
             let shards = ShardView.all(groups, groups.count > 2 ? try? await session.client.shards() : nil)
             switch global.output {
             case .json:
@@ -271,7 +270,7 @@ private struct ShardShow: AsyncParsableCommand {
     func run() async throws {
         try await global.perform { session in
             let (groups, _) = try await GroupView.ask(session)
-            // As above.
+            // Older nodes do not serve the shard map, but they cannot move shards either.
             let placement = groups.count > 2 ? try? await session.client.shards() : nil
             guard let found = ShardView.all(groups, placement).first(where: { $0.shard == shard }) else {
                 throw CtlFailure(.notFound, "not_found", "there is no shard \(shard)")

@@ -4,7 +4,6 @@ import KVBase
 import KVClient
 import SystemPackage
 
-/// Who belongs to the cluster, and changes of that.
 struct MemberCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "member",
@@ -22,7 +21,7 @@ struct MemberCommand: AsyncParsableCommand {
     )
 }
 
-/// Waiting for a change to be carried out.
+/// The options for waiting until a change is complete.
 struct WaitOptions: ParsableArguments {
     @Flag(name: .long, help: "Wait until the change is complete.")
     var wait = false
@@ -38,7 +37,7 @@ struct WaitOptions: ParsableArguments {
     func limit(_ global: GlobalOptions) -> Duration { (waitTimeout ?? global.givenTimeout)?.duration ?? .seconds(600) }
 }
 
-/// What the commands that change members share.
+/// Shared code of the commands that change members.
 enum MemberChanges {
     /// The work that a change of members leaves to the placement driver.
     enum Consequence {
@@ -46,7 +45,9 @@ enum MemberChanges {
         case emptying
     }
 
-    /// Gives the change, then says that it is written down or waits until `isDone` and shows how far it is.
+    /// Submits a change.
+    ///
+    /// With `--wait`, shows its progress until `isDone` holds.
     static func carryOut(
         _ global: GlobalOptions,
         _ options: WaitOptions,
@@ -59,7 +60,7 @@ enum MemberChanges {
     ) async throws {
         try await global.perform(changing: .administration) { session in
             var id = ""
-            // A number is an id, also of one that is gone.
+            // A number is used as the id directly, even if that member no longer exists.
             if let name { id = UInt64(name) != nil ? name : try await session.client.memberID(like: name) }
             let member = id
             let isDone = { @Sendable (members: ClusterMembers) async in await isDone(members, member, session.client) }
@@ -83,7 +84,7 @@ enum MemberChanges {
                     )
                     isChanged = isChanged || hasWaited
                 }
-                // The same again, where the change was still under way, has seen it done.
+                // Even a repeated command counts as a change if it had to wait for completion.
                 let hasWaited = try await wait(
                     session.client,
                     options.limit(global),
@@ -131,13 +132,13 @@ enum MemberChanges {
             + "; 'kvctl placement status --wait' follows the progress\n"
     }
 
-    /// Refuses a name that is none.
+    /// Rejects blank node names.
     static func check(_ names: String...) throws {
         guard names.contains(where: { $0.allSatisfy(\.isWhitespace) }) else { return }
         throw ValidationError("name a node: an id is a number from 1; see 'kvctl member list'")
     }
 
-    /// Returns whether it was not done when this began.
+    /// Waits for a change; returns false if it was already complete.
     private static func wait(
         _ client: KVClient,
         _ limit: Duration,
@@ -152,13 +153,13 @@ enum MemberChanges {
         var last = "no node answers"
         var hasWaited = false
         while ContinuousClock.now < deadline {
-            // A node that does not answer is asked again: the change goes on without us.
+            // The change continues without kvctl, so a failed poll is simply repeated.
             if let members = try? await client.members() {
                 if await isDone(members) { return hasWaited }
                 hasWaited = true
                 let progress = MemberProgress(members, await snapshots(for: members, client))
                 last = progress.line
-                // What moves all the time is told now and then, anything new at once.
+                // Print a new state immediately, but changing numbers only every two seconds.
                 let now = ContinuousClock.now
                 // A new host needs a moment to connect. Advice on starting it would mislead until then.
                 let isEarly = now < begun + .seconds(3) && members.members.contains { !$0.isSteady && !$0.isReachable }
@@ -176,7 +177,7 @@ enum MemberChanges {
         )
     }
 
-    /// The snapshots that nodes send to those that catch up.
+    /// The snapshot transfers to members that are catching up.
     private static func snapshots(for members: ClusterMembers, _ client: KVClient) async -> [NodeStatus.Snapshot] {
         guard MemberProgress.needsSnapshots(members) else { return [] }
         return await client.status(within: .seconds(1)).compactMap { try? $0.result.get() }.flatMap(\.snapshots)
@@ -256,7 +257,7 @@ struct MemberAddCommand: AsyncParsableCommand {
             else {
                 return false
             }
-            // A voter has caught up, or it would not be one.
+            // A node becomes a voter only after it has caught up.
             return learner ? await client.hasCaughtUp(member) : true
         }
     }
@@ -398,7 +399,7 @@ struct MemberStopCommand: AsyncParsableCommand {
     @Argument(help: "Select the member by its id, or by a prefix of its address or incarnation.") var node: String
     @Flag(name: .long, help: "Stop the node even if the remaining nodes are not a majority.") var force = false
 
-    /// How long a node may take to hand over, finish its requests and end.
+    /// How long a node may take to transfer its leaderships, finish its requests and exit.
     private static let endsWithin = Duration.seconds(15)
 
     func validate() throws { try MemberChanges.check(node) }
@@ -408,7 +409,7 @@ struct MemberStopCommand: AsyncParsableCommand {
             let node = try await session.client.memberID(like: node)
             let isAlone = try await session.client.members().members.count == 1
             try await session.client.stopNode(node, force: force)
-            // Who stops the next one must find this one gone, or both together may be one too many.
+            // Wait until the node is down, so that the majority check of the next stop does not count it.
             var hasEnded = isAlone
             let deadline = ContinuousClock.now + Self.endsWithin
             while !hasEnded, ContinuousClock.now < deadline {

@@ -1,19 +1,18 @@
 import KVClient
 
-/// How far a change of members is, in a line.
+/// A one-line description of a membership change's progress.
 struct MemberProgress: Equatable {
-    /// For people.
     let line: String
 
-    /// What the line says but for its numbers, which change all the time.
+    /// The line without its digits, which stays the same while only counters change.
     var kind: String { line.filter { !$0.isNumber } }
 
-    /// Whether snapshots are worth asking for: somebody is to catch up.
+    /// Whether a member may be catching up, so that snapshot transfers are worth querying.
     static func needsSnapshots(_ members: ClusterMembers) -> Bool {
         members.members.contains { member in member.isReachable && (!member.isSteady || member.role == "learner") }
     }
 
-    /// What is under way, with the snapshots that members get from others.
+    /// Describes the pending changes and their snapshot transfers.
     init(_ members: ClusterMembers, _ snapshots: [NodeStatus.Snapshot]) {
         let open = members.members.filter { !$0.isSteady }.map { Self.describe($0, snapshots) }
         let learners = members.members.filter { $0.isSteady && $0.role == "learner" }.map { member in
@@ -44,7 +43,7 @@ struct MemberProgress: Equatable {
                 let progress = describe(snapshot) ?? lag
                 return "group \(replica.group) \(replica.role)" + (progress.map { ", \($0)" } ?? "")
             }
-            // One that votes and is not done waits for the one whose place it takes.
+            // A voter that is not yet steady is waiting for the node that it replaces.
             return parts.isEmpty
                 ? "node \(member.id) is a voter; the node that it replaces is about to leave"
                 : "node \(member.id) is catching up (\(parts.joined(separator: "; ")))"

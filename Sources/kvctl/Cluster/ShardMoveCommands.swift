@@ -1,9 +1,9 @@
 import ArgumentParser
 import KVClient
 
-// Shards that go from group to group. A change is written down and carried out by the cluster: the command may be interrupted.
+// Commands that move shards between groups. The cluster finishes a recorded move even if kvctl is interrupted.
 
-/// What the commands that move shards share.
+/// Shared code of the commands that move shards.
 private enum ShardMoves {
     static func carryOut(
         _ global: GlobalOptions,
@@ -35,10 +35,10 @@ private enum ShardMoves {
         }
     }
 
-    /// Waits until the shards are served where they are to go, or one of them stays.
+    /// Waits until all shards have arrived, or a move is aborted.
     ///
-    /// `before` is how they stood before the change. An attempt has the epoch after that, and one that was given up leaves the shard under a
-    /// higher one: a node that says less has not heard of the change yet.
+    /// `before` has the epochs from before the change. A move uses the next epoch, and an abort leaves a still higher
+    /// one. A lower epoch means that the responding node has not seen the change yet.
     private static func wait(
         _ client: KVClient,
         _ moves: [ShardMove],
@@ -49,7 +49,7 @@ private enum ShardMoves {
         let attempts = Dictionary(before.map { ($0.shard, $0.epoch + 1) }) { one, _ in one }
         var left = moves.map(\.shard)
         while ContinuousClock.now < deadline {
-            // A node that does not answer is asked again: the moves go on without us.
+            // The moves continue without kvctl, so a failed poll is simply repeated.
             if let known = try? await client.shards() {
                 let open = moves.filter { move in
                     known.shards.first { $0.shard == move.shard }.map { $0.group != move.to || $0.movingTo != nil }

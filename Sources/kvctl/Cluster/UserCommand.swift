@@ -16,7 +16,7 @@ struct UserCommand: AsyncParsableCommand {
     )
 }
 
-/// Does one change and says nothing but its outcome.
+/// Runs one change and prints only its outcome.
 private func change(_ global: GlobalOptions, _ body: (KVClient) async throws -> Void) async throws {
     try await global.perform(changing: .administration) { session in
         try session.requireHTTP()

@@ -1,9 +1,9 @@
 import KVBase
 import KVClient
 
-/// Warns about the zones that a cluster cannot lose once a removal or a replacement is complete.
+/// Warns about zones whose loss the cluster would not survive after a removal or replacement.
 enum ZoneWarnings {
-    /// Empty if the cluster gives no forecast; the removal does not depend on it.
+    /// The warnings for a removal; empty if no forecast is available.
     static func ask(_ client: KVClient) async -> [String] {
         guard let plan = try? await client.placementPlan() else { return [] }
         guard hasSeveralZones(plan.result), let known = try? await client.members() else { return [] }
@@ -11,7 +11,7 @@ enum ZoneWarnings {
         return texts(plan.result, learners: Set(learners))
     }
 
-    /// The same for the replacement of a node that was in `zone`.
+    /// The warnings for replacing a node that was in `zone`.
     static func ask(_ client: KVClient, replacing zone: String, by new: String) async -> [String] {
         guard let plan = try? await client.placementPlan(), let known = try? await client.members() else { return [] }
         let learners: [String] = known.members.filter { $0.role == "learner" }.map(\.id)

@@ -30,7 +30,7 @@ struct BatchCommand: AsyncParsableCommand {
             let text = try readText(file)
             if let mistake = jsonMistake(in: text) { throw CtlFailure(.usage, "bad_request", "\(file): \(mistake)") }
             let body = Array(text.utf8)
-            // A key of our own, so that another node may be asked where one did not take it.
+            // Generate an idempotency key by default, so that the batch can be retried on another node.
             let answer = try await session.client.batch(body, idempotencyKey: idempotencyKey ?? UUID().uuidString)
             switch global.output {
             case .json: try writeJSON(JSONDecoder().decode(DataNode.self, from: Data(answer)))

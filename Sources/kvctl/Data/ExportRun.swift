@@ -27,7 +27,7 @@ struct ExportRun {
         }
     }
 
-    /// How many collections have their first page read together.
+    /// How many collections are prefetched concurrently.
     private static let readsAheadMax = 16
     /// Lines are written once they have this many bytes.
     private static let bufferBytesMax = 1 << 20

@@ -54,7 +54,7 @@ extension ImportCommand {
     /// The session's configuration, changed so that requests are retried until `--give-up-after`.
     func patientConfiguration(_ session: Session) -> KVClient.Configuration {
         var configuration = session.client.configuration
-        // Adding a part to a list twice would be wrong, and so would a late write from a node that was frozen.
+        // Sessions keep a retry from appending to a list twice, and a frozen node from applying a write late.
         configuration.repeatsWrites = true
         configuration.findsLeaders = true
         configuration.attemptTimeout = global.timeout.duration

@@ -218,9 +218,9 @@ final class FileSource: ByteSource {
     private static let pieceBytes = 256 * 1024
 
     private let file: FileDescriptor
-    /// What was read to see how the file begins, and not handed out yet.
+    /// Bytes that were peeked at, and that `read` has not yet returned.
     private let ahead = Mutex<[[UInt8]]>([])
-    /// How many bytes it has, where that is known.
+    /// The size in bytes, if known.
     let size: UInt64?
     /// Nil for standard input.
     let path: String?
@@ -237,7 +237,7 @@ final class FileSource: ByteSource {
         } catch {
             throw CtlFailure(.error, "cannot_read", "cannot read \(path): \(error)")
         }
-        // A pipe has no end to look for.
+        // Seeking fails on a pipe, whose size stays unknown.
         size = (try? file.seek(offset: 0, from: .end)).map { UInt64($0) }
         if size != nil { _ = try file.seek(offset: 0, from: .start) }
     }
@@ -259,9 +259,9 @@ final class FileSource: ByteSource {
         return ahead.withLock { !$0.isEmpty } || poll(&request, 1, 100) > 0
     }
 
-    /// How the file begins, as far as telling JSON from columns needs it.
+    /// Peeks at enough bytes to tell JSON from CSV or TSV.
     func head() throws -> [UInt8] {
-        // A pipe may bring it byte by byte, and pause behind its first record.
+        // Read no more than necessary, because a pipe may pause after its first record.
         try peek { head in
             guard head.count < 4096, head.count(where: { $0 > 0x20 }) < 6 else { return false }
             return head.first { $0 > 0x20 }.map { $0 >= 0x80 || Array("{[".utf8).contains($0) } ?? true
@@ -276,7 +276,7 @@ final class FileSource: ByteSource {
             do { piece = try file.read(atMost: Self.pieceBytes) } catch {
                 throw CtlFailure(.error, "cannot_read", "cannot read the input: \(error)")
             }
-            // The end stays the end for whoever reads on.
+            // The end of the file need not be buffered, because the next read reports it again.
             guard !piece.isEmpty else { break }
             ahead.withLock { $0.append(piece) }
             head += piece

@@ -3,9 +3,9 @@ import KVClient
 /// Reads a value page by page, and starts over if its pages do not fit together.
 struct ValuePages {
     enum Step {
-        /// If `isFirst`, the pages before this one are void.
+        /// If `isFirst` is set, discard all earlier pages.
         case page(ValuePage, isFirst: Bool)
-        /// The key is absent now, so the pages before are void.
+        /// The key no longer exists; discard all earlier pages.
         case gone
     }
 

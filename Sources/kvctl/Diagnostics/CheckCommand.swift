@@ -13,7 +13,7 @@ struct CheckCommand: AsyncParsableCommand {
     )
 }
 
-/// Times, sorted, and what is asked of them.
+/// Summary statistics of measured latencies.
 struct Latencies: Encodable {
     let count: Int
     let meanMs: Double
@@ -52,14 +52,14 @@ struct CheckFinding: Encodable {
 }
 
 private struct CheckPerf: AsyncParsableCommand {
-    /// How much is asked of the cluster.
+    /// The intensity of the test load.
     enum Load: String, ExpressibleByArgument, CaseIterable {
         case s
         case m
         case l
         case xl
 
-        /// Writes a second that the cluster has to take.
+        /// The required number of writes per second.
         var rate: Int {
             switch self {
             case .s: 150
@@ -101,7 +101,7 @@ private struct CheckPerf: AsyncParsableCommand {
         let failures: [String: Int]
     }
 
-    /// What one client saw.
+    /// One client's latencies and errors.
     private struct Part: Sendable {
         var times: [Duration] = []
         var failures: [String: Int] = [:]
@@ -117,7 +117,7 @@ private struct CheckPerf: AsyncParsableCommand {
     func run() async throws {
         try await global.perform(changing: .keys) { session in
             let client = session.client
-            // Asked before the load, so that a cluster that is not there is said to be so.
+            // Probe first, so that an unreachable cluster is reported as such and not as slow.
             _ = try await client.get(prefix)
             let start = ContinuousClock.now
             let parts = await parts(client, from: start)
@@ -163,7 +163,9 @@ private struct CheckPerf: AsyncParsableCommand {
         }
     }
 
-    /// Each client has its share of the rate, and sends when it is time or as soon as the answer before has come.
+    /// Runs the clients.
+    ///
+    /// Each sends its share of the rate on schedule, with one request in flight.
     private func parts(_ client: KVClient, from start: ContinuousClock.Instant) async -> [Part] {
         let (clients, length) = (load.clients, duration.duration)
         let interval = Duration.seconds(1) * clients / load.rate
@@ -172,7 +174,7 @@ private struct CheckPerf: AsyncParsableCommand {
             for number in 0..<clients {
                 group.addTask { [prefix] in
                     var part = Part()
-                    // Spread over the interval, so that they do not all come at once.
+                    // Stagger the clients over the interval to avoid bursts.
                     var next = start + interval * number / clients
                     while next < start + length, !Task.isCancelled {
                         if next > .now { try? await Task.sleep(until: next, tolerance: .zero, clock: .continuous) }
@@ -184,7 +186,7 @@ private struct CheckPerf: AsyncParsableCommand {
                             part.failures["\(error)", default: 0] += 1
                         }
                         next += interval
-                        // A cluster that is too slow is not sent what it should have had earlier, all at once.
+                        // If the cluster falls behind, skip the missed requests instead of sending a burst.
                         if .now - next > .seconds(1) { next = .now }
                     }
                     return part
@@ -199,7 +201,7 @@ private struct CheckPerf: AsyncParsableCommand {
             for number in 0..<load.clients {
                 group.addTask { [prefix] in
                     for index in 0..<16 {
-                        // What stays behind is overwritten by the next check.
+                        // Ignore failures; the next check overwrites leftover keys.
                         _ = try? await client.delete(Array("\(prefix)\(number)/\(index)".utf8))
                     }
                 }
@@ -293,7 +295,7 @@ private struct CheckDisk: AsyncParsableCommand {
         }
     }
 
-    /// Writes and syncs blocks into a file that has its size already, as a node's log does.
+    /// Writes and syncs blocks in a preallocated file, as a node's log does.
     private static func syncs(in folder: String) throws -> [Duration] {
         let path = "\(folder)/.kvctl-check-\(getpid())"
         let descriptor = open(path, O_RDWR | O_CREAT | O_EXCL, 0o600)
@@ -323,7 +325,7 @@ private struct CheckDisk: AsyncParsableCommand {
     }
 }
 
-/// What a node's metrics say of its disks.
+/// The disk figures from a node's metrics.
 struct DiskMetrics {
     private let samples: [(series: Substring, value: Double)]
 
@@ -358,7 +360,7 @@ struct DiskMetrics {
         return found
     }
 
-    /// Two figures as numbers of bytes; nil where one is none.
+    /// Converts two samples to byte counts; nil if either is out of range.
     private static func whole(_ first: Double, _ second: Double) -> (UInt64, UInt64)? {
         guard let first = UInt64(exactly: first.rounded()), let second = UInt64(exactly: second.rounded()) else {
             return nil
@@ -366,7 +368,7 @@ struct DiskMetrics {
         return (first, second)
     }
 
-    /// The bound of the bucket in which this share of a histogram's values is; nil where there are none.
+    /// The upper bound of the histogram bucket that contains this quantile; nil if the histogram is empty.
     private func quantile(_ name: String, _ share: Double) -> Double? {
         var buckets: [Double: Double] = [:]
         for (series, value) in samples where series.hasPrefix("\(name)_bucket{") {

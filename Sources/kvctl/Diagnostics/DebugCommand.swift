@@ -57,7 +57,7 @@ private struct DebugBundle: AsyncParsableCommand {
                 tar.add("kvctl-debug/\(name)", bytes)
                 entries.append(name)
             }
-            // All at once: a node that hangs costs one deadline, not one for each page.
+            // Fetch the pages in parallel, so that a hung node costs only one timeout.
             let answers = await withTaskGroup { group in
                 for (index, page) in Self.pages.enumerated() {
                     group.addTask { (index, await session.client.pages(page.path)) }
@@ -126,7 +126,7 @@ private struct DebugBundle: AsyncParsableCommand {
         )
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        // What was decoded can be encoded.
+        // Encoding cannot fail, because the values were decoded from JSON.
         return (try? encoder.encode(DataNode.object(root))).map { Array($0) } ?? []
     }
 }
@@ -135,7 +135,7 @@ private struct DebugBundle: AsyncParsableCommand {
 struct TarWriter {
     private var bytes: [UInt8] = []
 
-    /// - Precondition: the name is ASCII and at most 255 bytes with a slash where it is longer than 100.
+    /// - Precondition: the name is ASCII, has at most 255 bytes, and contains a slash if it exceeds 100.
     mutating func add(_ name: String, _ content: [UInt8]) {
         var header = [UInt8](repeating: 0, count: 512)
         func put(_ text: String, at offset: Int, _ count: Int) {

@@ -1,9 +1,9 @@
 import ArgumentParser
 import KVClient
 
-// What an operator asks all nodes at once: alarms, the log's level, what was slow.
+// Commands that query all nodes in parallel: alarms, the log level and slow requests.
 
-/// One node's part of an answer that all gave.
+/// One node's result in the JSON output.
 private struct PerNode<Value: Encodable>: Encodable {
     let endpoint: String
     let error: String?
@@ -18,7 +18,9 @@ private struct PerNode<Value: Encodable>: Encodable {
     }
 }
 
-/// Why all nodes failed, where it is for the same reason: that is the answer to the question, not a part of one.
+/// The error that all nodes failed with, if it is the same.
+///
+/// It then counts as a full failure, not a partial one.
 func commonFailure<Value>(_ answers: [NodeAnswer<Value>]) -> ClientError? {
     let failures = answers.compactMap { answer -> ClientError? in
         if case .failure(let error) = answer.result { error } else { nil }
@@ -35,7 +37,7 @@ func commonFailure<Value>(_ answers: [NodeAnswer<Value>]) -> ClientError? {
     return isSame ? first : nil
 }
 
-/// Shows what each node said, and ends with `partial` where one did not answer.
+/// Prints each node's response; the exit code is `partial` if a node did not respond.
 func showAnswers<Value: Encodable & Sendable>(
     _ answers: [NodeAnswer<Value>],
     _ format: OutputFormat,

@@ -54,7 +54,7 @@ struct StatusCommand: AsyncParsableCommand {
         try await global.perform { session in
             try session.requireHTTP()
             let answers = await session.client.status()
-            // Who may not ask has learned nothing of the nodes.
+            // An authorization failure says nothing about the cluster's health.
             if let failure = commonFailure(answers), case .httpStatus(401...403, _) = failure { throw failure }
             let verdict = ClusterVerdict(answers)
             switch global.output {
@@ -155,7 +155,7 @@ struct StatusCommand: AsyncParsableCommand {
             return [Row(endpoint: answer.endpoint.description, node: status.node, state: state)]
         }
         return status.groups.map { group in
-            // How far behind a node is, its leader knows.
+            // Only the leader knows a replica's lag.
             let leader = all.lazy.filter { !$0.isRemoved }.flatMap(\.groups).first {
                 $0.id == group.id && $0.role == "leader" && $0.term == group.term
             }

@@ -127,7 +127,7 @@ private struct ContextSet: ParsableCommand {
         }
     }
 
-    /// The file is found from any folder.
+    /// Makes a path absolute, so that the context works from any directory.
     private static func absolute(_ path: String) -> String { URL(fileURLWithPath: path).standardizedFileURL.path }
 }
 

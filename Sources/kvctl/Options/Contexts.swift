@@ -4,10 +4,10 @@ import Glibc
 import KVBase
 import SystemPackage
 
-/// Clusters by name, as the configuration file of kvctl has them.
+/// The named clusters in kvctl's configuration file.
 ///
-/// It holds no secret: a password or token is named by the file or variable that has it. The file is read only where nobody else may
-/// read or write it, since who changes an address in it is sent the password.
+/// The file holds no secrets, only the names of files or variables that do. It must still be private, because anyone
+/// who can change an address in it would receive the password.
 struct Contexts: Codable, Equatable {
     /// How one cluster is reached.
     struct Context: Codable, Equatable {
@@ -15,19 +15,18 @@ struct Contexts: Codable, Equatable {
         var endpoints: String?
         /// HTTP addresses, as `--http-endpoints` takes them.
         var httpEndpoints: String?
-        /// The file of the authorities that are believed.
+        /// The file of trusted CA certificates.
         var ca: String?
-        /// Whether TLS is spoken without `ca`.
+        /// Whether to use TLS even without `ca`.
         var tls: Bool?
-        /// Who the user is.
         var user: String?
-        /// The file whose first line is the password, or a token where there is no user.
+        /// The file whose first line is the password, or a token if there is no user.
         var passwordFile: String?
-        /// The variable of the environment that has it.
+        /// The environment variable that holds the password or token.
         var passwordVariable: String?
     }
 
-    /// The context that is used where none is named.
+    /// The context that is used if none is named.
     var current: String?
     var contexts: [String: Context] = [:]
 
@@ -40,7 +39,7 @@ struct Contexts: Codable, Equatable {
         return "\(folder)/kvctl/config.json"
     }
 
-    /// The contexts of the file; none where it does not exist.
+    /// The contexts of the file; none if it does not exist.
     static func read(_ path: String = path) throws -> Contexts {
         guard FileManager.default.fileExists(atPath: path) else { return Contexts() }
         try requirePrivate(path)
@@ -57,7 +56,7 @@ struct Contexts: Codable, Equatable {
         }
     }
 
-    /// Replaces the file, which nobody else may read.
+    /// Replaces the file, making it readable only by its owner.
     func write(_ path: String = path) throws {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
@@ -68,7 +67,7 @@ struct Contexts: Codable, Equatable {
             withIntermediateDirectories: true,
             attributes: [.posixPermissions: 0o700]
         )
-        // Written beside it and renamed: whoever reads meanwhile sees the one or the other.
+        // Write a temporary file and rename it, so that readers never see a partial file.
         let fresh = "\(path).\(getpid())"
         let descriptor = open(fresh, O_WRONLY | O_CREAT | O_EXCL, 0o600)
         guard descriptor >= 0 else { throw CtlFailure(.error, "file", "\(fresh): \(String(cString: strerror(errno)))") }
@@ -82,7 +81,7 @@ struct Contexts: Codable, Equatable {
         }
     }
 
-    /// A misspelt member would be a setting that silently does nothing.
+    /// Rejects unknown fields, so that a misspelt setting is not silently ignored.
     private static func checkNames(_ data: Data) throws {
         guard case .object(let root) = try JSONDecoder().decode(DataNode.self, from: data) else {
             throw ValidationError("expected an object with current and contexts")
@@ -105,9 +104,9 @@ struct Contexts: Codable, Equatable {
         against known: Set<String>,
         in location: String
     ) throws {
-        guard let stranger = names.ordered().first(where: { !known.contains($0) }) else { return }
+        guard let unknown = names.ordered().first(where: { !known.contains($0) }) else { return }
         throw ValidationError(
-            "\(location) has the unknown field '\(stranger)'; expected one of \(known.ordered().joined(separator: ", "))"
+            "\(location) has the unknown field '\(unknown)'; expected one of \(known.ordered().joined(separator: ", "))"
         )
     }
 
@@ -121,9 +120,10 @@ struct Contexts: Codable, Equatable {
         }
     }
 
-    /// The context that a command uses, and its name; nil where none.
+    /// The context that a command uses, if any.
     ///
-    /// One that was not named by a flag is left aside where addresses were given otherwise: its password is for its own nodes alone.
+    /// If addresses are given, only an explicitly named context applies. This keeps the default context's password from
+    /// reaching other nodes.
     static func chosen(_ named: String?, addressesAreGiven: Bool) throws -> (name: String, context: Context)? {
         if named == nil, addressesAreGiven { return nil }
         let all = try read()

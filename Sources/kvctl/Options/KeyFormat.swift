@@ -9,7 +9,7 @@ enum KeyFormat: String, ExpressibleByArgument, CaseIterable {
     case hex
     case base64
 
-    /// The bytes that a typed key stands for.
+    /// Decodes a key from the command line.
     func parse(_ text: String) throws -> [UInt8] {
         switch self {
         case .utf8: return Array(text.utf8)
@@ -30,7 +30,7 @@ enum KeyFormat: String, ExpressibleByArgument, CaseIterable {
         }
     }
 
-    /// A key as this format shows it; in `utf8`, what is not printable is escaped.
+    /// Formats a key for display; `utf8` escapes unprintable bytes.
     func show(_ key: [UInt8]) -> String {
         switch self {
         case .utf8: shownText(key)
@@ -47,7 +47,7 @@ enum KeyFormat: String, ExpressibleByArgument, CaseIterable {
     }
 }
 
-/// Text that is UTF-8 without control characters as it is, anything else with `\xNN`.
+/// Returns printable UTF-8 unchanged, and escapes anything else with `\xNN`.
 func shownText(_ bytes: [UInt8]) -> String {
     if let text = String(validating: bytes, as: UTF8.self),
         !text.unicodeScalars.contains(where: { $0.properties.generalCategory == .control || $0 == "\\" })
@@ -57,7 +57,7 @@ func shownText(_ bytes: [UInt8]) -> String {
     return escapedText(bytes)
 }
 
-/// Bytes in JSON: base64 always, and the text where it is one.
+/// Bytes in JSON: always as base64, and also as text if they are valid UTF-8.
 struct JSONBytes: Encodable {
     let base64: String
     let utf8: String?

@@ -1,9 +1,8 @@
 import ArgumentParser
 
-/// The words with the options that stand before the command put behind it, where the parser looks for them: `-o json member list`
-/// becomes `member list -o json`.
+/// Moves leading global options after the command, where the parser expects them.
 ///
-/// Words that begin with anything but an option that every command takes stay as they are.
+/// `-o json member list` becomes `member list -o json`. Arguments that start with anything else are unchanged.
 func commandFirst(_ words: [String]) -> [String] {
     var rest = words[...]
     var options: [String] = []
@@ -26,7 +25,7 @@ func commandFirst(_ words: [String]) -> [String] {
     return command.isEmpty ? words : command + options + rest
 }
 
-/// Why the first word is no command; nil where it is one, or an option.
+/// The error message if the first word is neither a command nor an option.
 func unknownCommand(_ words: [String]) -> String? {
     let known = KVCtl.configuration.subcommands.map { $0.configuration.commandName ?? "" } + ["help"]
     guard let word = words.first, !word.hasPrefix("-"), !known.contains(word) else { return nil }
@@ -34,7 +33,7 @@ func unknownCommand(_ words: [String]) -> String? {
     return "unknown command '\(word)'; \(hint)'kvctl --help' lists the commands"
 }
 
-/// What users of other stores type.
+/// Maps the command names of other stores to ours, for suggestions.
 private let otherNames = [
     "set": "put", "del": "delete", "rm": "delete", "remove": "delete", "increment": "incr", "ls": "scan",
     "list": "scan", "keys": "scan",
@@ -42,12 +41,12 @@ private let otherNames = [
     "acl": "user",
 ]
 
-/// What `GlobalOptions` takes with a value; a test holds it against the parser.
+/// The options of `GlobalOptions` that take a value; a test compares this list with the parser.
 private let commonOptions: Set<String> = [
     "--context", "--endpoints", "--http-endpoints", "-o", "--output", "--timeout", "--key-format", "--user",
     "--password-file",
     "--ca",
 ]
 
-/// What it takes without one.
+/// The options of `GlobalOptions` that take no value.
 private let commonFlags: Set<String> = ["--tls"]

@@ -1,4 +1,4 @@
-/// Blots out what a log should not have had: tokens of ours, passwords in addresses, and whatever stands behind the names of secrets.
+/// Redacts secrets from logs: kv tokens, passwords in URLs, and values that follow names such as `password`.
 enum Secrets {
     static func blotted(_ text: String) -> String {
         text.split(separator: "\n", omittingEmptySubsequences: false).map { blottedLine(String($0)) }.joined(

@@ -4,7 +4,7 @@ import Glibc
 import KVClient
 import SystemPackage
 
-/// Who is asking, and whom it believes.
+/// The options for login and TLS.
 struct SecurityOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Log in as this user. Default: $KVCTL_USER.", valueName: "name"))
     var user: String?
@@ -28,18 +28,18 @@ struct SecurityOptions: ParsableArguments {
     )
     var ca: String?
 
-    /// Whether any of this is given.
+    /// Whether any of these options is set.
     var isGiven: Bool { user != nil || passwordFile != nil || tls || ca != nil }
 
-    /// Who the client is: by flags, else by the environment, else by the context.
+    /// Takes the credentials from flags, the environment or the context, in that order.
     ///
-    /// A secret is used for nobody but whom its source names.
+    /// A secret is used only for the user that its source names.
     func credentials(_ context: Contexts.Context?, _ environment: [String: String]) throws -> Credentials? {
         let name = user ?? environment["KVCTL_USER"]
         if let passwordFile {
             let line = try firstLine(of: passwordFile)
             if let name = name ?? context?.user { return .password(user: name, password: line) }
-            // As the file of a first administrator has it.
+            // Accept `user:password`, the format of the first administrator's file.
             guard let colon = line.firstIndex(of: ":") else { return Self.token(line) }
             return .password(user: String(line[..<colon]), password: String(line[line.index(after: colon)...]))
         }
@@ -61,7 +61,7 @@ struct SecurityOptions: ParsableArguments {
     /// A token contains no whitespace, so any that was copied with it is dropped.
     private static func token(_ text: String) -> Credentials { .token(text.filter { !$0.isWhitespace }) }
 
-    /// What the file or variable has that a context names.
+    /// Reads the secret from the file or variable that a context names.
     private static func secret(_ context: Contexts.Context) throws -> String? {
         if let file = context.passwordFile {
             try Contexts.requirePrivate(file)
@@ -74,17 +74,17 @@ struct SecurityOptions: ParsableArguments {
         return value
     }
 
-    /// Whom the client believes; nil where it speaks in the clear.
+    /// The TLS settings; nil for plaintext.
     func clientTLS(_ context: Contexts.Context?, _ environment: [String: String]) throws -> ClientTLS? {
         if let file = ca ?? environment["KVCTL_CA"] ?? context?.ca { return try ClientTLS(authorityFile: file) }
         return tls || environment["KVCTL_TLS"] == "1" || context?.tls == true ? try ClientTLS() : nil
     }
 }
 
-/// The first line of a file, without its end.
+/// The first line of a file, without the line ending.
 func firstLine(of path: String) throws -> String {
     let line = secretLine(try givenText(path), source: path)
-    // An empty secret would only be refused as a wrong one.
+    // The server would report an empty secret as a wrong one, which hides the cause.
     guard !line.isEmpty else {
         throw ValidationError("the first line of \(path) is empty; put the password or token on that line")
     }
@@ -105,10 +105,10 @@ func secretLine(_ text: String, source: String) -> String {
     return String(line)
 }
 
-/// A new password: from a file, or typed without being shown, or the first line of what is piped in; never an empty one.
+/// Reads a non-empty password from a file, a hidden prompt, or the first line of a pipe.
 func newPassword(_ file: String?) throws -> String {
     let password = try givenPassword(file)
-    // A script whose variable is not set would think that it had given one.
+    // An empty password usually comes from an unset variable in a script.
     guard !password.isEmpty else { throw ValidationError("the new password is empty") }
     return password
 }

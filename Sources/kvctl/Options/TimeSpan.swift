@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// A length of time with its unit, as it is typed.
+/// A duration argument with a unit, such as `5s`.
 struct TimeSpan: ExpressibleByArgument, CustomStringConvertible {
     let duration: Duration
 

@@ -2,7 +2,9 @@ import Glibc
 
 /// Asks a person before something that cannot be undone.
 enum Confirmation {
-    /// Whether the person at the terminal says yes; also true where there is none, so that scripts go on.
+    /// Asks for confirmation on the terminal.
+    ///
+    /// Without a terminal it returns true, so that scripts continue.
     static func isGiven(_ question: String) -> Bool {
         guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1 else { return true }
         write("\(question)\nType yes to continue: ", to: .standardError)
@@ -14,7 +16,7 @@ enum Confirmation {
         guard isGiven(question) else { throw CtlFailure(.error, "not_confirmed", "nothing was changed") }
     }
 
-    /// What counts as yes; an end of the input does not.
+    /// Accepts `yes` and `y`; the end of the input means no.
     static func isYes(_ answer: String?) -> Bool {
         let word = (answer ?? "").split(whereSeparator: \.isWhitespace).joined(separator: " ").lowercased()
         return ["yes", "y"].contains(word)

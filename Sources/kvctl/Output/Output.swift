@@ -13,7 +13,7 @@ enum OutputFormat {
     case json
 }
 
-/// What `--output` takes.
+/// The values of `--output`.
 enum OutputChoice: String, ExpressibleByArgument, CaseIterable {
     case table
     case json
@@ -21,11 +21,11 @@ enum OutputChoice: String, ExpressibleByArgument, CaseIterable {
 
     var format: OutputFormat { self == .table ? .table : .json }
 
-    /// How data is written while a command runs.
+    /// The output format of the running command.
     @TaskLocal static var current = OutputChoice.json
 }
 
-/// The one JSON shape of every answer.
+/// The JSON object that wraps every command's result.
 struct Envelope<Payload: Encodable>: Encodable {
     struct Failure: Encodable {
         let code: String
@@ -42,7 +42,7 @@ struct Envelope<Payload: Encodable>: Encodable {
         case error
     }
 
-    /// All three members, whether they have a value or not.
+    /// Encodes all three fields, with `null` for missing values.
     func encode(to encoder: any Encoder) throws {
         var container = encoder.container(keyedBy: CodingKeys.self)
         try container.encode(ok, forKey: .ok)
@@ -82,10 +82,10 @@ struct CtlFailure: Error {
         }
     }
 
-    /// What whoever has no node to talk to may do.
+    /// The advice for connection errors.
     static let connectRemedy = "start a node there, or pass other addresses with --endpoints and --http-endpoints"
 
-    /// What whoever did not say who it is may do.
+    /// The advice for missing credentials.
     private static let credentialsRemedy = "log in with --user and --password-file, or use a context"
 
     private init(client error: ClientError) {
@@ -111,7 +111,7 @@ struct CtlFailure: Error {
     }
 }
 
-/// Escapes the characters that a terminal would obey, except for line feeds and tabs.
+/// Escapes terminal control characters, except for line feeds and tabs.
 func harmlessText(_ text: String) -> String {
     func isObeyed(_ scalar: Unicode.Scalar) -> Bool {
         (scalar.value < 0x20 && scalar != "\n" && scalar != "\t") || (0x7f..<0xa0).contains(scalar.value)
@@ -125,7 +125,7 @@ func write(_ text: String, to file: FileDescriptor = .standardOutput) {
     write(Array(harmlessText(text).utf8), to: file)
 }
 
-/// Writes bytes as they are; ends the process quietly where nobody reads them any more.
+/// Writes raw bytes; exits silently if that fails, for example on a closed pipe.
 func write(_ bytes: [UInt8], to file: FileDescriptor = .standardOutput) {
     do {
         try file.writeAll(bytes)
@@ -134,7 +134,7 @@ func write(_ bytes: [UInt8], to file: FileDescriptor = .standardOutput) {
     }
 }
 
-/// Writes the envelope, in the notation that was asked for.
+/// Writes the envelope as JSON or YAML, depending on `--output`.
 func writeJSON<Payload: Encodable>(_ payload: Payload, ok: Bool = true, error: Envelope<Payload>.Failure? = nil) throws
 {
     let encoder = JSONEncoder()
@@ -144,7 +144,7 @@ func writeJSON<Payload: Encodable>(_ payload: Payload, ok: Bool = true, error: E
     write(Array(YAMLText.text(try JSONDecoder().decode(DataNode.self, from: data)).utf8))
 }
 
-/// Writes rows below their titles; the columns named by `right` stand at the right, as numbers do.
+/// Prints a table; the columns named in `right` are right-aligned.
 func writeTable(_ titles: [String], _ rows: [[String]], right: Set<String>) {
     write(tableText(titles, rows, right: right))
 }
@@ -160,10 +160,9 @@ func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count 
 /// A share of a whole in percent, at most 100.
 func percentText(_ share: Double) -> String { "\(Int(min(1, share) * 100))%" }
 
-/// Whether a person looks at standard output.
 var isTerminal: Bool { isatty(STDOUT_FILENO) == 1 }
 
-/// A number of bytes for people.
+/// Formats a byte count with a binary unit.
 func sizeText(_ bytes: UInt64) -> String {
     if bytes < 10 << 10 { return "\(bytes) B" }
     if bytes < 10 << 20 { return "\(bytes >> 10) KiB" }

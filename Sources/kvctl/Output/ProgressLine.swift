@@ -2,12 +2,12 @@ import FoundationEssentials
 import Glibc
 import SystemPackage
 
-/// Progress on standard error: one line that is redrawn on a terminal.
+/// A progress line on standard error, which is redrawn on a terminal.
 ///
-/// Elsewhere only awaited progress is shown, because cron and scripts take any output there for a failure.
+/// Without a terminal, it prints only if `isAwaited` is set, because cron and scripts treat such output as a failure.
 struct ProgressLine {
     private let unit: String
-    /// The input's size in bytes, where known.
+    /// The input's size in bytes if known.
     private let total: UInt64?
     private let start = ContinuousClock.now
     private var last: ContinuousClock.Instant?
@@ -19,9 +19,9 @@ struct ProgressLine {
         self.total = total
     }
 
-    /// Shows how far it is, where it is time to: nothing within the first second.
+    /// Updates the line at a limited rate, starting after one second.
     ///
-    /// If an operator waits for the note, `isAwaited` prints a plain line every few seconds without a terminal.
+    /// With `isAwaited`, it prints a plain line every few seconds even without a terminal.
     mutating func show(count: UInt64, position: UInt64, note: String = "", isAwaited: Bool = false) {
         guard let elapsed = elapsedIfDue(isAwaited: isAwaited) else { return }
         let text = "\(count) \(unit), \(Int(Double(count) / (elapsed / .seconds(1))))/s\(note)"
@@ -62,7 +62,7 @@ struct ProgressLine {
         write(text, to: .standardError)
     }
 
-    /// Leaves the terminal's line.
+    /// Erases the progress line.
     func end() {
         if isDrawn { write(Array("\r\u{1b}[K".utf8), to: .standardError) }
     }

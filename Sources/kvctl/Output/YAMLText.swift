@@ -1,7 +1,7 @@
 import FoundationEssentials
 import KVBase
 
-/// A value as JSON has it, kept as it was written: what `-o yaml` is made of.
+/// An arbitrary JSON value, used for converting output to YAML.
 enum DataNode: Decodable {
     case null
     case flag(Bool)
@@ -14,7 +14,7 @@ enum DataNode: Decodable {
 
     init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()
-        // Each form is tried, the narrower one first; the last one tells why none fits.
+        // Try the narrowest type first; the last attempt throws if nothing matches.
         if container.decodeNil() {
             self = .null
         } else if let value = try? container.decode(Bool.self) {
@@ -35,7 +35,9 @@ enum DataNode: Decodable {
     }
 }
 
-/// Writes data as YAML: one key a line in alphabetical order, texts always in quotes, so that no text is taken for another type.
+/// Writes YAML with sorted keys.
+///
+/// Strings are always quoted, so that none is read as another type.
 enum YAMLText {
     static func text(_ node: DataNode) -> String {
         var out = ""
@@ -77,7 +79,7 @@ enum YAMLText {
 
     private static func key(_ name: String) -> String {
         let isPlain = !name.isEmpty && name.utf8.allSatisfy { (0x61...0x7a).contains($0) || (0x41...0x5a).contains($0) }
-        // YAML 1.1 takes these for something else.
+        // YAML 1.1 reads these words as Booleans or null.
         return isPlain && !["y", "n", "yes", "no", "on", "off", "true", "false", "null"].contains(name.lowercased())
             ? name : quoted(name)
     }

@@ -1,7 +1,7 @@
 import ArgumentParser
 import KVClient
 
-/// The options of a command that gives an order about placement, and the way in which all such orders are given.
+/// The shared options and code of the commands that change placement.
 struct OrderOptions: ParsableArguments {
     @OptionGroup var global: GlobalOptions
     @Flag(name: .long, help: "Show the consequences without changing anything.") var dryRun = false
@@ -15,14 +15,14 @@ struct OrderOptions: ParsableArguments {
         }
     }
 
-    /// Gives an order that takes effect immediately, and prints `outcome`.
+    /// Submits a change that takes effect immediately, and prints `outcome`.
     func give(_ change: PlacementChange, _ session: Session, outcome: (PlacementPlan) -> String) async throws {
         if dryRun { return try await preview(change, session) }
         let plan = try await session.client.changePlacement(change)
         try report(plan, outcome(plan) + (plan.isChanged ? "" : " (nothing was changed)"))
     }
 
-    /// Gives an order that takes time, and waits for `target` if the user asked for that.
+    /// Submits a change that takes time, and with `--wait` waits for `target`.
     func give(
         _ change: PlacementChange,
         _ session: Session,

@@ -53,7 +53,7 @@ enum PlacementTarget: Equatable {
 ///
 /// The driver plans again after every step, so the total can change. The share that is done never falls.
 struct PlacementProgress {
-    /// A step counts as this many bytes more than it sends, so that steps without data advance the bar too.
+    /// A fixed cost per step, so that steps without data also advance the bar.
     private static let stepCostBytes = Double(1 << 20)
     /// A wait is announced after this many polls without a step, because elections cause many brief waits.
     static let idlePollsMin = 5
@@ -87,7 +87,7 @@ struct PlacementProgress {
     mutating func news(_ placement: ClusterPlacement) -> String {
         let steps = placement.steps.filter(target.needs).map { (key: Self.identity($0), line: $0.text + "\n") }
         idlePolls = placement.steps.isEmpty ? idlePolls + 1 : 0
-        // While steps run, it is normal that other steps wait. A countdown in a reason is not news.
+        // Waiting is normal while other steps run. Digits are ignored, so that a countdown is announced only once.
         let waits = placement.waiting.filter { $0.isBlocked || idlePolls >= Self.idlePollsMin }.map { wait in
             (key: wait.text.filter { !$0.isNumber }, line: PlacementText.waits([wait]))
         }

@@ -11,7 +11,7 @@ extension ImportCommand {
                 "an import from Redis has no columns or lines and cannot resume; pass only --in-flight or --give-up-after"
             )
         }
-        // Before Redis goes to the expense of a snapshot.
+        // Check that the cluster is reachable before Redis creates a costly snapshot.
         _ = try await session.client.execute([Array("PING".utf8)], isRead: true)
         let client = KVClient(patientConfiguration(session))
         let writer = KeyWriter(client, inFlightMax: inFlight)

@@ -19,7 +19,7 @@ struct MissingPart: Equatable {
         return MissingPart(name: name, reason: "the source is only one node of a Redis Cluster (\(remedy))")
     }
 
-    /// The parts of its cluster that a server lacks; nil if it does not tell.
+    /// Asks a Redis server which parts of its cluster it lacks; nil if it does not say.
     static func ask(_ link: RedisLink) throws -> [MissingPart]? {
         if case .bulk(let nodes) = try link.ask("CLUSTER NODES") {
             return otherMasters(nodes: String(decoding: nodes, as: UTF8.self))

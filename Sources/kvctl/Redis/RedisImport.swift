@@ -2,9 +2,9 @@ import KVBase
 import KVClient
 import KVRedisFormat
 
-/// Takes the items of an RDB file or of DUMP payloads to the cluster, and keeps account of them.
+/// Writes the items of an RDB file or of DUMP payloads to the cluster, and counts the outcomes.
 ///
-/// Its methods block, so it runs on a thread of its own.
+/// Its methods block, so it runs on its own thread.
 final class RedisImport {
     private let writer: KeyWriter
     private let keyFormat: KeyFormat
@@ -52,7 +52,9 @@ final class RedisImport {
         Database(number).map { onlyDatabase == nil || onlyDatabase == $0 } ?? false
     }
 
-    /// The key under which the cluster stores a key of Redis; nil if it is not imported, which is noted if `reports`.
+    /// Maps a Redis key to its stored key; nil if it is not imported.
+    ///
+    /// With `reports`, skipped keys are recorded.
     func storedKey(_ name: [UInt8], in number: UInt64, reports: Bool = true) -> [UInt8]? {
         guard imports(number), let database = Database(number) else {
             if reports, onlyDatabase == nil { leaveOut(shown(name), because: LeftOut.reason(number)) }
@@ -112,7 +114,7 @@ final class RedisImport {
         if part.isLast || refusedKey != nil { incompleteKey = nil }
     }
 
-    /// Also removes what the cluster has of the key from this import: its first parts, or an earlier value.
+    /// Skips a key, and deletes any parts or earlier value that this import has stored for it.
     private func leaveOut(_ key: RedisKey, because reason: String) throws {
         guard let key = storedKey(key.name, in: key.database) else { return }
         leaveOut(shown(key), because: reason)
@@ -132,7 +134,7 @@ final class RedisImport {
 
     private func wait(until isDone: () -> Bool) throws {
         while true {
-            // Read first, so that the outcomes below include the write that made it true.
+            // Evaluate the condition first, so that the checks below see the write that satisfied it.
             let isDone = isDone()
             recordRefusals()
             if let failure = writer.failure { throw failure }
@@ -159,7 +161,7 @@ final class RedisImport {
 }
 
 extension RDBReader {
-    /// Reads to the end without storing anything, and returns the signs that the data is only a part.
+    /// Reads to the end without storing anything, and returns any evidence that the data set is partial.
     mutating func verify() throws -> RDBOrigin {
         var census = SlotCensus()
         while let item = try next(outcome: "nothing was imported") { census.note(item) }

@@ -33,7 +33,7 @@ final class RedisKeyReader {
     private static let pipelineKeysMax = 128
 
     private let link: RedisLink
-    /// By name; the server's own list of commands bounds it.
+    /// A cache by command name, bounded by the number of commands that the server has.
     private var positions: [String: KeyPositions] = [:]
     /// PEXPIRETIME needs Redis 7.0.
     private let hasAbsoluteExpiry: Bool

@@ -5,7 +5,9 @@ import NIOCore
 
 /// Commands and replies (RESP2) on a connection to the Redis server that is imported.
 final class RedisLink {
-    /// Longer strings are cut to this length, which still shows that a key is too long; values are read in pieces.
+    /// Longer strings are truncated to this length, which still reveals an oversized key.
+    ///
+    /// Values are streamed instead.
     private static let stringBytesMax = Limits.keyBytesMax + 1
     /// The depth suffices for COMMAND INFO, whose reply is nested most deeply.
     private static let limits = RESPReader.Limits(

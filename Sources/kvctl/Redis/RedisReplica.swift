@@ -19,7 +19,7 @@ final class RedisReplica {
     /// The server's replication offset, up to which all changes are in the cluster.
     private var carriedOffset: UInt64 = 0
     private var database: UInt64 = 0
-    /// Names, by their database.
+    /// The names of the changed keys, by database.
     private var changedKeys: [UInt64: Set<[UInt8]>] = [:]
 
     init(_ address: RedisAddress, timeout: Duration, job: RedisImport) throws {
@@ -103,7 +103,7 @@ final class RedisReplica {
         var askedAt = ContinuousClock.now - Self.heartbeat
         var finalOffset: UInt64?
         while finalOffset.map({ carriedOffset < $0 }) ?? true {
-            // After a snapshot without a file, the server starts its stream only when it gets an acknowledgement.
+            // After a diskless snapshot, the server starts its stream only when it gets an acknowledgement.
             try acknowledge()
             if .now - askedAt >= Self.heartbeat { (sourceOffset, askedAt) = (try source.replicationOffset(), .now) }
             let lag = sizeText(max(sourceOffset, carriedOffset) - carriedOffset)

@@ -74,10 +74,10 @@ final class RedisSocket {
         return false
     }
 
-    /// Restarts the time that the server has to send something.
+    /// Restarts the silence timeout.
     func expectReply() { lastHeard = .now }
 
-    /// At least one byte.
+    /// Blocks until at least one byte has arrived.
     func receive() throws -> [UInt8] {
         while !(try isReadable(waits: true)) { try whileWaiting() }
         let piece: [UInt8]

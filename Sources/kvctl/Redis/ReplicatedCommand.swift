@@ -2,18 +2,18 @@
 ///
 /// The import never runs a command. It only needs to know which keys may have changed.
 enum ReplicatedCommand: Equatable {
-    /// It changes no data.
+    /// The command changes no data.
     case irrelevant
     case select(database: UInt64)
-    /// It may have changed its keys, all in the selected database.
+    /// The command may have changed its keys, all in the selected database.
     case changesItsKeys
-    /// It took one key, or a copy, to another database; `removed` is the key that left the selected one.
+    /// The command moved or copied a key to another database; `removed` is the source key of a move.
     case transfers(removed: [UInt8]?, written: [UInt8], database: UInt64)
-    /// It changed all keys of these databases.
+    /// The command changed all keys of these databases.
     case replaces(databases: [UInt64])
-    /// It changed keys that the stream does not name, in any database.
+    /// The command changed keys that the stream does not name, in any database.
     case changesUnknownKeys
-    /// It changed something that is not imported.
+    /// The command changed something that is not imported.
     case leftOut(reason: String)
 
     /// - Precondition: `words` has at least the command's name.

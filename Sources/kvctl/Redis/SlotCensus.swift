@@ -1,11 +1,12 @@
 import KVBase
 import KVRedisFormat
 
-/// Recognizes the data of one node of a Redis Cluster by the slots of its keys, because older servers leave no other sign.
+/// Recognizes the data of one node of a Redis Cluster by the slots of its keys, because older servers leave no other
+/// sign.
 struct SlotCensus {
-    /// How many slots must be used before a run of unused ones counts.
+    /// A run of `gap` unused slots indicates a partial data set only if at least `used` slots have keys.
     ///
-    /// Chance would allow far fewer, but numbered keys can avoid a quarter or half of the slots, because the hash is linear.
+    /// The thresholds are high because the hash is linear, so numbered keys can miss a quarter or half of the slots.
     private static let thresholds = [(used: 100, gap: 10_000), (used: 500, gap: Slot.count / 4)]
 
     private var isUsed = [Bool](repeating: false, count: Slot.count)

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import Glibc
 
-/// A line as it is typed: the text, where the cursor stands, and what each key does to them.
+/// The line being edited: its text, the cursor, and the editing operations.
 ///
 /// Keys: arrows, Home, End, Delete, Backspace, Ctrl-A E B F K U W D C L P N and Tab.
 struct EditedLine {
@@ -66,7 +66,7 @@ struct EditedLine {
     }
 
     /// Completes the word before the cursor as far as all candidates agree.
-    /// - Returns: the candidates, where there are several and nothing was added.
+    /// - Returns: the candidates if there are several and nothing was added.
     mutating func complete(_ candidates: (String) -> [String]) -> [String] {
         let before = String(characters[..<cursor])
         let found = candidates(before)
@@ -104,7 +104,7 @@ struct LineEditor {
         guard tcgetattr(STDIN_FILENO, &old) == 0 else { return .end }
         var raw = old
         cfmakeraw(&raw)
-        // Output as always: commands run in this mode never, but a newline of ours shall be one.
+        // Keep output processing on, so that a newline still returns to the first column.
         raw.c_oflag |= tcflag_t(OPOST)
         guard tcsetattr(STDIN_FILENO, TCSADRAIN, &raw) == 0 else { return .end }
         defer {
@@ -152,7 +152,7 @@ struct LineEditor {
         }
     }
 
-    /// What an arrow or a key of the block above it sends behind the escape.
+    /// Handles the escape sequences of the arrow, Home, End and Delete keys.
     private func escape(_ line: inout EditedLine) {
         guard let second = nextByte(), second == 0x5b || second == 0x4f, let third = nextByte() else { return }
         switch third {
@@ -163,7 +163,7 @@ struct LineEditor {
         case UInt8(ascii: "H"): line.moveToStart()
         case UInt8(ascii: "F"): line.moveToEnd()
         case UInt8(ascii: "1")...UInt8(ascii: "8"):
-            // `ESC [ 3 ~`, with numbers of modifiers before the end.
+            // Skip the rest of a sequence like `ESC [ 3 ~`, including any modifier numbers.
             while let next = nextByte(), next != UInt8(ascii: "~"), next < 0x40 {}
             switch third {
             case UInt8(ascii: "1"), UInt8(ascii: "7"): line.moveToStart()
@@ -185,7 +185,7 @@ struct LineEditor {
         if !candidates.isEmpty { write("\n" + candidates.joined(separator: "  ") + "\n") }
     }
 
-    /// A character of which one byte was read.
+    /// Reads the rest of a UTF-8 character, given its first byte.
     private func character(from first: UInt8) -> Character? {
         let count =
             switch first {

@@ -31,7 +31,7 @@ struct ShellCommand: AsyncParsableCommand {
 private struct Shell {
     let session: Session
 
-    /// Greets a person with the cluster's name, and runs.
+    /// Runs the shell, after printing the cluster's name if it is interactive.
     func begin() async throws -> Int32 {
         let isInteractive = isatty(STDIN_FILENO) == 1 && isTerminal
         if isInteractive {
@@ -40,7 +40,7 @@ private struct Shell {
         return try await Session.$isNamed.withValue(isInteractive) { try await run(isInteractive) }
     }
 
-    /// - Returns: the exit code of the last command that failed; 0 where none did.
+    /// - Returns: the exit code of the last command that failed; 0 if none did.
     private func run(_ isInteractive: Bool) async throws -> Int32 {
         let completion = ShellCompletion()
         var editor = LineEditor(history: ShellHistory()) { completion.candidates(for: $0) }
@@ -96,7 +96,7 @@ private struct Shell {
     }
 }
 
-/// Takes a line apart as shells do: quotes, backslashes, blanks between words.
+/// Splits a line into words, with shell-style quotes and backslashes.
 enum ShellWords {
     struct Fault: Error, Equatable {
         let text: String
@@ -109,7 +109,7 @@ enum ShellWords {
         var isEscaped = false
         for character in line {
             if isEscaped {
-                // Within double quotes a backslash stands for itself but before what it is needed for.
+                // Within double quotes, a backslash escapes only a quote or another backslash.
                 if quote == "\"", character != "\"", character != "\\" { word = (word ?? "") + "\\" }
                 word = (word ?? "") + String(character)
                 isEscaped = false
@@ -133,7 +133,7 @@ enum ShellWords {
     }
 }
 
-/// What may come next in a line: the commands' own description says.
+/// Tab completion, derived from ArgumentParser's description of the commands.
 struct ShellCompletion {
     /// A command as ArgumentParser describes it.
     private struct Command: Decodable {
@@ -154,7 +154,7 @@ struct ShellCompletion {
             (arguments ?? []).flatMap { $0.names ?? [] }.filter { $0.kind == "long" }.map { "--\($0.name)" }
         }
 
-        /// What an option takes, where that is a choice.
+        /// The allowed values of an option, if they are a fixed set.
         func values(of option: String) -> [String] {
             (arguments ?? []).first {
                 ($0.names ?? []).contains { "--\($0.name)" == option || "-\($0.name)" == option }
@@ -174,7 +174,7 @@ struct ShellCompletion {
         root = try? JSONDecoder().decode(Tool.self, from: Data(KVCtl._dumpHelp().utf8)).command
     }
 
-    /// What the last word of a line may become.
+    /// The completions for the last word of a line.
     func candidates(for line: String) -> [String] {
         guard var command = root else { return [] }
         var words = line.split(separator: " ", omittingEmptySubsequences: false).map(String.init)
@@ -205,12 +205,12 @@ struct ShellHistory {
         let environment = ProcessInfo.processInfo.environment
         let home = environment["HOME"].map { "\($0)/.kvctl_history" }
         path = environment["KVCTL_HISTORY"] ?? home
-        // None yet, or none that can be read: it begins empty.
+        // Start empty if the file is missing or unreadable.
         let text = path.flatMap { try? String(contentsOfFile: $0, encoding: .utf8) } ?? ""
         lines = text.split(separator: "\n").suffix(Self.linesMax).map(String.init)
     }
 
-    /// For tests: these lines, kept nowhere.
+    /// Creates an in-memory history for tests.
     init(lines: [String]) {
         path = nil
         self.lines = lines
@@ -221,7 +221,7 @@ struct ShellHistory {
         lines.append(line)
         if lines.count > Self.linesMax { lines.removeFirst(lines.count - Self.linesMax) }
         guard let path else { return }
-        // History is a convenience: one that cannot be kept is no failure of the command.
+        // A failure to save the history must not fail the command.
         guard let file = try? FileDescriptor.create(path, isSecret: true) else { return }
         _ = try? file.closeAfter { try file.writeAll((lines.joined(separator: "\n") + "\n").utf8) }
     }

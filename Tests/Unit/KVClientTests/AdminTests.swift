@@ -50,7 +50,7 @@ struct AdminTests {
         #expect(ClusterVerdict(answers).isHealthy)
     }
 
-    @Test func `what is wrong is named`() throws {
+    @Test func `the verdict names each problem`() throws {
         func reasons(_ texts: [String], _ further: [NodeAnswer<NodeStatus>] = []) throws -> [String] {
             ClusterVerdict(try texts.map { try Self.answer($0) } + further).reasons
         }
@@ -62,7 +62,7 @@ struct AdminTests {
         #expect(
             try reasons([Self.status(1, leader: 1), Self.status(2, leader: 2)]) == ["group 1 has 2 leaders in term 3"]
         )
-        // A leader of an older term is no second leader.
+        // A leader from an older term does not count as a second leader.
         #expect(try reasons([Self.status(1, leader: 1), Self.status(2, leader: 2, term: 2)]).isEmpty)
         #expect(try reasons([Self.status(1, leader: 1, ready: false)]) == ["node 1 is not ready"])
         let peer = "\"peers\":[{\"id\":\"2\",\"connected\":true,\"addresses\":{\"http\":\"h:2\"}}]"

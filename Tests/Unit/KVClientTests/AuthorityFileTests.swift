@@ -29,7 +29,7 @@ struct AuthorityFileTests {
         }
     }
 
-    @Test func `one that is not there is named`() {
+    @Test func `the error names a missing file`() {
         #expect(throws: ClientError.invalidArgument("/nowhere/ca.pem cannot be read: No such file or directory")) {
             _ = try ClientTLS(authorityFile: "/nowhere/ca.pem")
         }

@@ -29,7 +29,9 @@ struct CollectionTransferTests {
         return out
     }
 
-    /// A node that queues commands and answers each EXEC as `exec` says, given how many came before it.
+    /// A fake node that queues commands.
+    ///
+    /// `exec` gets the number of earlier EXECs and decides the reply.
     private func node(exec: @escaping @Sendable (Int) -> FakeServer.Action) async throws -> FakeServer {
         let execs = FakeServer.Log()
         return try await FakeServer.start { words, _ in
@@ -51,7 +53,7 @@ struct CollectionTransferTests {
     }
 
     @Test(arguments: [KeyType.hash, .list, .set, .sortedSet, .stream])
-    func `what is written is read back`(type: KeyType) throws {
+    func `written collections are read back unchanged`(type: KeyType) throws {
         let scores: [Double] = [0.1, -.infinity, 1e300, -3]
         let elements = zip([[], [0xff, 0], bytes("\"\n\\é"), bytes("1")], scores).map { member, score in
             let value = type.hasValues ? member + [0] : []

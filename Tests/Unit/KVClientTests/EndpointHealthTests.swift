@@ -26,7 +26,7 @@ struct EndpointHealthTests {
         #expect(!health.isProven(endpoints[0], at: start))
     }
 
-    @Test func `users are listed and changed where the first node hangs`() async throws {
+    @Test func `users are listed and changed if the first node hangs`() async throws {
         let frozen = try await FakeHTTPServer.start { _ in nil }
         let live = try await FakeHTTPServer.start { path in
             path == "/admin/v1/users" ? (200, "{\"users\":[]}") : (200, "{}")
@@ -36,7 +36,7 @@ struct EndpointHealthTests {
         configuration.attemptTimeout = .milliseconds(300)
         let listing = KVClient(configuration)
         #expect(try await listing.users().isEmpty)
-        // Reading all data may take long, but not at a node that does not answer at all.
+        // Despite the long timeout, a frozen node must be detected quickly.
         let digests = await listing.digests(within: .seconds(3000))
         #expect(throws: ClientError.self) { try digests[0].result.get() }
         await listing.shutdown()

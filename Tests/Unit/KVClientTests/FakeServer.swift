@@ -4,7 +4,7 @@ import Synchronization
 
 @testable import KVClient
 
-/// A server on a free port that does with each request what a test's script says.
+/// A RESP server on a free port, whose replies a test scripts.
 final class FakeServer: Sendable {
     enum Action: Sendable {
         case reply(String)
@@ -14,7 +14,7 @@ final class FakeServer: Sendable {
         case close
     }
 
-    /// What to do with a request: its words, and how many requests came before it on all connections.
+    /// Chooses the action for a request; `number` counts earlier requests on all connections.
     typealias Script = @Sendable (_ words: [String], _ number: Int) -> Action
 
     let endpoint: Endpoint
@@ -39,9 +39,9 @@ final class FakeServer: Sendable {
 
     let log: Log
 
-    /// A server that follows this script.
+    /// Starts a server.
     ///
-    /// Every client asks first whether the node answers at all. That PING is not in the script unless `hangs`: then nobody answers it.
+    /// A client's initial PING bypasses the script. It is answered automatically, unless `hangs` is set.
     static func start(hangs: Bool = false, _ script: @escaping Script) async throws -> FakeServer {
         let log = Log()
         let channel = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
@@ -98,7 +98,7 @@ private final class ScriptHandler: ChannelInboundHandler {
     }
 }
 
-/// A server of fixed HTTP answers: every request gets `body` under `status`, and the connection closes.
+/// An HTTP server with scripted responses, which closes the connection after each one.
 final class FakeHTTPServer: Sendable {
     let endpoint: Endpoint
     private let channel: any Channel

@@ -48,7 +48,7 @@ struct ImportLedgerTests {
         #expect(ledger.mark == .init(records: 3, line: 3))
     }
 
-    @Test func `it takes no more than fits, unsettled or in all`() {
+    @Test func `the ledger limits both unsettled and total records`() {
         #expect(!ledger(["a", "b"], inFlightMax: 2).hasRoom)
         var ledger = ImportLedger(inFlightMax: 10, spanMax: 3)
         for index in 0..<3 { ledger.admit(record(UInt64(index), "\(index)"), mark: .init(records: UInt64(index) + 1)) }

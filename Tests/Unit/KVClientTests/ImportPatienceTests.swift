@@ -5,7 +5,7 @@ import Testing
 struct ImportPatienceTests {
     private let start = ContinuousClock.now
 
-    @Test func `a pause of the sender is no silence of the nodes`() {
+    @Test func `a pause in the input does not count as waiting for nodes`() {
         var patience = ImportPatience(at: start)
         patience.began(at: start + .seconds(1))
         patience.acknowledged(at: start + .seconds(2))

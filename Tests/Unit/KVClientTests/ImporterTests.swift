@@ -22,7 +22,7 @@ final class MemorySource: ByteSource {
     }
 }
 
-/// A pipe whose writer has said something and holds it open until `close`.
+/// A pipe that delivers some text and then stays open until `close`.
 final class OpenPipe: ByteSource {
     private let text: MemorySource
     private let end = DispatchSemaphore(value: 0)
@@ -38,7 +38,7 @@ final class OpenPipe: ByteSource {
     func close() { end.signal() }
 }
 
-/// What fake servers together hold.
+/// The data that several fake servers share.
 final class Store: Sendable {
     private let state = Mutex<[String: [String]]>([:])
     /// Every value a key was set to, in order.
@@ -102,7 +102,8 @@ struct ImporterTests {
 
     @Test func `connections lost in mid-flight and nodes without a leader cost retries and no record`() async throws {
         let store = Store()
-        // Every 97th request ends its connection after taking effect, every 31st is refused for now, every 43rd has an unknown outcome.
+        // Every 97th request takes effect and disconnects, every 31st gets a retryable error, and every 43rd has an
+        // unknown outcome.
         let script: FakeServer.Script = { words, number in
             if number % 31 == 30 {
                 return .reply(number % 2 == 0 ? "-CLUSTERDOWN no leader\r\n" : "-TRYAGAIN moving\r\n")
@@ -122,7 +123,7 @@ struct ImporterTests {
         #expect(summary.acknowledged == 3000)
         #expect(summary.retried > 0)
         for key in 0..<300 {
-            // Repeats are allowed, going back is not.
+            // A value may be written twice, but never after a newer value.
             let history = store.history("k\(key)").compactMap { Int($0.dropFirst()) }
             #expect(history == history.sorted(), "k\(key)")
             #expect(Set(history).count == 10, "k\(key)")
@@ -130,7 +131,7 @@ struct ImporterTests {
         for server in servers { try await server.stop() }
     }
 
-    @Test func `it goes on over the endpoints that are left`() async throws {
+    @Test func `an import continues on the remaining endpoints`() async throws {
         let dead = try await deadEndpoint()
         let server = try await FakeServer.start { _, _ in .reply("+OK\r\n") }
         let summary = try await Importer(
@@ -174,7 +175,7 @@ struct ImporterTests {
             let named = summary.examples.map(\.line)
             #expect(named.contains(4))
             let firstUnsent = try #require(summary.firstUnsentLine)
-            // Each line is acknowledged, named, or behind the first unsent one, and only one of these.
+            // Each line is in exactly one category: acknowledged, reported as unacknowledged, or unsent.
             #expect((acknowledged + named + Array(firstUnsent...20)).sorted() == Array(1...20))
             #expect(
                 text(folder.appendingPathComponent("unacknowledged"))?.split(separator: "\n").count == named.count + 1
@@ -183,10 +184,10 @@ struct ImporterTests {
         }
     }
 
-    @Test func `giving up while much is read ahead ends well and says what the nodes answered`() async throws {
+    @Test func `giving up with many buffered records reports the nodes' last error`() async throws {
         let server = try await FakeServer.start { _, _ in .reply("-DISKFULL the disk is full\r\n") }
         var options = options()
-        // A busy machine too has had an answer by then.
+        // Long enough for a reply even on a busy machine.
         options.giveUpAfter = .seconds(5)
         let summary = try await Importer(
             endpoints: [server.endpoint],
@@ -199,7 +200,7 @@ struct ImporterTests {
     }
 
     @Test func `records that went to an endpoint that then hangs are stored by the others`() async throws {
-        // It takes its share, answers nothing from then on, and takes further connections.
+        // This node accepts connections and records, but never acknowledges any.
         let frozen = try await FakeServer.start { _, _ in .ignore }
         let store = Store()
         let live = try await FakeServer.start { words, _ in
@@ -221,7 +222,7 @@ struct ImporterTests {
     }
 
     @Test(.timeLimit(.minutes(5)))
-    func `an import of a pipe that is stopped calls nothing unsent that was acknowledged`() async throws {
+    func `a stopped import of a pipe reports no acknowledged record as unsent`() async throws {
         let server = try await FakeServer.start { words, _ in
             .reply(words[1] == "k4" ? "-CLUSTERDOWN no leader\r\n" : "+OK\r\n")
         }
@@ -239,7 +240,7 @@ struct ImporterTests {
         try await server.stop()
     }
 
-    @Test func `a resumed import that gives up calls nothing unsent that was acknowledged before`() async throws {
+    @Test func `a resumed import that gives up reports no acknowledged record as unsent`() async throws {
         try await withFolder { folder in
             let refusal = Mutex("-ERR value too long\r\n")
             let server = try await FakeServer.start { words, _ in
@@ -253,7 +254,7 @@ struct ImporterTests {
             ).run()
             refusal.withLock { $0 = "-CLUSTERDOWN no leader\r\n" }
             options.resumes = true
-            // The refused record takes all room, so that those behind it are not even passed over.
+            // The refused record fills the window, so the import never reaches the later records.
             options.inFlightMax = 1
             options.giveUpAfter = .milliseconds(100)
             let summary = try await Importer(
@@ -333,7 +334,7 @@ struct ImporterTests {
         }
     }
 
-    @Test func `a bad line stops the import behind what is before it`() async throws {
+    @Test func `a bad line stops the import after the earlier records are stored`() async throws {
         let server = try await FakeServer.start { _, _ in .reply("+OK\r\n") }
         let importer = Importer(
             endpoints: [server.endpoint],

@@ -13,7 +13,7 @@ struct KVClientTests {
             backOffMin: .milliseconds(1),
             backOffMax: .milliseconds(5)
         )
-        // What these tests are about is what is sent, and how often.
+        // These tests count requests, so turn off the features that send extra ones.
         configuration.repeatsWrites = false
         configuration.findsLeaders = false
         return KVClient(configuration)
@@ -32,7 +32,7 @@ struct KVClientTests {
         try await server.stop()
     }
 
-    @Test func `the data calls speak as Redis does`() async throws {
+    @Test func `the data calls send Redis commands`() async throws {
         let server = try await FakeServer.start { words, _ in
             switch words {
             case ["GET", "a"]: .reply("$-1\r\n")
@@ -55,7 +55,7 @@ struct KVClientTests {
         try await server.stop()
     }
 
-    @Test func `it goes on to the next endpoint where nothing listens, and stays there`() async throws {
+    @Test func `the client skips an endpoint that refuses connections, and stays with the next`() async throws {
         let dead = try await deadEndpoint()
         let server = try await FakeServer.start { _, _ in .reply("+OK\r\n") }
         let client = client([dead, server.endpoint])
@@ -66,14 +66,14 @@ struct KVClientTests {
     }
 
     @Test(arguments: [FakeServer.Action.close, .ignore, .reply("-OVERLOADED too many ask at once\r\n")])
-    func `a node that does not hear who the client is costs no write`(_ answer: FakeServer.Action) async throws {
+    func `a node that does not complete the login causes no failed write`(_ answer: FakeServer.Action) async throws {
         let first = try await FakeServer.start { _, _ in answer }
         let second = try await FakeServer.start { _, _ in .reply("+OK\r\n") }
         var configuration = KVClient.Configuration(
             endpoints: [first.endpoint, second.endpoint],
             requestTimeout: .seconds(300)
         )
-        // Only silence has to be waited for, and a busy machine must not be taken for it.
+        // A long timeout keeps a busy machine from looking like a silent node.
         configuration.attemptTimeout = .seconds(10)
         configuration.credentials = .password(user: "u", password: "p")
         configuration.repeatsWrites = false
@@ -149,7 +149,7 @@ struct KVClientTests {
     @Test func `a node that is silent costs one timeout`() async throws {
         let silent = try await FakeServer.start { words, _ in words[0] == "GET" ? .reply("$1\r\nv\r\n") : .ignore }
         let client = client([silent.endpoint], timeout: .seconds(1))
-        // On a busy machine the first connections may take longer than that.
+        // On a busy machine, the first connections may time out.
         while (try? await client.get("a")) == nil {}
         let error = await #expect(throws: ClientError.self) { try await client.put("a", "b") }
         #expect(error?.isOutcomeUnknown == true)
@@ -180,7 +180,7 @@ struct KVClientTests {
         configuration.repeatsWrites = repeats
         configuration.findsLeaders = false
         let client = KVClient(configuration)
-        // A busy machine may not answer in time either, and is asked again then.
+        // On a busy machine the live node may time out too, and is then retried.
         try await client.put("a", "b")
         #expect(live.requests.count { $0.contains("SET") } == 1)
         #expect(frozen.requests.isEmpty)
@@ -259,7 +259,7 @@ struct KVClientTests {
     }
 }
 
-/// Ignores what it is given.
+/// Discards all replies.
 final class CollectingSink: RESPReplySink {
     func received(_ reply: RESPValue, for number: UInt64) {}
     func failed(_ numbers: Range<UInt64>, _ error: ClientError) {}

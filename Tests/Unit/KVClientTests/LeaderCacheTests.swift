@@ -6,7 +6,7 @@ import Testing
 struct LeaderCacheTests {
     private let slot = Slot(rawValue: 12_000)
 
-    /// `CLUSTER SLOTS` as a node answers it, with these leaders of the two halves.
+    /// A `CLUSTER SLOTS` reply in which two nodes each lead half of the slots.
     private func slots(_ low: String, _ high: String) -> RESPValue {
         .array(
             [(0, 8_191, low), (8_192, 16_383, high)].map { first, last, node in
@@ -49,7 +49,7 @@ struct LeaderCacheTests {
         #expect(tried.allSatisfy { $0 == nil || $0 == 1 })
     }
 
-    @Test func `it asks once in a lifetime, each endpoint once, and again after a failure`() {
+    @Test func `the cache refreshes once per lifetime, per new endpoint, and after a failure`() {
         let cache = LeaderCache(endpoints: 2, isUsed: true)
         let now = ContinuousClock.now
         #expect(cache.shouldAsk(0, now: now))
@@ -59,7 +59,7 @@ struct LeaderCacheTests {
         #expect(!cache.shouldAsk(0, now: now + .seconds(1)))
         #expect(cache.shouldAsk(0, now: now + LeaderCache.lifetime))
         cache.failed(1, now: now)
-        // However many requests are refused, it is asked now and then.
+        // Refreshes are rate-limited, however many requests fail.
         #expect(!cache.shouldAsk(0, now: now + LeaderCache.lifetime))
         #expect(cache.shouldAsk(0, now: now + LeaderCache.lifetime + LeaderCache.questionInterval))
         #expect(!cache.shouldAsk(0, now: now + LeaderCache.lifetime + LeaderCache.questionInterval))
@@ -77,7 +77,7 @@ struct LeaderCacheTests {
         #expect(cache.endpoint(for: slot) == 0)
     }
 
-    @Test func `with one endpoint, or where it is switched off, nothing is asked`() {
+    @Test func `with one endpoint, or if it is switched off, nothing is asked`() {
         for cache in [LeaderCache(endpoints: 1, isUsed: true), LeaderCache(endpoints: 3, isUsed: false)] {
             #expect(!cache.shouldAsk(0))
             #expect(cache.endpoint(for: slot) == nil)
@@ -98,7 +98,7 @@ struct LeaderCacheTests {
         let first = try await FakeServer.start(script("n1"))
         let second = try await FakeServer.start(script("n2"))
         let client = KVClient(endpoints: [first.endpoint, second.endpoint])
-        // The first request of a connection has the questions before it: their answers are there when its own is.
+        // The CLUSTER commands precede a connection's first request, so the cache is filled when that request returns.
         for _ in 0..<40 { _ = try await client.get("a") }
         #expect(second.requests.count { $0 == ["GET", "a"] } >= 30)
         #expect(first.requests.count { $0[0] == "CLUSTER" } == 2)

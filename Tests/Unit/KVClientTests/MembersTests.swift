@@ -5,11 +5,11 @@ import Testing
 
 @testable import KVClient
 
-/// Nodes that say who belongs to their cluster.
+/// Fake nodes that serve member lists.
 private struct Nodes {
     private(set) var servers: [FakeHTTPServer] = []
 
-    /// Starts a node that answers every question for the members so.
+    /// Starts a node with scripted responses.
     mutating func start(_ answer: @escaping @Sendable (String) -> (Int, String)?) async throws -> Endpoint {
         let server = try await FakeHTTPServer.start(answer)
         servers.append(server)
@@ -32,7 +32,7 @@ struct MembersTests {
     private static let removed =
         "{\"code\":\"unavailable\",\"message\":\"node 1 was removed from the cluster; ask another\"}"
 
-    /// A client that takes no node for silent because this machine is busy.
+    /// A client with timeouts long enough for a busy machine.
     private static func client(_ endpoints: [Endpoint]) -> KVClient {
         KVClient(
             .init(
@@ -46,7 +46,7 @@ struct MembersTests {
 
     @Test func `nodes that were removed or cut off are passed over until a leader answers for itself`() async throws {
         var nodes = Nodes()
-        // Who leads is known once it is started.
+        // The leader's address is known only after its server has started.
         let place = Box()
         let leader = try await nodes.start { _ in (200, Nodes.members(leader: 3, at: place.endpoint)) }
         place.set(leader)
@@ -57,7 +57,7 @@ struct MembersTests {
         let far = try await nodes.start { _ in (200, Nodes.members(leader: 2, at: hop)) }
         let client = Self.client([removed, stale, far])
         #expect(try await client.members().leader == "3")
-        // Where nobody leads, what one says is better than nothing.
+        // Without a reachable leader, the client falls back to another node's view.
         let poor = Self.client([removed, stale])
         #expect(try await poor.members().leader == "9")
         let none = Self.client([removed])
@@ -90,7 +90,7 @@ struct MembersTests {
         try await nodes.stop()
     }
 
-    @Test func `a change of shards that an earlier try may have done is not said to be so already`() async throws {
+    @Test func `a shard change with an unknown earlier outcome is reported as changed`() async throws {
         var nodes = Nodes()
         let tries = Mutex(0)
         let node = try await nodes.start { path in
@@ -156,7 +156,7 @@ struct MembersTests {
         #expect(!mayAnotherTakeIt)
     }
 
-    @Test func `what all refused is not asked again so late that its outcome would be unknown`() {
+    @Test func `a refused change is not retried just before the deadline`() {
         var failure = KVClient.ChangeFailure()
         #expect(failure.leavesTime(.milliseconds(1), of: .seconds(5)))
         _ = failure.note(.httpStatus(503, message: "no_leader: group 0 has no leader"))
@@ -166,8 +166,7 @@ struct MembersTests {
         #expect(!failure.mayHaveBeenDone)
     }
 
-    @Test func `leadership of a group that is none, or that nobody leads, is not handed over in silence`() async throws
-    {
+    @Test func `transferring the leadership of an unknown or leaderless group fails`() async throws {
         var nodes = Nodes()
         let node = try await nodes.start { _ in
             (
@@ -213,7 +212,7 @@ struct MembersTests {
         try await nodes.stop()
     }
 
-    @Test func `one that lacks all of a short log has nothing yet`() async throws {
+    @Test func `an empty replica of a short log has not caught up`() async throws {
         var nodes = Nodes()
         let node = try await nodes.start { _ in
             (200, "{\"node\":\"1\",\"groups\":[{\"id\":\"1\",\"role\":\"leader\",\"lastIndex\":9,\"lag\":{\"4\":9}}]}")
@@ -228,12 +227,12 @@ struct MembersTests {
         try await nodes.stop()
     }
 
-    @Test func `a request goes on to the next endpoint at once where a node was removed`() async throws {
+    @Test func `a request skips a removed node without a backoff`() async throws {
         let removed = try await FakeServer.start { _, _ in
             .reply("-LOADING node 1 was removed from the cluster; ask another\r\n")
         }
         let other = try await FakeServer.start { _, _ in .reply("$1\r\nv\r\n") }
-        // A wait would last until after the deadline.
+        // Any backoff would outlast the deadline, so success proves that there was none.
         let endpoints = [removed.endpoint, other.endpoint]
         let client = KVClient(.init(endpoints: endpoints, requestTimeout: .seconds(600), backOffMin: .seconds(3_600)))
         #expect(try await client.get("k") == bytes("v"))
@@ -257,7 +256,7 @@ extension MembersTests {
         "{\"node\":\"\(id)\",\"ready\":true,\"groups\":[{\"id\":\"1\",\"role\":\"leader\"}],\"peers\":[\(peers)]}"
     }
 
-    @Test func `an endpoint of nobody and a removed node are noted and decide nothing`() throws {
+    @Test func `non-members and removed nodes are noted, but do not affect the verdict`() throws {
         let peer = "{\"id\":\"2\",\"connected\":true,\"addresses\":{\"http\":\"h:2\"}}"
         let two = "{\"node\":\"2\",\"ready\":true,\"groups\":[],\"peers\":[]}"
         let removed = "{\"node\":\"3\",\"ready\":false,\"removed\":true,\"alarms\":[\"x\"],\"groups\":[],\"peers\":[]}"
@@ -268,7 +267,7 @@ extension MembersTests {
         #expect(verdict.notes.last == "h:4 does not answer and is not a member's address; remove it from the endpoints")
     }
 
-    @Test func `what a node that lost its data takes for members does not count`() throws {
+    @Test func `the peer list of a node that lost its data is ignored`() throws {
         let peer = "{\"id\":\"2\",\"connected\":false,\"addresses\":{\"http\":\"h:2\"}}"
         let founder = "{\"id\":\"3\",\"connected\":false,\"addresses\":{\"http\":\"h:3\"}}"
         let wiped = "{\"node\":\"2\",\"ready\":false,\"alarms\":[\"refused\"],\"groups\":[],\"peers\":[\(founder)]}"
@@ -280,7 +279,7 @@ extension MembersTests {
         #expect(verdict.notes == ["h:3 does not answer and is not a member's address; remove it from the endpoints"])
     }
 
-    @Test func `a member that does not answer decides`() throws {
+    @Test func `an unreachable member makes the cluster unhealthy`() throws {
         let known = "{\"id\":\"2\",\"connected\":false,\"addresses\":{\"http\":\"h:2\"}}"
         let unknown = "{\"id\":\"2\",\"connected\":false,\"addresses\":{}}"
         let down = try Self.answer(2, nil)
@@ -288,19 +287,19 @@ extension MembersTests {
             let verdict = ClusterVerdict([try Self.answer(1, Self.member(1, peers: peer)), down])
             #expect(verdict.reasons == ["h:2 does not answer (cannot connect: refused)"])
         }
-        // The other is certainly nobody's, but only where the member's own address is known.
-        let stranger = try Self.answer(4, nil)
-        #expect(ClusterVerdict([try Self.answer(1, Self.member(1, peers: known)), down, stranger]).reasons.count == 1)
+        // An unreachable endpoint counts as a non-member only if the missing member's address is known.
+        let nonMember = try Self.answer(4, nil)
+        #expect(ClusterVerdict([try Self.answer(1, Self.member(1, peers: known)), down, nonMember]).reasons.count == 1)
         #expect(
-            ClusterVerdict([try Self.answer(1, Self.member(1, peers: unknown)), down, stranger]).reasons.count == 2
+            ClusterVerdict([try Self.answer(1, Self.member(1, peers: unknown)), down, nonMember]).reasons.count == 2
         )
-        #expect(!ClusterVerdict([down, stranger]).isHealthy)
+        #expect(!ClusterVerdict([down, nonMember]).isHealthy)
     }
 }
 
-/// An endpoint that is known later.
+/// Holds an endpoint that is set after its server starts.
 private final class Box: @unchecked Sendable {
-    // SENDABLE: set before anybody asks.
+    // SENDABLE: set before the first request.
     private(set) var endpoint = Endpoint(host: "127.0.0.1", port: 1)
 
     func set(_ endpoint: Endpoint) { self.endpoint = endpoint }

@@ -110,7 +110,7 @@ struct OrdinaryFileTests {
     ]
 
     @Test(arguments: refused)
-    func `what cannot be read as it is gets a message that names the cause`(
+    func `the error for an unreadable file names the cause`(
         _ specification: RecordSpecification,
         _ text: String,
         _ cause: String
@@ -120,7 +120,7 @@ struct OrdinaryFileTests {
         }
     }
 
-    /// What the reader says to the first record that it refuses.
+    /// The reader's explanation for the first record that it rejects.
     private func explanation(_ text: [UInt8], _ specification: RecordSpecification, pieces size: Int = .max) -> String {
         var reader = RecordReader(specification)
         var rest = text[...]
@@ -138,7 +138,7 @@ struct OrdinaryFileTests {
         }
     }
 
-    @Test func `text in an encoding that nothing tells is refused until somebody names it`() throws {
+    @Test func `text in an undetectable encoding is refused unless the encoding is given`() throws {
         let latin = bytes("id,name\n1,M") + [0xfc] + bytes("ller\n")
         #expect(explanation(latin, Self.names).contains("--encoding windows-1252"))
         var named = Self.names
@@ -146,7 +146,7 @@ struct OrdinaryFileTests {
         #expect(Self.shown(try RecordReaderTests.read(latin, named)) == ["1=Müller"])
         named.encoding = .bytes
         #expect(try RecordReaderTests.read(latin, named).first?.value == [0x4d, 0xfc] + bytes("ller"))
-        // Also where the last byte of the file is the only one.
+        // The file's last byte is the only invalid one.
         for size in [1, 8, 10, 15, Int.max] {
             let last = bytes("id,name\n1,Ada\n2,Caf") + [0xe9]
             #expect(explanation(last, Self.names, pieces: size).contains("line 3"), "in pieces of \(size)")
@@ -160,11 +160,11 @@ struct OrdinaryFileTests {
         #expect(Self.shown(try RecordReaderTests.read(bytes("\t\na\t1\n"), Self.pairs)) == ["=", "a=1"], "an export")
     }
 
-    @Test func `an option names the separator where the file leaves it open`() throws {
+    @Test func `an option names the separator if the file leaves it open`() throws {
         var semicolons = Self.csv
         semicolons.separator = UInt8(ascii: ";")
         #expect(Self.shown(try RecordReaderTests.read(bytes("u1;3,5\nu2;4,5\n"), semicolons)) == ["u1=3,5", "u2=4,5"])
-        // Counts that differ leave no doubt.
+        // The comma count differs between rows, so the semicolon must be the separator.
         #expect(Self.shown(try RecordReaderTests.read(bytes("u1;3,5\nu2;4\n"), Self.csv)) == ["u1=3,5", "u2=4"])
     }
 
@@ -176,7 +176,7 @@ struct OrdinaryFileTests {
         #expect(Self.shown(try RecordReaderTests.read(quoted, Self.pairs)) == ["a=x\ty", "b=z"])
     }
 
-    @Test func `records that are longer than what is looked at first are read`() throws {
+    @Test func `records longer than the detection sample are read`() throws {
         let long = String(repeating: "x, y ", count: 40_000)
         let array = bytes("[{\"key\":\"a\",\"value\":\"\(long)\"},{\"key\":\"b\",\"value\":1}]")
         let lines = bytes("{\"key\":\"a\",\"value\":\"\(long)\"}\n{\"key\":\"b\",\"value\":1}\n")

@@ -47,11 +47,11 @@ struct PlacementTests {
         let page = #"{"node":"1","locations":[{"id":"2","nodes":["2"]}],"# + view.dropFirst()
         let target = try await FakeHTTPServer.start { _ in (200, page) }
         let leader = #"{"node":"2","groups":[{"id":"2","role":"leader"}]}"#
-        let stranger = try await FakeHTTPServer.start { _ in (200, leader) }
-        let client = client(target, stranger)
+        let unrelated = try await FakeHTTPServer.start { _ in (200, leader) }
+        let client = client(target, unrelated)
         #expect(try await client.transferLeadership(to: "1").isEmpty)
         await client.shutdown()
-        for server in [target, stranger] { try await server.stop() }
+        for server in [target, unrelated] { try await server.stop() }
     }
 
     @Test func `a new group skips the numbers of removed groups`() async throws {

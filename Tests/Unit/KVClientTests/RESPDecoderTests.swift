@@ -52,7 +52,7 @@ struct RESPDecoderTests {
         }
     }
 
-    @Test func `replies behind each other come one at a time, fed byte by byte`() throws {
+    @Test func `consecutive replies are returned one at a time when fed byte by byte`() throws {
         var decoder = RESPDecoder()
         var buffer = ByteBuffer()
         var values: [RESPValue] = []
@@ -80,7 +80,7 @@ struct RESPDecoderTests {
         ("$?\r\n", .badNumber("?")),
         ("=2\r\nab\r\n", .badNumber("2")),
     ])
-    func `bytes that are no reply are an error`(_ text: String, _ expected: RESPError) {
+    func `a malformed reply is an error`(_ text: String, _ expected: RESPError) {
         var decoder = RESPDecoder()
         var buffer = ByteBuffer(string: text)
         #expect(throws: expected) { try decoder.next(&buffer) }

@@ -150,7 +150,7 @@ struct RecordReaderTests {
     }
 
     @Test(arguments: [RecordFormat.jsonl, .tsv])
-    func `what is exported reads back to the same bytes`(_ format: RecordFormat) throws {
+    func `exported records read back to the same bytes`(_ format: RecordFormat) throws {
         let writer = try #require(RecordWriter(format))
         let values: [[UInt8]] = [
             [], bytes("plain"), bytes("a\tb\r\n\"\\\u{1}\u{1f}é😀"), [0xff, 0xfe], bytes("base64:x"),
@@ -171,7 +171,7 @@ struct RecordReaderTests {
         #expect(records.map(\.expiresAt) == (format == .tsv ? rows.map { _ in 0 } : rows.map(\.expiresAt)))
     }
 
-    @Test func `a member named expiresAt is when a key expires only in what export wrote`() throws {
+    @Test func `expiresAt sets the expiry only in the export format`() throws {
         let line = bytes(
             "{\"key\":\"k\",\"value\":\"v\",\"expiresAt\":\"7\"}\n{\"key\":\"k\",\"value\":\"v\",\"expiresAt\":5}\n"
         )

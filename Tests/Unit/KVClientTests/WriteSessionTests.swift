@@ -30,7 +30,7 @@ struct WriteSessionTests {
         try await server.stop()
     }
 
-    @Test func `where no answer ever comes the outcome is unknown, and the session is not used again`() async throws {
+    @Test func `if no answer ever comes the outcome is unknown, and the session is not used again`() async throws {
         let opened = Mutex<Int>(0)
         let server = try await FakeServer.start { words, _ in
             guard words[1] == "OPEN" else { return words[2] == "1" ? .close : .reply("+OK\r\n") }
@@ -101,7 +101,7 @@ struct WriteSessionTests {
         try await server.stop()
     }
 
-    @Test func `more writes at once than nodes remember results for use more than one session`() async throws {
+    @Test func `more concurrent writes than one session can track use several sessions`() async throws {
         let sessions = WriteSessions()
         sessions.add(1, openedAt: .now)
         var taken: [WriteSessions.Stamp] = []
@@ -114,7 +114,7 @@ struct WriteSessionTests {
         #expect(sessions.take() == WriteSessions.Stamp(session: 1, sequence: 129, lowest: 2))
     }
 
-    @Test func `a write that waits long keeps its place: others use another session before nodes forget it`() throws {
+    @Test func `newer writes switch sessions before nodes would forget a slow write`() throws {
         let sessions = WriteSessions()
         sessions.add(1, openedAt: .now)
         let waiting = try #require(sessions.take())
@@ -128,7 +128,7 @@ struct WriteSessionTests {
         #expect(sessions.take()?.session == 1)
     }
 
-    @Test func `a session in steady use is given up long before a shard forgets it that saw it only open`() throws {
+    @Test func `a busy session is retired before an idle shard would expire it`() throws {
         let sessions = WriteSessions()
         let start = ContinuousClock.now
         func after(_ minutes: Int) -> ContinuousClock.Instant { start + .seconds(60 * minutes) }
@@ -137,7 +137,7 @@ struct WriteSessionTests {
             let stamp = try #require(sessions.take(at: after(minute)))
             sessions.finish(stamp, isKnown: true)
         }
-        // A write that is under way does not keep it for others.
+        // An outstanding write does not keep an old session open for new writes.
         let last = try #require(sessions.take(at: after(5)))
         #expect(sessions.take(at: after(6)) == nil)
         sessions.add(2, openedAt: after(6))

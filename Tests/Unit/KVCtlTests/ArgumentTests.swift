@@ -13,8 +13,9 @@ import Testing
         #expect(try #require(TimeSpan(argument: text)).duration / .seconds(1) == seconds)
     }
 
-    @Test(arguments: ["5", "-5s", "0s", "d", "9223372036854775807d"]) func `a time without one is none`(_ text: String)
-    {
+    @Test(arguments: ["5", "-5s", "0s", "d", "9223372036854775807d"]) func `a time without a unit is invalid`(
+        _ text: String
+    ) {
         #expect(TimeSpan(argument: text) == nil)
     }
 

@@ -17,7 +17,7 @@ import Testing
         ).line
     }
 
-    @Test func `names what has arrived of a snapshot, of how much, and how fast`() throws {
+    @Test func `shows a snapshot's progress, size and rate`() throws {
         let snapshot = """
             {"group":"1","node":"4","totalBytes":42949672960,"arrivedBytes":21474836480,"reusedBytes":0,"bytesPerSecond":33554432}
             """
@@ -31,14 +31,14 @@ import Testing
         )
     }
 
-    @Test func `names what an earlier try brought`() throws {
+    @Test func `shows the bytes reused from an earlier transfer`() throws {
         let snapshot = """
             {"group":"1","node":"4","totalBytes":42949672960,"arrivedBytes":21474836480,"reusedBytes":10737418240,"bytesPerSecond":0}
             """
         #expect(try line(snapshots: snapshot).contains("of its snapshot (10 GiB from an earlier try), 0 B/s"))
     }
 
-    @Test func `names the reason if cannot send a snapshot`() throws {
+    @Test func `shows why a snapshot cannot be sent`() throws {
         let snapshot = #"{"group":"1","node":"4","problem":"its disk has 5 bytes free"}"#
         #expect(
             try line(snapshots: snapshot)
@@ -46,7 +46,7 @@ import Testing
         )
     }
 
-    @Test func `names how far the log is where no snapshot is needed`() throws {
+    @Test func `shows the lag if no snapshot is needed`() throws {
         let other = #"{"group":"2","node":"4","totalBytes":5},{"group":"1","node":"5","totalBytes":5}"#
         #expect(try line(snapshots: other) == "node 4 is catching up (group 1 learner, 120 behind)")
     }

@@ -4,7 +4,9 @@ import Testing
 @testable import kvctl
 
 struct ValuePagesTests {
-    /// Reads a value of two pages whose type and version at each read are given; nil is an absent key.
+    /// Reads a two-page value.
+    ///
+    /// `states` gives its type and version at each read, or nil if the key is absent.
     private func steps(_ states: [(KeyType, UInt64)?]) async throws -> (steps: [String], isTorn: Bool) {
         var states = states[...]
         var pages = ValuePages { cursor in
@@ -39,7 +41,7 @@ struct ValuePagesTests {
     }
 
     @Test func `get refuses over a million elements or 256 MiB`() async throws {
-        // The elements share their megabyte.
+        // All elements share one 1 MiB buffer, so the test needs little memory.
         let element = ValueElement(Array(repeating: 0, count: 1 << 20))
         func get(count: UInt64, megabytes: Int) async throws -> WholeValue? {
             let elements = Array(repeating: element, count: megabytes)

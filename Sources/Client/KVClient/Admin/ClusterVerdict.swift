@@ -1,34 +1,34 @@
-/// Whether a cluster is well, and if not, why.
+/// Whether a cluster is healthy, and if not, why.
 public struct ClusterVerdict: Sendable, Equatable {
-    /// What is wrong, worst first; empty where the cluster is healthy.
+    /// The problems, worst first; empty if the cluster is healthy.
     public let reasons: [String]
-    /// What was asked and is no part of the cluster, so that it decides nothing.
+    /// Remarks about endpoints that are not members, which do not affect the verdict.
     public let notes: [String]
 
     /// Whether nothing is wrong.
     public var isHealthy: Bool { reasons.isEmpty }
 
-    /// Judges the answers of all nodes: each must answer, be ready and raise no alarm, all must be of one cluster, and each group
-    /// must have exactly one leader in its highest term.
+    /// Judges a cluster by the status of its nodes.
     ///
-    /// A node that was removed, and an endpoint that does not answer and is no member's, are noted and decide nothing.
+    /// Every node must respond, be ready, have no alarm and belong to the same cluster. Every group must have exactly
+    /// one leader in its highest term. Removed nodes, and unreachable endpoints that are not members, only add a note.
     public init(_ answers: [NodeAnswer<NodeStatus>]) {
         var reasons: [String] = []
         var notes: [String] = []
         var statuses: [NodeStatus] = []
         var down: [String] = []
         var isStarting = false
-        let strangers = Self.strangers(answers)
+        let nonMembers = Self.nonMembers(answers)
         for answer in answers {
             switch answer.result {
             case .success(let status) where status.isRemoved:
                 notes.append("node \(status.node) (\(answer.endpoint)) was removed from the cluster; it can be stopped")
             case .success(let status): statuses.append(status)
-            case .failure where strangers.contains(answer.endpoint):
+            case .failure where nonMembers.contains(answer.endpoint):
                 notes.append(
                     "\(answer.endpoint) does not answer and is not a member's address; remove it from the endpoints"
                 )
-            // It runs, and says itself what it waits for.
+            // The node is starting, and its message says what it is waiting for.
             case .failure(.httpStatus(503, let text)):
                 isStarting = true
                 down.append("\(answer.endpoint): \(text)")
@@ -63,14 +63,16 @@ public struct ClusterVerdict: Sendable, Equatable {
         self.notes = notes
     }
 
-    /// The other members, as those who serve know them: a new node has those of its configuration, which may be of long ago.
+    /// The peers that ready nodes report.
+    ///
+    /// A new node knows only its configured peers, which may be stale.
     private static func peers(_ statuses: [NodeStatus]) -> [NodeStatus.Peer] {
         let serving = statuses.filter(\.isReady)
         return (serving.isEmpty ? statuses : serving).flatMap(\.peers)
     }
 
-    /// The endpoints that do not answer and are no member's, as members who do answer know; none where that is not certain.
-    private static func strangers(_ answers: [NodeAnswer<NodeStatus>]) -> Set<Endpoint> {
+    /// The unreachable endpoints that certainly do not belong to a member.
+    private static func nonMembers(_ answers: [NodeAnswer<NodeStatus>]) -> Set<Endpoint> {
         let statuses = answers.compactMap { try? $0.result.get() }.filter { !$0.isRemoved }
         guard !statuses.isEmpty else { return [] }
         let present = Set(statuses.map(\.node))
@@ -80,7 +82,7 @@ public struct ClusterVerdict: Sendable, Equatable {
             absent.insert(peer.id)
             addresses[peer.id] = peer.addresses["http"].flatMap { Endpoint($0) } ?? addresses[peer.id]
         }
-        // One of whom no address is known may be any of those that do not answer.
+        // A member with an unknown address could be any of the unreachable endpoints.
         guard absent.allSatisfy({ addresses[$0] != nil }) else { return [] }
         let silent = answers.filter { if case .failure = $0.result { true } else { false } }.map(\.endpoint)
         return Set(silent).subtracting(addresses.values)
@@ -95,7 +97,7 @@ public struct ClusterVerdict: Sendable, Equatable {
             }
             let term = replicas.map(\.group.term).max() ?? 0
             let leaders = replicas.filter { $0.group.role == "leader" && $0.group.term == term }
-            // A leader that did not answer may still lead: then a majority that knows it by name does so in the highest term.
+            // A node that did not respond still counts as leader if a replica names it in the highest term.
             let named = replicas.contains { replica in
                 guard let leader = replica.group.leader, replica.group.term == term else { return false }
                 return !statuses.contains { $0.node == leader }

@@ -1,8 +1,8 @@
 /// Whether the replicas of every shard hold the same data.
 public struct DigestComparison: Sendable, Equatable {
-    /// What differs; empty where all nodes answered and hold the same at the same applied index.
+    /// The differences; empty if all nodes responded and hold the same data at the same applied index.
     public let differences: [String]
-    /// How many keys each node holds, in the order of the answers; nil where it did not answer.
+    /// Each node's key count, in the order of the answers; nil if the node did not respond.
     public let keysByNode: [UInt64?]
 
     /// Whether nothing differs.

@@ -1,15 +1,15 @@
 import FoundationEssentials
 
-/// What one endpoint answered to a question that all are asked.
+/// One endpoint's response to a request that was sent to all nodes.
 public struct NodeAnswer<Value: Sendable>: Sendable {
-    /// Who was asked.
+    /// The endpoint that was queried.
     public let endpoint: Endpoint
-    /// What it said, or why it did not.
+    /// The response, or the reason for the failure.
     public let result: Result<Value, ClientError>
-    /// How long that took.
+    /// How long the request took.
     public let elapsed: Duration
 
-    /// An answer with these parts.
+    /// Creates an answer.
     public init(endpoint: Endpoint, result: Result<Value, ClientError>, elapsed: Duration) {
         self.endpoint = endpoint
         self.result = result
@@ -38,10 +38,10 @@ extension KVClient {
         return answers.compactMap { answer in (try? answer.result.get()).map { (answer.endpoint, $0) } }
     }
 
-    /// How every node stands, asked in parallel, in the order of the HTTP endpoints.
+    /// Queries the status of all nodes in parallel; results are in the order of the HTTP endpoints.
     ///
-    /// One that is down costs its own deadline (`limit`, the request timeout unless given) and no more. Nodes that were
-    /// not named but that the others announce are asked too, and come last.
+    /// Each request waits at most `limit`, which defaults to the request timeout. Members that are not among the
+    /// endpoints are queried too, and come last.
     public func status(within limit: Duration? = nil) async -> [NodeAnswer<NodeStatus>] {
         let limit = limit ?? configuration.requestTimeout
         var answers: [NodeAnswer<NodeStatus>] = await ask("/status", configuration.httpEndpoints, limit)
@@ -61,16 +61,16 @@ extension KVClient {
         return answers
     }
 
-    /// The count and content hash of every node's own tablets, asked in parallel.
+    /// Queries all nodes in parallel for the key count and content hash of their shards.
     ///
-    /// Reads all their data: give it time. Nodes that were not named are asked too, and come last.
+    /// Nodes read all their data, so choose a generous `limit`. Members that are not among the endpoints come last.
     public func digests(within limit: Duration) async -> [NodeAnswer<[ShardDigest]>] {
         struct Body: Decodable, Sendable {
             let digests: [ShardDigest]
         }
         var answers: [NodeAnswer<Body>] = await ask("/admin/v1/digest", configuration.httpEndpoints, limit)
         if ClientError(ofAll: answers) == nil {
-            // Without a list of each group's replicas, only a failed answer shows that one is missing.
+            // If nodes do not report replica counts, only a failed request reveals a missing replica.
             let found = answers.compactMap { try? $0.result.get().digests }
             let listsReplicas = found.contains { $0.isEmpty || $0[0].replicas != nil }
             answers += await ask("/admin/v1/digest", unnamedNodes(withSilent: !listsReplicas), limit)
@@ -78,7 +78,7 @@ extension KVClient {
         return answers.map { NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.digests), elapsed: $0.elapsed) }
     }
 
-    /// The members that are not among the given endpoints; those that do not answer only if `withSilent` is set.
+    /// The members that are not among the configured endpoints; `withSilent` includes unreachable ones.
     func unnamedNodes(withSilent: Bool = false, within limit: Duration? = nil) async -> [Endpoint] {
         let further = await status(within: limit).dropFirst(configuration.httpEndpoints.count)
         return further.filter { withSilent || (try? $0.result.get()) != nil }.map(\.endpoint)

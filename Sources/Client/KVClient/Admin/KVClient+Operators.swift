@@ -1,5 +1,7 @@
 extension KVClient {
-    /// From which level on every node logs, or with `newLevel`, is to log from now until it ends; asked in parallel.
+    /// Returns each node's log level, after setting it to `newLevel` if given.
+    ///
+    /// A change lasts until the node restarts.
     public func logLevel(_ newLevel: String? = nil, within limit: Duration? = nil) async -> [NodeAnswer<String>] {
         struct Body: Decodable, Sendable {
             let level: String
@@ -46,7 +48,7 @@ extension KVClient {
         return answers.map { NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.settings), elapsed: $0.elapsed) }
     }
 
-    /// Changes a setting of every node that can change while they run, until they end; asked in parallel.
+    /// Changes a live setting on all endpoints in parallel, until they restart.
     ///
     /// The placement driver can run on any member, so its settings also go to members that are not among the endpoints.
     public func changeSetting(
@@ -68,7 +70,7 @@ extension KVClient {
         return answers.map { NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.settings), elapsed: $0.elapsed) }
     }
 
-    /// Has every node rewrite its own tables (of one shard, where named); asked in parallel, answered when they are done.
+    /// Compacts one shard or all shards on all endpoints in parallel, and waits until they finish.
     public func compact(shard: String? = nil, within limit: Duration) async -> [NodeAnswer<[CompactedShard]>] {
         struct Body: Decodable, Sendable {
             let shards: [CompactedShard]
@@ -83,7 +85,9 @@ extension KVClient {
         return answers.map { NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.shards), elapsed: $0.elapsed) }
     }
 
-    /// What every node answers to a GET of this path, as it is, whatever its status; asked in parallel.
+    /// Sends a GET to all endpoints in parallel, and returns the raw bodies.
+    ///
+    /// Any status but 200 is a failure.
     public func pages(_ path: String, within limit: Duration? = nil) async -> [NodeAnswer<[UInt8]>] {
         let (http, limit) = (http, limit ?? configuration.requestTimeout)
         return await withTaskGroup(of: (Int, NodeAnswer<[UInt8]>).self) { group in
@@ -109,15 +113,18 @@ extension KVClient {
         }
     }
 
-    /// Does operations of one slot together, or none of them, as `POST /v1/batch` takes them: the body is its JSON, and so is what is
-    /// returned.
-    /// - Throws: `ClientError`; `.httpStatus(409, …)` names the condition that did not hold, `.unknownOutcome` where the batch may have
-    ///   been done. It is not repeated by itself once it was sent: give it an idempotency key and repeat it.
+    /// Runs operations on one slot atomically; the body and the result are the JSON of `POST /v1/batch`.
+    ///
+    /// Retrying a batch that was already sent is safe only with an idempotency key.
+    /// - Throws: `.httpStatus(409, …)` if a condition failed, `.unknownOutcome` if the batch may have been applied, or
+    ///   another `ClientError`.
     public func batch(_ body: [UInt8], idempotencyKey: String? = nil) async throws(ClientError) -> [UInt8] {
         try await batch(body, idempotencyKey: idempotencyKey, isRead: false)
     }
 
-    /// The same; one that only reads, or has a key, goes on to the next node where one does not answer.
+    /// Sends a batch.
+    ///
+    /// After a timeout, it tries the next node only for reads or with an idempotency key.
     func batch(_ body: [UInt8], idempotencyKey: String?, isRead: Bool) async throws(ClientError) -> [UInt8] {
         guard !configuration.httpEndpoints.isEmpty else { throw .noHTTPEndpoint }
         var last: ClientError = .closed
@@ -136,14 +143,14 @@ extension KVClient {
                 switch answer.status {
                 case 200: return answer.body
                 case 503, 429: last = .unavailable("\(endpoint): \(HTTPAccess.message(answer))")
-                // A proxy's error, or one within a node, does not say that nothing was done.
+                // After a proxy error or an internal error, the batch may still have been applied.
                 case 500, 502, 504: throw .unknownOutcome("\(endpoint): \(HTTPAccess.message(answer))")
                 default: throw .httpStatus(answer.status, message: HTTPAccess.message(answer))
                 }
             } catch {
                 switch error {
                 case .cannotConnect:
-                    // A node's own reason tells more than that another node cannot be reached.
+                    // A node's refusal is more informative than a later connection error.
                     if case .unavailable = last { continue }
                     last = error
                 case .unavailable: last = error

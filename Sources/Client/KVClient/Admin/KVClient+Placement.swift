@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-/// An order about which nodes hold which groups.
+/// A request to change which nodes hold which groups.
 public enum PlacementChange: Sendable, Equatable {
     /// Turns placement on for good, or changes the number of replicas; nil keeps the present number, at most 5.
     case turnOn(replicas: Int?)
@@ -79,8 +79,8 @@ extension KVClient {
         try await plan("GET", Self.placementPath + "/plan", nil, isReadOnly: true)
     }
 
-    /// Records an order and returns its consequences, without waiting until the cluster has carried it out.
-    /// - Throws: `ClientError`; `.httpStatus(409, …)` with the reason if the cluster refuses the order.
+    /// Records a change and returns the resulting plan, without waiting until it is carried out.
+    /// - Throws: `ClientError`; `.httpStatus(409, …)` with the reason if the cluster refuses the change.
     @discardableResult
     public func changePlacement(
         _ change: PlacementChange,

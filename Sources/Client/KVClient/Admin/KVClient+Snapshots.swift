@@ -1,11 +1,11 @@
 import KVBase
 
 extension KVClient {
-    /// Has a node cut a snapshot of all its shards, with every write that was answered before.
+    /// Takes a snapshot of all shards on a node, including every write acknowledged so far.
     ///
-    /// With `fence` it is one moment of the whole cluster, which only a leader of all groups makes; with `stale` what the node has, without
-    /// asking the others. Not both.
-    /// - Throws: `ClientError`; `.httpStatus(503, …)` where another node leads or no snapshot can be made now.
+    /// `fence` captures all shards at one point in time, which requires a node that leads every group. `stale` captures
+    /// the node's data without consulting the leaders. Set at most one of the two.
+    /// - Throws: `ClientError`; `.httpStatus(503, …)` if another node leads, or no snapshot is possible now.
     public func beginSnapshot(
         on endpoint: Endpoint,
         fence: Bool = false,
@@ -30,8 +30,8 @@ extension KVClient {
         return try Self.decode(try await http.send("POST", path, [], to: endpoint, within: limit), endpoint)
     }
 
-    /// Reads part of a file of a snapshot, up to 4 MiB, held against its checksum.
-    /// - Throws: `ClientError`; `.protocolViolation` where the bytes do not fit their checksum.
+    /// Reads up to 4 MiB from a file of a snapshot, and verifies the checksum.
+    /// - Throws: `ClientError`; `.protocolViolation` if the checksum does not match.
     public func readSnapshot(
         _ id: String,
         on endpoint: Endpoint,
@@ -52,8 +52,8 @@ extension KVClient {
         }
     }
 
-    /// Reads applied entries of a group's log from `index` on, about 4 MiB at most.
-    /// - Throws: `ClientError`; `.httpStatus(404, …)` where the node keeps that part of its log no more.
+    /// Reads up to about 4 MiB of a group's applied log entries, starting at `index`.
+    /// - Throws: `ClientError`; `.httpStatus(404, …)` if that part of the log has been truncated.
     public func readLog(
         group: UInt32,
         from index: UInt64,

@@ -1,9 +1,10 @@
 import FoundationEssentials
 
-// Any node forwards a change to the leader of group 0. Nodes of earlier releases refuse it, and the leader is looked up.
+// Any node forwards a change to the leader of group 0. Nodes of earlier releases refuse it, and the leader is looked
+// up.
 
 extension KVClient {
-    /// Everybody who is known to the cluster.
+    /// Lists all users.
     public func users() async throws(ClientError) -> [UserDescription] {
         struct Body: Decodable, Sendable {
             let users: [UserDescription]
@@ -12,23 +13,29 @@ extension KVClient {
         return body.users
     }
 
-    /// Makes a user; without a password it needs a token to get in.
+    /// Creates a user.
+    ///
+    /// A user without a password needs a token to log in.
     public func addUser(_ name: String, password: String?, isAdministrator: Bool) async throws(ClientError) {
         let query = isAdministrator ? "?admin=true" : ""
         _ = try await change("PUT", "users/\(Self.escaped(name))\(query)", Array((password ?? "").utf8))
     }
 
-    /// Removes a user with its tokens; its connections are served no more.
+    /// Removes a user and their tokens.
+    ///
+    /// The user's open connections lose access.
     public func removeUser(_ name: String) async throws(ClientError) {
         _ = try await change("DELETE", "users/\(Self.escaped(name))")
     }
 
-    /// Changes a password; connections that used the old one are served no more.
+    /// Changes a password.
+    ///
+    /// Connections that logged in with the old password lose access.
     public func setPassword(of name: String, to password: String) async throws(ClientError) {
         _ = try await change("PUT", "users/\(Self.escaped(name))/password", Array(password.utf8))
     }
 
-    /// Makes a user an administrator, or one like others.
+    /// Grants or revokes administrator rights.
     public func setAdministrator(_ name: String, _ isAdministrator: Bool) async throws(ClientError) {
         _ = try await change("PUT", "users/\(Self.escaped(name))/admin?is=\(isAdministrator)")
     }
@@ -39,27 +46,27 @@ extension KVClient {
         _ = try await change("PUT", "users/\(Self.escaped(name))/grants?\(query)")
     }
 
-    /// Takes what was granted for exactly this prefix.
+    /// Revokes the grant for exactly this prefix.
     public func revoke(prefix: [UInt8], from name: String) async throws(ClientError) {
         _ = try await change("DELETE", "users/\(Self.escaped(name))/grants?prefix=\(HTTPAccess.percentEncoded(prefix))")
     }
 
-    /// Makes a token, which is shown this once.
+    /// Creates a token, whose secret cannot be retrieved again.
     public func addToken(for name: String) async throws(ClientError) -> IssuedToken {
         try await administer("POST", "users/\(Self.escaped(name))/tokens")
     }
 
-    /// Makes a token worthless.
+    /// Revokes a token.
     public func removeToken(_ id: String, of name: String) async throws(ClientError) {
         _ = try await change("DELETE", "users/\(Self.escaped(name))/tokens/\(Self.escaped(id))")
     }
 
-    /// Whether clients must prove who they are.
+    /// Reports whether clients must authenticate.
     public func authenticationStatus() async throws(ClientError) -> AuthenticationStatus {
         try await administer("GET", "auth")
     }
 
-    /// Has clients prove who they are from now on, or no longer.
+    /// Enables or disables authentication.
     public func setAuthentication(_ isEnabled: Bool) async throws(ClientError) -> AuthenticationStatus {
         try await administer("PUT", "auth?enabled=\(isEnabled)")
     }
@@ -75,10 +82,10 @@ extension KVClient {
         }
     }
 
-    /// Asks one node after the other until one takes it.
+    /// Tries each node in turn until one accepts the request.
     ///
-    /// A question goes on to the next where one does not answer. A change that was sent and not answered may have been made, and made twice it could
-    /// be another: a second token, say.
+    /// After a timeout, only reads are retried. A change may already have been applied, and repeating it could, for
+    /// example, create a second token.
     private func change(
         _ method: String,
         _ path: String,
@@ -88,14 +95,14 @@ extension KVClient {
         let deadline = ContinuousClock.now + configuration.requestTimeout
         var backOff = BackOff(from: .milliseconds(50), to: .milliseconds(500))
         var last: ClientError = .closed
-        // A node's own reason tells more than that another node cannot be reached.
+        // A node's refusal is more informative than a later connection error.
         var refusal: ClientError?
         var needsLeader = false
         asking: repeat {
             let endpoints =
                 needsLeader ? await adminEndpoints(until: deadline) : http.ordered(configuration.httpEndpoints)
             for endpoint in endpoints where ContinuousClock.now < deadline {
-                // Cut off by the deadline, a change that all refused would count as perhaps made.
+                // Stop early: a timeout in the last attempt would turn a clear refusal into an unknown outcome.
                 if refusal != nil, method != "GET",
                     left(deadline) < min(configuration.requestTimeout / 10, .milliseconds(250))
                 {
@@ -106,7 +113,7 @@ extension KVClient {
                     let answer = try await http.send(method, "/admin/v1/\(path)", body, to: endpoint, within: limit)
                     switch answer.status {
                     case 200..<300: return answer
-                    // Refused before anything was done: no leader here.
+                    // The request had no effect, so it can be retried.
                     case 429, 502, 503:
                         needsLeader =
                             needsLeader

@@ -2,22 +2,23 @@ import FoundationEssentials
 public import KVAdminModel
 
 extension KVClient {
-    /// How many nodes are asked for the members at most, those that were named and those that they name.
+    /// The maximum number of nodes to ask for the member list.
     private static let membersAskedMax = 64
-    /// How many entries a member may be behind and still be caught up: the bound from which on nodes make a learner a voter.
+    /// The largest lag, in entries, that counts as caught up.
+    ///
+    /// Nodes promote learners at the same threshold.
     private static let lagMax: UInt64 = 256
 
-    /// Who belongs to the cluster, as the node knows it that takes changes, or else any that answers.
+    /// Lists the members as the leader of group 0 sees them, or as any node does if there is no leader.
     ///
-    /// A node that was removed does not say, and one that was cut off may say what was so long ago: each that answers is asked who
-    /// takes changes, until one says that it does itself.
-    /// - Throws: `ClientError` where no node answers before the request timeout.
+    /// A partitioned node's list may be stale, so the client follows the reported leaders until a node names itself.
+    /// - Throws: `ClientError` if no node responds before the request timeout.
     public func members() async throws(ClientError) -> ClusterMembers {
         try await members(until: ContinuousClock.now + configuration.requestTimeout)
     }
 
     private func members(until deadline: ContinuousClock.Instant) async throws(ClientError) -> ClusterMembers {
-        // One that hangs must not use up the time; where all are slow, they get more of it.
+        // Start with a short timeout, so that a hung node cannot use up the deadline. Double it if all nodes are slow.
         do throws(ClientError) {
             return try await members(until: deadline, each: configuration.connectTimeout)
         } catch {
@@ -56,34 +57,34 @@ extension KVClient {
                 }
             }
         }
-        // Nobody takes changes now: what one knows is better than nothing.
+        // No leader responded, so fall back to another node's view.
         if let heard { return heard }
         throw last
     }
 
-    /// Whether a member can be reached and holds nearly all that the leaders of its groups have, as they say.
+    /// Whether a member is reachable, and the leaders of all its groups report little or no lag.
     public func hasCaughtUp(_ member: ClusterMembers.Member) async -> Bool {
         guard member.isReachable, !member.replicas.isEmpty else { return false }
         let leaders = await groupLeaders()
         return member.replicas.allSatisfy { replica in
             guard let leader = leaders[replica.group], let lag = leader.lag[member.id] else { return false }
-            // One that lacks all of a short log has nothing yet.
+            // With a short log, even an empty replica has a small lag.
             return lag <= Self.lagMax && lag < leader.lastIndex
         }
     }
 
-    /// Each group as its leader has it; without those whose leader does not answer.
+    /// Each group's status on its leader; groups whose leader does not respond are left out.
     func groupLeaders() async -> [String: NodeStatus.Group] {
         let answers = await status(within: min(configuration.requestTimeout, configuration.connectTimeout * 2))
         let groups = answers.compactMap { try? $0.result.get() }.filter { !$0.isRemoved }.flatMap(\.groups)
         return Dictionary(groups.filter { $0.role == "leader" }.map { ($0.id, $0) }) { $0.term < $1.term ? $1 : $0 }
     }
 
-    /// The id of the member that is meant: one with this id, else the only one of which an address or the incarnation begins so.
+    /// Finds a member by its id, or by a unique prefix of an address or of its incarnation.
     ///
-    /// A number is an id and nothing else, so that a command for a member that is gone never finds another; of the incarnation at
-    /// least four letters are to be given.
-    /// - Throws: `.httpStatus(404, …)` where none or several are; the message names them.
+    /// A number matches only an id, so that a command for a removed member never hits another member. An incarnation
+    /// prefix needs at least four characters.
+    /// - Throws: `.httpStatus(404, …)` with the candidates, unless exactly one member matches.
     public func memberID(like text: String) async throws(ClientError) -> String {
         let all = try await members().members
         if all.contains(where: { $0.id == text }) { return text }
@@ -103,10 +104,11 @@ extension KVClient {
         )
     }
 
-    /// Adds a host that its peers reach at `peerAddress`; it is a voter once it has caught up, unless it is to stay a learner.
+    /// Adds a node, which becomes a voter once it has caught up, unless `staysLearner` is set.
     ///
-    /// Returns when the change is written down. The same again is no error; as with all changes, false says that it is so already.
-    /// - Throws: `ClientError`; `.httpStatus(409, …)` where the change does not go with how things stand.
+    /// The call returns when the change is recorded. Like all membership changes, it returns false if nothing needed to
+    /// change.
+    /// - Throws: `ClientError`; `.httpStatus(409, …)` if the change conflicts with the cluster's state.
     @discardableResult
     public func addMember(
         _ id: String,
@@ -118,23 +120,24 @@ extension KVClient {
     }
 
     /// Makes a learner a voter.
-    /// - Throws: `ClientError`; `.httpStatus(404, …)` where there is no such member.
+    /// - Throws: `ClientError`; `.httpStatus(404, …)` if there is no such member.
     @discardableResult
     public func promoteMember(_ id: String) async throws(ClientError) -> Bool {
         try await change("POST", "/admin/v1/members/\(Self.pathPart(id))/promote", [:])
     }
 
     /// Takes a host out of the cluster.
-    /// - Throws: `ClientError`; `.httpStatus(409, …)` where no majority would be left.
+    /// - Throws: `ClientError`; `.httpStatus(409, …)` if no majority would be left.
     @discardableResult
     public func removeMember(_ id: String) async throws(ClientError) -> Bool {
         try await change("DELETE", "/admin/v1/members/\(Self.pathPart(id))", nil)
     }
 
-    /// Puts a host in another's place in one step; the same id where the host lost its data.
+    /// Replaces a node in one step.
     ///
-    /// That it did is believed where a host with a new data directory asks for its place, or with `force`: the old directory is refused for ever.
-    /// - Throws: `ClientError`; `.httpStatus(409, …)` where nothing says that it did.
+    /// If a node lost its data, pass its id twice. That requires `force`, or a join request from the node with a new
+    /// data directory. The old directory is then refused permanently.
+    /// - Throws: `ClientError`; `.httpStatus(409, …)` if there is no evidence that the node lost its data.
     @discardableResult
     public func replaceMember(
         _ old: String,
@@ -146,8 +149,8 @@ extension KVClient {
         return try await change("POST", path, ["by": new, "peer": peerAddress], force: force)
     }
 
-    /// Hands over the leadership of a group (of all, unless named) to a node, or to whoever is best placed.
-    /// - Throws: `ClientError` of the first group that could not be handed over.
+    /// Transfers the leadership of one group or all groups to `node`, or to the best candidate if `node` is nil.
+    /// - Throws: the `ClientError` of the first transfer that failed.
     public func transferLeadership(
         of group: String? = nil,
         to node: String? = nil
@@ -181,7 +184,9 @@ extension KVClient {
         return transfers
     }
 
-    /// The groups that a node could lead; nil if it has all groups, or none, in which case the leaders explain why.
+    /// The groups that a node could lead.
+    ///
+    /// Returns nil, for no restriction, if the node holds all groups or none.
     private func groups(leadableBy node: String, _ statuses: [NodeStatus]) async throws(ClientError) -> [String]? {
         let locations = statuses.first { $0.node == node }?.locations ?? []
         guard locations.contains(where: { !$0.nodes.contains(node) }) else { return nil }
@@ -191,7 +196,7 @@ extension KVClient {
         return held.isEmpty ? nil : held
     }
 
-    /// Refuses a group that does not exist, and one that has no leader who could hand over.
+    /// Throws if the group does not exist or has no leader.
     private static func checkLeaders(of group: String?, _ statuses: [NodeStatus]) throws(ClientError) {
         let present = statuses.filter { !$0.isRemoved }
         let known = Set(present.flatMap { $0.groups.map(\.id) }).sorted {
@@ -210,8 +215,8 @@ extension KVClient {
         }
     }
 
-    /// Stops a node gracefully; `force` also where the others are no majority.
-    /// - Throws: `ClientError`; `.httpStatus(409, …)` where the others are no majority.
+    /// Stops a node gracefully.
+    /// - Throws: `ClientError`; `.httpStatus(409, …)` if no majority would remain and `force` is not set.
     public func stopNode(_ id: String, force: Bool = false) async throws(ClientError) {
         let known = try await members()
         guard let member = known.members.first(where: { $0.id == id }) else {
@@ -232,12 +237,9 @@ extension KVClient {
         }
     }
 
-    // MARK: Finding who takes changes
+    // MARK: Finding the leader of group 0
 
-    /// Sends a change to the leader of group 0: to one node after the other until one takes it, again and again until the
-    /// request timeout.
-    ///
-    /// A change that was sent twice is the same change.
+    /// Sends an idempotent change to the leader of group 0, and returns whether it changed anything.
     private func change(
         _ method: String,
         _ path: String,
@@ -248,12 +250,14 @@ extension KVClient {
             let changed: Bool?
         }
         let (answer, mayHaveBeenDone) = try await order(method, path, body, force: force)
-        // What an earlier version answers says nothing of it.
+        // Older nodes do not send `changed`.
         let outcome = try? JSONDecoder().decode(Outcome.self, from: Data(answer))
         return outcome?.changed != false || mayHaveBeenDone
     }
 
-    /// The same, with the answer, and whether an earlier try may have been taken.
+    /// Tries each node in turn until one accepts an idempotent change, or the request times out.
+    ///
+    /// `mayHaveBeenDone` is true if an earlier attempt had an unknown outcome.
     func order(
         _ method: String,
         _ path: String,
@@ -284,34 +288,34 @@ extension KVClient {
         throw failure.mayHaveBeenDone ? .unknownOutcome("\(failure.error)") : failure.error
     }
 
-    /// Why no node took a change so far.
+    /// Tracks the most informative error among the attempts to send a change.
     struct ChangeFailure {
         private(set) var error: ClientError = .noHTTPEndpoint
         private(set) var mayHaveBeenDone = false
         private var weight = 0
         private var isNoted = false
 
-        /// Whether another node may still be asked.
+        /// Whether there is time for another attempt.
         ///
-        /// An answer that comes past the deadline would leave open whether the change was made, although all who answered refused it.
+        /// A timeout in the last attempt would turn a clear refusal into an unknown outcome.
         func leavesTime(_ left: Duration, of whole: Duration) -> Bool {
             !isNoted || left >= min(whole / 10, .milliseconds(250))
         }
 
-        /// Notes why a node did not take it; false where no other will.
+        /// Records a failed attempt; returns false if retrying cannot help.
         ///
-        /// A node's own reason tells more than that another node cannot be reached.
+        /// A node's refusal takes precedence over a connection error.
         mutating func note(_ other: ClientError) -> Bool {
             isNoted = true
             let found: Int
             switch other {
             case .cannotConnect: found = 1
             case .connectionLost, .timedOut: (found, mayHaveBeenDone) = (1, true)
-            // Not this one, or nobody yet.
+            // This node is not the leader, or there is no leader yet.
             case .httpStatus(503, let text):
                 found = text.hasPrefix("no_leader") ? 3 : text.hasPrefix("not_leader") ? 0 : 2
             case .httpStatus(429, _), .httpStatus(502, _): found = 2
-            // Perhaps done, and the same again is no error.
+            // The change may have been applied, but repeating it is harmless.
             case .httpStatus(504, _): (found, mayHaveBeenDone) = (3, true)
             default: return false
             }
@@ -320,10 +324,10 @@ extension KVClient {
         }
     }
 
-    /// The endpoints that were given, and those of members that they name, the leader of group 0 first.
+    /// The members' endpoints and the configured endpoints, with the leader of group 0 first.
     func adminEndpoints(until deadline: ContinuousClock.Instant) async -> [Endpoint] {
         let given = configuration.httpEndpoints
-        // Where nobody says who belongs to it, those that were named are asked.
+        // Without a member list, use only the configured endpoints.
         guard let known = try? await members(until: min(deadline, ContinuousClock.now + .seconds(2))) else {
             return http.ordered(given)
         }
@@ -340,7 +344,7 @@ extension KVClient {
 
     private static func pathPart(_ id: String) -> String { HTTPAccess.percentEncoded(Array(id.utf8)) }
 
-    /// A member of a request's body.
+    /// A field value in a request body.
     private enum Field: Encodable {
         case text(String)
         case flag(Bool)
@@ -357,7 +361,7 @@ extension KVClient {
     private static func encode(_ body: [String: String], force: Bool = false) -> [UInt8] {
         var fields = body.mapValues { Field.text($0) }
         if force { fields["force"] = .flag(true) }
-        // These can always be encoded; an empty body would only be refused.
+        // Encoding strings and Booleans cannot fail.
         return (try? JSONEncoder().encode(fields)).map { Array($0) } ?? []
     }
 }

@@ -2,13 +2,15 @@ import FoundationEssentials
 
 /// A change of which groups own which shards.
 public enum ShardChange: Sendable, Equatable {
-    /// A shard goes to a group; to the one that has it, and a move that is under way is given up.
+    /// Moves a shard to a group.
+    ///
+    /// Naming its current owner aborts a pending move.
     case move(shard: String, to: String)
-    /// A group gets its share.
+    /// Gives a group its share of the shards.
     case join(group: String)
     /// A group gives all its shards to the others.
     case leave(group: String)
-    /// The groups that own shards come to own equally many.
+    /// Evens out the number of shards among the groups that own any.
     case rebalance
 
     fileprivate var body: [String: String] {
@@ -22,8 +24,8 @@ public enum ShardChange: Sendable, Equatable {
 }
 
 extension KVClient {
-    /// The shards, as the node knows them that takes changes, or else any that answers.
-    /// - Throws: `ClientError` where no node answers.
+    /// Lists the shards as the leader of group 0 sees them, or as any node does if there is no leader.
+    /// - Throws: `ClientError` if no node responds.
     public func shards() async throws(ClientError) -> ClusterShards {
         let known = try await members()
         let leader = known.members.first { $0.id == known.leader }?.addresses["http"].flatMap { Endpoint($0) }
@@ -42,19 +44,21 @@ extension KVClient {
     }
 
     /// Adds a group, which owns no shard yet; returns its number.
-    /// - Throws: `ClientError`; `.httpStatus(409, …)` where another change is under way or there are as many groups as shards.
+    /// - Throws: `ClientError`; `.httpStatus(409, …)` if another change is under way or there are as many groups as
+    ///   shards.
     public func addGroup() async throws(ClientError) -> String {
-        // Its number goes along, so that a second try finds the group of the first.
+        // Send the group's number, so that a retry does not add a second group.
         let known = try await shards()
         let next = known.nextGroup ?? String((known.groups.compactMap { UInt32($0) }.max() ?? 1) + 1)
         _ = try await order("POST", "/admin/v1/groups", ["group": next])
         return next
     }
 
-    /// Has shards go from group to group; returns which, once that is written down.
+    /// Starts moving shards, and returns the moves once they are recorded.
     ///
-    /// With `isDryRun` nothing is done. `isChanged` without moves: an earlier try may have been taken, and all of it is carried out.
-    /// - Throws: `ClientError`; `.httpStatus(409, …)` where another change is under way.
+    /// A dry run changes nothing. If `isChanged` is true but `moves` is empty, an earlier attempt may have succeeded,
+    /// and its moves have finished.
+    /// - Throws: `ClientError`; `.httpStatus(409, …)` if another change is in progress.
     public func moveShards(
         _ change: ShardChange,
         isDryRun: Bool = false
@@ -73,7 +77,7 @@ extension KVClient {
         }
     }
 
-    /// Whether the leaders of the groups that these shards go to have them.
+    /// Whether every shard has arrived at the leader of its destination group.
     public func haveArrived(_ moves: [ShardMove]) async -> Bool {
         let leaders = await groupLeaders()
         return moves.allSatisfy { leaders[$0.to]?.shards.contains($0.shard) == true }

@@ -2,7 +2,8 @@ import FoundationEssentials
 
 /// One change to one key, or the removal of a database's keys in some hash slots.
 public struct ChangeEvent: Sendable, Equatable {
-    /// `set` for a new value or a changed collection, `expire` or `persist` for a new expiry, or `del`, `expired` or `flush`.
+    /// `set` for a new value or a changed collection, `expire` or `persist` for a new expiry, or `del`, `expired` or
+    /// `flush`.
     public var kind: String
     /// The key's name in its database; empty for a flush.
     public var key: [UInt8]
@@ -25,7 +26,7 @@ public struct ChangeEvent: Sendable, Equatable {
     /// For a flush, the hash slots in which all keys of the database are gone; otherwise nil.
     public var flushedSlots: ClosedRange<Int>?
 
-    /// An event with these parts.
+    /// Creates an event.
     public init(kind: String, key: [UInt8], type: KeyType?, value: [UInt8]? = nil) {
         self.kind = kind
         self.key = key

@@ -26,7 +26,7 @@ public struct ChangeQuery: Sendable, Equatable {
     public var pageSize = 1000
     /// How often an idle stream reports its position, from a millisecond to a minute.
     ///
-    /// A node that stays silent for this long plus the client's attempt timeout is left for another node.
+    /// If a node is silent for this long plus the attempt timeout, the stream switches to another node.
     public var progressInterval = Duration.seconds(5)
 
     /// A query for a prefix, a key, or both.

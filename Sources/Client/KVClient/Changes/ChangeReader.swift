@@ -18,9 +18,11 @@ package struct ChangeReader: Sendable {
     private let client: KVClient
     private let query: ChangeQuery
     private var position: ChangePosition
-    /// Counts through the HTTP endpoints.
+    /// Selects the current HTTP endpoint, round robin.
     private var node = 0
-    /// Whether the last request was served; until then, requests do not wait, so that a position arrives immediately.
+    /// Whether the last request succeeded.
+    ///
+    /// If not, the next request skips long polling, to get a position immediately.
     private var isConnected = false
     /// The requests that have timed out since the last quick page.
     private var timeouts = 0

@@ -2,18 +2,20 @@
 public enum ChangeUpdate: Sendable, Equatable {
     /// A watched key has changed.
     case change(ChangeEvent)
-    /// The position after all earlier changes; store it to resume later. `hasMore` says whether more changes are already waiting.
+    /// The position after all earlier changes; store it to resume later. `hasMore` says whether more changes are
+    /// already waiting.
     case progress(ChangePosition, hasMore: Bool)
     /// No node has served the stream for the client's request timeout. If you keep reading, it resumes without a gap.
     case interrupted(ClientError)
-    /// The next changes are no longer kept, and the stream ends. List the keys again, and watch from the listing's position.
+    /// The next changes are no longer kept, and the stream ends. List the keys again, and watch from the listing's
+    /// position.
     case compacted(oldest: ChangePosition)
 }
 
 /// The changes to some keys, in order for each key.
 ///
-/// If a node fails or stays silent, the stream resumes at another node, and neither misses nor repeats an event. It fetches a
-/// page only when the previous page has been consumed. To end it, leave the loop or cancel the task.
+/// If a node fails or stays silent, the stream resumes at another node, and neither misses nor repeats an event. It
+/// fetches a page only when the previous page has been consumed. To end it, leave the loop or cancel the task.
 public struct ChangeStream: AsyncSequence, Sendable {
     /// The stream's elements.
     public typealias Element = ChangeUpdate
@@ -62,7 +64,8 @@ public struct ChangeStream: AsyncSequence, Sendable {
 extension KVClient {
     /// The changes that a query selects, after a position; nothing is sent until you read the stream.
     ///
-    /// The stream goes over HTTP, so the client needs HTTP endpoints. Each stream that is being read uses one connection.
+    /// The stream goes over HTTP, so the client needs HTTP endpoints. Each stream that is being read uses one
+    /// connection.
     public func changes(_ query: ChangeQuery, from position: ChangePosition = .now) -> ChangeStream {
         ChangeStream(reader: ChangeReader(self, query, from: position))
     }

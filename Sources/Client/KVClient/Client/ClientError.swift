@@ -1,32 +1,35 @@
-/// Why a request was not served.
+/// Why a request failed.
 ///
-/// What matters most to a caller of a write is `isOutcomeUnknown`: every other error says that the write did not take
-/// effect.
+/// After a failed write, check `isOutcomeUnknown`. Every other error means that the write had no effect.
 public enum ClientError: Error, Equatable, Sendable {
-    /// No endpoint took a connection; nothing was sent. The text names each endpoint and why.
+    /// No endpoint accepted a connection, so nothing was sent.
+    ///
+    /// The text gives the reason for each endpoint.
     case cannotConnect(String)
-    /// Nodes answer, but none could serve the request before the deadline (no leader, moving, overloaded); it had no effect.
+    /// Nodes answer, but none could serve the request before the deadline (no leader, moving, overloaded); it had no
+    /// effect.
     case unavailable(String)
-    /// A node refused the request; it had no effect. `code` is the first word of the answer, such as `ERR` or `WRONGTYPE`.
+    /// A node refused the request; it had no effect. `code` is the first word of the answer, such as `ERR` or
+    /// `WRONGTYPE`.
     case rejected(code: String, message: String)
-    /// The write was sent and no answer tells whether it took effect.
+    /// The write was sent, and may or may not have taken effect.
     case unknownOutcome(String)
     /// A read was not answered in time.
     case timedOut(String)
     /// The connection ended before the answer to a read.
     case connectionLost(String)
-    /// A node sent what the protocol does not allow.
+    /// A node's response violates the protocol.
     case protocolViolation(String)
-    /// A node answered HTTP with this status, which the request does not expect.
+    /// A node responded with an unexpected HTTP status.
     case httpStatus(Int, message: String)
-    /// The arguments make no sense; nothing was sent.
+    /// An argument is invalid; nothing was sent.
     case invalidArgument(String)
     /// More requests are in flight than the connection's bound; nothing was sent.
     case tooManyInFlight(Int)
     /// The client was shut down, or the task cancelled, before anything was sent.
     case closed
 
-    /// Whether a write that failed so may have taken effect, or still may.
+    /// Whether the failed write may have taken effect, or may still do so.
     public var isOutcomeUnknown: Bool {
         if case .unknownOutcome = self { true } else { false }
     }
@@ -58,7 +61,7 @@ extension ClientError {
 }
 
 extension ClientError: CustomStringConvertible {
-    /// One sentence for people.
+    /// A human-readable message.
     public var description: String {
         switch self {
         case .cannotConnect(let text): "cannot connect: \(text)"

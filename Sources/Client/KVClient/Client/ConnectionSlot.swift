@@ -1,11 +1,11 @@
 import NIOCore
 import Synchronization
 
-/// The place of one endpoint's connection: made when first asked for, shared by all who ask meanwhile, made anew once lost.
+/// Holds the shared connection to one endpoint, connecting on demand and again after a disconnect.
 final class ConnectionSlot: Sendable {
     private struct State {
         var future: EventLoopFuture<RESPConnection>?
-        /// Which attempt `future` is, so that the end of an old one does not drop a new one.
+        /// Numbers the connection attempts, so that closing an old connection does not discard its replacement.
         var generation = 0
         var isShutDown = false
     }
@@ -23,8 +23,8 @@ final class ConnectionSlot: Sendable {
 
     var isShutDown: Bool { state.withLock { $0.isShutDown } }
 
-    /// The connection, once the node has answered on it; with `isProven`, once more where that was not just now.
-    /// - Throws: `.cannotConnect`, or `.closed` after `shutdown`; nothing of the caller's was sent.
+    /// Returns the connection; with `isProven`, pings the node first unless it was checked very recently.
+    /// - Throws: `.cannotConnect`, or `.closed` after `shutdown`; the caller's request was not sent.
     func connection(isProven: Bool = false) async throws(ClientError) -> RESPConnection {
         guard let future = current() else { throw .closed }
         do {
@@ -32,7 +32,7 @@ final class ConnectionSlot: Sendable {
             if isProven { try await connection.prove() }
             return connection
         } catch let error as ClientError {
-            // The node was reached and does not believe who the client is: no other will.
+            // The node rejected the credentials, and so would every other node.
             throw error
         } catch {
             throw .cannotConnect("\(endpoint): \(RESPConnection.reason(error))")
@@ -49,8 +49,8 @@ final class ConnectionSlot: Sendable {
     }
 
     private func current() -> EventLoopFuture<RESPConnection>? {
-        // Starting a connection only posts to an event loop, so it may happen under the lock; what watches its end may run at
-        // once and takes the lock itself, so that is hung on outside.
+        // Connecting only posts to an event loop, so it is safe under the lock. The close callback takes the lock and
+        // may run immediately, so it is registered outside.
         let (future, generation, isNew) = state.withLock { state -> (EventLoopFuture<RESPConnection>?, Int, Bool) in
             if state.isShutDown { return (nil, 0, false) }
             if let future = state.future { return (future, state.generation, false) }

@@ -3,14 +3,14 @@ import Glibc
 import NIOCore
 import NIOSSL
 
-/// Who a client is.
+/// The credentials that a client logs in with.
 public enum Credentials: Sendable, Equatable {
     /// A user with its password.
     case password(user: String, password: String)
     /// A token of a user, as `kvctl user token` gave it.
     case token(String)
 
-    /// The command that proves it over the Redis protocol.
+    /// The AUTH command for the Redis protocol.
     var respWords: [[UInt8]] {
         switch self {
         case .password(let user, let password): [Array("AUTH".utf8), Array(user.utf8), Array(password.utf8)]
@@ -18,7 +18,7 @@ public enum Credentials: Sendable, Equatable {
         }
     }
 
-    /// The field that proves it over HTTP.
+    /// The value of the HTTP `Authorization` header.
     var httpAuthorization: String {
         switch self {
         case .password(let user, let password):
@@ -28,26 +28,28 @@ public enum Credentials: Sendable, Equatable {
     }
 }
 
-/// Whom a client believes: nodes that show a certificate of these authorities under the name or address that was dialled.
+/// The certificate authorities that a client trusts.
+///
+/// A node's certificate must match the dialled name or address.
 public struct ClientTLS: Sendable {
     let configuration: TLSConfiguration
     private let context: NIOSSLContext
 
-    /// Believes the authorities in a PEM file, or the system's where none is given.
-    /// - Throws: `.invalidArgument` where the file cannot be used.
+    /// Trusts the authorities in a PEM file, or the system's authorities by default.
+    /// - Throws: `.invalidArgument` if the file cannot be used.
     public init(authorityFile: String? = nil) throws(ClientError) {
         var configuration = TLSConfiguration.makeClientConfiguration()
         configuration.minimumTLSVersion = .tlsv12
         do {
             if let authorityFile {
                 let bytes = Array(try Data(contentsOf: URL(fileURLWithPath: authorityFile)))
-                // Editors put a byte-order mark before the first line, which the library would not know then.
+                // Some editors add a byte-order mark, which NIOSSL cannot parse.
                 let text = InputEncoding.text(bytes).map { Array($0.utf8) } ?? bytes
                 configuration.trustRoots = .certificates(try NIOSSLCertificate.fromPEMBytes(text))
             }
             context = try NIOSSLContext(configuration: configuration)
         } catch {
-            // The library says the same of a file that is not there as of one without a certificate.
+            // NIOSSL gives the same error for a missing file and for a file without certificates.
             if let authorityFile, access(authorityFile, R_OK) != 0 {
                 throw .invalidArgument("\(authorityFile) cannot be read: \(String(cString: strerror(errno)))")
             }
@@ -57,9 +59,9 @@ public struct ClientTLS: Sendable {
     }
 
     func handler(for host: String) throws -> NIOSSLClientHandler {
-        // An address has no place in the server's name; it is compared with the certificate's addresses then.
+        // SNI does not allow IP addresses. Without a name, the address is checked against the certificate.
         let isAddress = (try? SocketAddress(ipAddress: host, port: 0)) != nil
-        // RFC 6066, 3: the name goes without the dot that a full host name may end with.
+        // RFC 6066, section 3: the server name has no trailing dot.
         let name = host.hasSuffix(".") ? String(host.dropLast()) : host
         return try NIOSSLClientHandler(context: context, serverHostname: isAddress ? nil : name)
     }

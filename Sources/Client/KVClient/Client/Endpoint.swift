@@ -11,7 +11,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
-    /// Reads `host:port` or `[ipv6]:port`; nil where the text is neither.
+    /// Reads `host:port` or `[ipv6]:port`; nil if the text is neither.
     public init?(_ text: String) {
         guard let colon = text.lastIndex(of: ":") else { return nil }
         var host = text[..<colon]
@@ -27,13 +27,13 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
         self.init(host: String(host), port: port)
     }
 
-    /// The host without the dot that a full host name may end with.
+    /// The host without a trailing dot.
     private var plainHost: Substring { host.last == "." ? host.dropLast() : host[...] }
 
-    /// Whether both are the same port of the same host; a dot at the end of a full host name makes no other host.
+    /// Compares host and port, ignoring a trailing dot in the host name.
     public static func == (a: Endpoint, b: Endpoint) -> Bool { a.port == b.port && a.plainHost == b.plainHost }
 
-    /// Takes in what makes two endpoints the same.
+    /// Hashes the same values that `==` compares.
     public func hash(into hasher: inout Hasher) {
         hasher.combine(plainHost)
         hasher.combine(port)

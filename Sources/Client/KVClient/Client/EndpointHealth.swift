@@ -1,17 +1,16 @@
-/// Which endpoints answer, as far as the last requests tell.
+/// Tracks which endpoints responded recently.
 ///
-/// A machine that froze still takes connections, so only answers count. Nothing that must not be done twice goes to an endpoint that
-/// has not answered something harmless a moment before.
+/// A frozen machine still accepts connections, so only responses count. A request that cannot be retried is sent only
+/// to an endpoint that has just responded.
 struct EndpointHealth {
-    /// For how long an answer shows that an endpoint is there.
+    /// How long a response counts as proof that an endpoint is alive.
     static let proofLifetime = Duration.seconds(1)
-    /// For how long an endpoint that did not answer is asked last.
+    /// How long an unresponsive endpoint is tried last.
     static let silenceLifetime = Duration.seconds(10)
 
     private var answeredAt: [Endpoint: ContinuousClock.Instant] = [:]
     private var silentAt: [Endpoint: ContinuousClock.Instant] = [:]
 
-    /// An endpoint answered.
     mutating func answered(_ endpoint: Endpoint, at now: ContinuousClock.Instant) {
         answeredAt[endpoint] = now
         silentAt[endpoint] = nil
@@ -28,7 +27,7 @@ struct EndpointHealth {
         answeredAt[endpoint].map { now - $0 < Self.proofLifetime } ?? false
     }
 
-    /// The endpoints in the order in which to ask them: those that were silent lately come last.
+    /// Moves recently unresponsive endpoints to the end.
     func ordered(_ endpoints: [Endpoint], at now: ContinuousClock.Instant) -> [Endpoint] {
         let isAside = { endpoint in silentAt[endpoint].map { now - $0 < Self.silenceLifetime } ?? false }
         return endpoints.filter { !isAside($0) } + endpoints.filter(isAside)

@@ -6,7 +6,7 @@ import NIOPosix
 import NIOSSL
 import Synchronization
 
-/// Requests over HTTP: any of the nodes for data, each by name for administration.
+/// Sends HTTP requests: data requests to any node, and administration requests to a specific node.
 final class HTTPAccess: Sendable {
     struct Answer {
         let status: Int
@@ -15,7 +15,7 @@ final class HTTPAccess: Sendable {
 
     private let endpoints: [Endpoint]
     private let timeout: Duration
-    /// How long one node may take where another can be asked.
+    /// How long to wait for one node if another could serve the request.
     let attemptTimeout: Duration
     private let client: HTTPClient
     private let scheme: String
@@ -31,7 +31,7 @@ final class HTTPAccess: Sendable {
         var options = HTTPClient.Configuration()
         options.timeout.connect = TimeAmount(configuration.connectTimeout)
         options.redirectConfiguration = .disallow
-        // Who asks knows other nodes to go to, and that one is down is an answer.
+        // Fail fast, so that the caller can try another node or report this one as down.
         options.connectionPool.retryConnectionEstablishment = false
         options.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = connectionsMax
         scheme = configuration.tls == nil ? "http" : "https"
@@ -40,13 +40,15 @@ final class HTTPAccess: Sendable {
         client = HTTPClient(eventLoopGroupProvider: .singleton, configuration: options)
     }
 
-    /// A client that nobody shut down would trap as it goes; where it was, this says so to nobody.
+    /// `HTTPClient` traps if it is released without a shutdown.
+    ///
+    /// The error from a second shutdown is ignored.
     deinit {
         client.shutdown { _ in }
     }
 
     func shutdown() async {
-        // Fails only where it was shut down before, and then there is nothing to do.
+        // This fails only if the client is already shut down.
         try? await client.shutdown()
     }
 
@@ -55,7 +57,7 @@ final class HTTPAccess: Sendable {
         try await send("GET", path, nil, to: endpoint, within: limit)
     }
 
-    /// The endpoints in the order in which to ask them: those that were silent lately come last.
+    /// Moves recently unresponsive endpoints to the end.
     func ordered(_ endpoints: [Endpoint]) -> [Endpoint] {
         health.withLock { $0.ordered(endpoints, at: .now) }
     }
@@ -69,11 +71,11 @@ final class HTTPAccess: Sendable {
     /// The given endpoints and then the other known members, which still answer if the given nodes stop or leave.
     var knownEndpoints: [Endpoint] { ordered(endpoints) + ordered(members.withLock { $0.announced }) }
 
-    /// The same with any method and a body.
+    /// Sends one request to one node.
     ///
-    /// A change is sent only to a node that has just answered: a frozen one would leave open whether it was done. So is what may
-    /// take longer than other requests, since a frozen node would use up all of that time.
-    /// - Throws: `ClientError`; `.cannotConnect` says that nothing was sent.
+    /// Changes and long requests are sent only to a node that has just responded. A frozen node would leave a change's
+    /// outcome unknown, or use up the whole timeout.
+    /// - Throws: `ClientError`; `.cannotConnect` means that nothing was sent.
     func send(
         _ method: String,
         _ path: String,
@@ -193,7 +195,7 @@ final class HTTPAccess: Sendable {
         }
     }
 
-    /// The whole answer: the library's deadline ends with its head, and a node may freeze behind that.
+    /// Applies the timeout to the whole response, because AsyncHTTPClient's deadline covers only the headers.
     private func exchange(_ request: HTTPClientRequest, within limit: Duration) async throws -> Answer {
         try await withThrowingTaskGroup(of: Answer.self) { [client] group in
             group.addTask {
@@ -222,7 +224,7 @@ final class HTTPAccess: Sendable {
         }
     }
 
-    /// A read from the first node that serves it; a node that is down, without a leader or overloaded is passed over.
+    /// Reads from the first node that can serve the request, skipping nodes that are down, leaderless or overloaded.
     func read(_ path: String) async throws(ClientError) -> Answer {
         guard !endpoints.isEmpty else { throw .noHTTPEndpoint }
         let deadline = ContinuousClock.now + timeout
@@ -261,15 +263,14 @@ final class HTTPAccess: Sendable {
         }
     }
 
-    /// Whether a key can be the last part of a URL's path: URL types drop a path that is not UTF-8 once decoded, and
-    /// resolve dots.
+    /// Whether a key can be the last component of a URL path.
     ///
-    /// In the query any byte can be.
+    /// URL types reject invalid UTF-8 in a path, and resolve `.` and `..`. Such keys must go into the query.
     static func canBePath(_ key: [UInt8]) -> Bool {
         !key.isEmpty && key != [0x2e] && key != [0x2e, 0x2e] && String(validating: key, as: UTF8.self) != nil
     }
 
-    /// What an error body says, or its first line.
+    /// The code and message of a JSON error body, or the first line of any other body.
     static func message(_ answer: Answer) -> String {
         struct Body: Decodable {
             let code: String?

@@ -39,20 +39,20 @@ public struct ScanQuery: Sendable, Equatable {
 
 /// A page of a scan, in key order.
 public struct ScanPage: Sendable, Equatable {
-    /// A key with what belongs to it.
+    /// A key with its value and metadata.
     public struct Row: Sendable, Equatable {
         /// The key.
         public var key: [UInt8]
         /// The value; empty for a collection, and if only keys were asked for.
         public var value: [UInt8]
-        /// The key's version, 0 where the node does not say.
+        /// The key's version; 0 if the node does not report it.
         public var version: UInt64
         /// When it expires, in milliseconds since 1970; 0 for never.
         public var expiresAt: UInt64
         /// The type of the value; read a collection with `KVClient.page`.
         public var type = KeyType.string
 
-        /// A row with these parts.
+        /// Creates a row.
         public init(key: [UInt8], value: [UInt8], version: UInt64 = 0, expiresAt: UInt64 = 0) {
             self.key = key
             self.value = value
@@ -70,7 +70,7 @@ public struct ScanPage: Sendable, Equatable {
     /// Only the first page has a position, and only if the stream is on and the consistency is not `stale`.
     public var position: ChangePosition?
 
-    /// A page with these parts.
+    /// Creates a page.
     public init(rows: [Row], cursor: String?) {
         self.rows = rows
         self.cursor = cursor
@@ -78,9 +78,9 @@ public struct ScanPage: Sendable, Equatable {
 }
 
 extension KVClient {
-    /// One page of keys in key order: the first, or the one that a page's `cursor` leads to.
+    /// Reads one page of keys in key order; pass a page's `cursor` to get the next page.
     ///
-    /// A page is linearizable within each shard at its own moment; there is no snapshot across shards or pages.
+    /// Each shard is read at its own point in time; there is no snapshot across shards or pages.
     /// - Throws: `ClientError`.
     public func scan(_ query: ScanQuery, cursor: String? = nil) async throws(ClientError) -> ScanPage {
         guard (1...10_000).contains(query.pageSize) else {
@@ -106,7 +106,7 @@ extension KVClient {
 }
 
 extension KVClient {
-    /// A key's value by a listing that starts at it and holds one row.
+    /// Reads a key's value with a one-row scan.
     func getByListing(_ key: [UInt8], _ consistency: Consistency) async throws(ClientError) -> [UInt8]? {
         let page = try await scan(ScanQuery(start: key, end: key + [0], pageSize: 1, consistency: consistency))
         guard let row = page.rows.first(where: { $0.key == key }) else { return nil }
@@ -117,7 +117,9 @@ extension KVClient {
     }
 }
 
-/// The JSON of `GET /v1/kv`: keys and values in base64, read leniently as to names that came later.
+/// The JSON of `GET /v1/kv`, with keys and values in base64.
+///
+/// Older nodes omit some fields.
 private struct ListingBody: Decodable {
     struct Item: Decodable {
         var row: ScanPage.Row

@@ -4,20 +4,19 @@ public import NIOCore
 import NIOPosix
 import Synchronization
 
-/// A client of a cluster: data over the Redis protocol, listings and administration over HTTP.
+/// A client of a cluster, which uses the Redis protocol for data, and HTTP for scans and administration.
 ///
-/// 1. It holds one connection for each endpoint, made when first needed and again after it is lost; any number of tasks share
-///    them, their requests pipelined up to a bound.
-/// 2. Any node serves any key, so it stays with one endpoint and moves to the next where that one does not answer, or says that
-///    it has no leader (`CLUSTERDOWN`), is moving a shard (`TRYAGAIN`) or is overloaded. It waits longer each time round.
-/// 3. It knows after a while which of them leads the shard of a key, and asks that one first, which saves a hop (`findsLeaders`).
-/// 4. It repeats a request by itself only where that cannot do harm: one that was never sent, one that a node refused, any read,
-///    and writes, since they carry a number in a session and nodes do each number once however often it comes. The outcome of a
-///    write is unknown only where the deadline passes without an answer: `ClientError.unknownOutcome`. Without `repeatsWrites`
-///    writes have no number: they are sent once, and one whose answer is missing is the caller's to decide.
-/// 5. It gives up at the request's deadline with the error that says whether the write can still take effect.
+/// The client keeps one pipelined connection per endpoint, which all tasks share. It connects on demand.
 ///
-/// Any thread may call. Keys and values are bytes; the calls that take a `String` use its UTF-8.
+/// Any node serves any key. The client learns which node leads each shard, and tries that node first to save a hop
+/// (`findsLeaders`). It moves to the next endpoint if a node is unresponsive, overloaded, leaderless (`CLUSTERDOWN`) or
+/// moving a shard (`TRYAGAIN`). It backs off after each round.
+///
+/// Retries are safe: each write carries a sequence number in a session, and nodes apply each number once. If the
+/// deadline passes without a reply, the write fails with `ClientError.unknownOutcome`. With `repeatsWrites` off, a
+/// write is retried only if it was refused or never sent.
+///
+/// The client is thread-safe. Keys and values are bytes; calls that take a `String` use its UTF-8.
 public final class KVClient: Sendable {
     /// How the client behaves.
     public struct Configuration: Sendable {
@@ -25,28 +24,28 @@ public final class KVClient: Sendable {
         public var endpoints: [Endpoint]
         /// The same nodes' HTTP addresses, for listings, reads that need not be linearizable, and administration.
         public var httpEndpoints: [Endpoint]
-        /// How long a request may take in all, with what is repeated.
+        /// The total time for a request, including retries.
         public var requestTimeout: Duration
-        /// How long one node may take to answer before the next is asked; nil for a share of `requestTimeout` that leaves time for another where
-        /// fewer than half of the nodes do not answer.
+        /// How long to wait for one node before trying the next.
         ///
-        /// What may not be done twice (`execute` of a write) fails then, with an unknown outcome.
+        /// The default is a share of `requestTimeout` that leaves time to skip an unresponsive minority. A write sent
+        /// with `execute` cannot be retried, so it fails after this time with an unknown outcome.
         public var attemptTimeout: Duration?
         /// How long one connection may take to come up.
         public var connectTimeout: Duration
         /// The most requests in flight on one connection.
         public var inFlightMax: Int
-        /// The wait after the first round in vain; it doubles up to `backOffMax`.
+        /// The delay after all endpoints have failed once; it doubles up to `backOffMax`.
         public var backOffMin: Duration
         /// The longest wait between two rounds.
         public var backOffMax: Duration
-        /// Whether writes carry numbers, so that they are repeated and yet done once; see `KVClient`.
+        /// Whether writes carry sequence numbers, so that they can be retried and still take effect only once.
         public var repeatsWrites = true
-        /// Whether requests go to the node that leads their key's shard, where that is known.
+        /// Whether requests go to the node that leads their key's shard if that is known.
         public var findsLeaders = true
-        /// Who the client is; nil where nodes do not ask.
+        /// The credentials; nil if the cluster does not require authentication.
         public var credentials: Credentials?
-        /// Whom the client believes; nil where it speaks in the clear.
+        /// The TLS settings; nil for plaintext.
         public var tls: ClientTLS?
 
         /// A configuration with these values.
@@ -84,13 +83,13 @@ public final class KVClient: Sendable {
     public enum Consistency: String, Sendable, CaseIterable {
         /// Sees every write that was acknowledged before the read began.
         case linearizable
-        /// The same by the leader's lease, where leases are enabled; elsewhere linearizable.
+        /// Uses the leader's lease for the same guarantee, or falls back to `linearizable` if leases are disabled.
         case lease
         /// Reads the nearest replica, however old its data is.
         case stale
     }
 
-    /// What the client was made with.
+    /// The client's configuration.
     public let configuration: Configuration
     private let slots: [ConnectionSlot]
     private let preferred = Atomic<Int>(0)
@@ -105,7 +104,9 @@ public final class KVClient: Sendable {
         self.init(Configuration(endpoints: endpoints, httpEndpoints: httpEndpoints))
     }
 
-    /// A client configured so, on an event loop group (the process's shared one unless given); connects when first used.
+    /// Creates a client that connects on first use.
+    ///
+    /// The event loop group defaults to the process's shared group.
     public init(
         _ configuration: Configuration,
         eventLoopGroup: (any EventLoopGroup)? = nil
@@ -127,7 +128,7 @@ public final class KVClient: Sendable {
 
     /// Closes every connection; requests in flight fail.
     ///
-    /// The client can not be used afterwards.
+    /// The client cannot be used afterwards.
     public func shutdown() async {
         for slot in slots { slot.shutdown() }
         await http.shutdown()
@@ -136,8 +137,9 @@ public final class KVClient: Sendable {
 
     // MARK: Data
 
-    /// The value of a key, or nil where it has none.
-    /// - Throws: `ClientError`; a read never ends in `.unknownOutcome`. `isWrongType` is true if the key holds a collection.
+    /// The value of a key, or nil if it has none.
+    /// - Throws: `ClientError`; a read never ends in `.unknownOutcome`. `isWrongType` is true if the key holds a
+    ///   collection.
     public func get(_ key: [UInt8], consistency: Consistency = .linearizable) async throws(ClientError) -> [UInt8]? {
         guard consistency == .linearizable else {
             guard HTTPAccess.canBePath(key) else { return try await getByListing(key, consistency) }
@@ -150,8 +152,8 @@ public final class KVClient: Sendable {
         }
     }
 
-    /// Sets a key to a value, and to expire after `timeToLive` where given (at least a millisecond).
-    /// - Throws: `ClientError`; `.unknownOutcome` where the write may have taken effect.
+    /// Sets a key's value, with an optional time to live of at least a millisecond.
+    /// - Throws: `ClientError`; `.unknownOutcome` if the write may have taken effect.
     public func put(_ key: [UInt8], _ value: [UInt8], timeToLive: Duration? = nil) async throws(ClientError) {
         var words = [Array("SET".utf8), key, value]
         if let timeToLive {
@@ -164,7 +166,7 @@ public final class KVClient: Sendable {
     }
 
     /// Deletes a key; returns whether it was there.
-    /// - Throws: `ClientError`; `.unknownOutcome` where the write may have taken effect.
+    /// - Throws: `ClientError`; `.unknownOutcome` if the write may have taken effect.
     @discardableResult
     public func delete(_ key: [UInt8]) async throws(ClientError) -> Bool {
         let reply = try await write([Array("DEL".utf8), key], key: key)
@@ -172,29 +174,28 @@ public final class KVClient: Sendable {
         return count > 0
     }
 
-    /// Adds to the decimal number that a key holds (0 where it has no value) and returns the sum.
-    /// - Throws: `ClientError`; `.unknownOutcome` where the write may have taken effect.
+    /// Adds to the decimal number that a key holds (0 if it has no value) and returns the sum.
+    /// - Throws: `ClientError`; `.unknownOutcome` if the write may have taken effect.
     public func increment(_ key: [UInt8], by amount: Int64 = 1) async throws(ClientError) -> Int64 {
         let reply = try await write([Array("INCRBY".utf8), key, Array(String(amount).utf8)], key: key)
         guard case .integer(let sum) = reply else { throw Self.unexpected("INCRBY", reply) }
         return sum
     }
 
-    /// Sends a request of the Redis protocol as it stands.
+    /// Sends a raw Redis command.
     ///
-    /// `isRead` says that it changes nothing, so that it may be repeated.
+    /// Set `isRead` if the command changes nothing, so that it can be retried.
     /// - Throws: `ClientError`; an error reply is `.rejected`.
     public func execute(_ words: [[UInt8]], isRead: Bool) async throws(ClientError) -> RESPValue {
         try await execute(words, isRead ? .read : .write)
     }
 
-    /// What a request is, as far as repeating it goes.
+    /// Determines whether a request can be retried.
     enum Kind {
-        /// It changes nothing.
         case read
-        /// It may be done twice where it is sent twice.
+        /// A write that could take effect twice if it were retried.
         case write
-        /// A write that nodes do once however often it comes.
+        /// A write that nodes deduplicate.
         case once
     }
 
@@ -228,11 +229,11 @@ public final class KVClient: Sendable {
                 let attempt = await attempt(request, on: slot, index % slots.count, mayRepeat: kind != .write)
                 switch attempt {
                 case .done(let value):
-                    // Where everything else goes first: not every key's leader in turn.
+                    // A key's leader must not become the default endpoint for all other requests.
                     if index != leader { preferred.store(index % slots.count, ordering: .relaxed) }
                     return value
                 case .failed(let error):
-                    // What an earlier attempt did is not known from why this one was not let in.
+                    // This attempt was refused, but an earlier attempt may have taken effect.
                     guard mayHaveBeenDone, !error.isOutcomeUnknown else { throw error }
                     throw .unknownOutcome("sent, then: \(error)")
                 case .again(let reason, let reached, let wasSent):
@@ -306,7 +307,7 @@ public final class KVClient: Sendable {
 }
 
 extension KVClient {
-    /// The value of a key, or nil where it has none.
+    /// The value of a key, or nil if it has none.
     public func get(_ key: String, consistency: Consistency = .linearizable) async throws(ClientError) -> [UInt8]? {
         try await get(Array(key.utf8), consistency: consistency)
     }

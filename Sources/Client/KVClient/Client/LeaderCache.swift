@@ -1,17 +1,17 @@
 import KVBase
 import Synchronization
 
-/// Which endpoint leads which slots, as nodes said last: what goes there needs no further hop.
+/// Caches which endpoint leads each slot, so that requests need not be forwarded.
 ///
-/// 1. Where what is known is older than `lifetime`, two questions (`CLUSTER MYID`, `CLUSTER SLOTS`) go out on the connection of
-///    the next request, before it; nobody waits for their answers.
-/// 2. Answers name nodes by id, so an endpoint is known by the id that it gave itself, whatever its address is from here.
-/// 3. While an endpoint has not said who it is, it gets a request now and then: any node serves any key.
-/// 4. What turns out to be wrong costs a hop and no more; an endpoint that fails is left aside until it is asked again.
+/// When the cache is older than `lifetime`, `CLUSTER MYID` and `CLUSTER SLOTS` are pipelined before the next request.
+/// Endpoints are matched to leaders by node id, because advertised addresses may differ from the dialled ones. An
+/// endpoint with an unknown id gets an occasional request, to learn its id.
+///
+/// Any node serves any key, so a stale entry costs only one hop. A failed endpoint is avoided for a while.
 final class LeaderCache: Sendable {
-    /// For how long answers are believed.
+    /// How long the cached leaders are used without a refresh.
     static let lifetime = Duration.seconds(5)
-    /// Nodes that fail are asked early, but not more often than this.
+    /// The minimum time between the early refreshes that failures trigger.
     static let questionInterval = Duration.milliseconds(200)
 
     private struct Range {
@@ -20,12 +20,12 @@ final class LeaderCache: Sendable {
     }
 
     private struct State {
-        /// By endpoint.
+        /// The node id of each endpoint.
         var nodes: [String?]
         var failedAt: [ContinuousClock.Instant?]
         var ranges: [Range] = []
         var askedAt: ContinuousClock.Instant?
-        /// Whether another may lead by now.
+        /// Whether a failure suggests that leadership has moved.
         var isDoubtful = false
         var turn = 0
 
@@ -38,7 +38,6 @@ final class LeaderCache: Sendable {
     private let state: Mutex<State>
     private let isUseful: Bool
 
-    /// A cache that knows nothing, for so many endpoints.
     init(endpoints: Int, isUsed: Bool) {
         isUseful = isUsed && endpoints > 1
         state = Mutex(
@@ -49,20 +48,20 @@ final class LeaderCache: Sendable {
         )
     }
 
-    /// The endpoint to send a request for this slot to first; nil where that does not matter or is not known.
+    /// The endpoint to send a request for this slot to first; nil if that does not matter or is not known.
     func endpoint(for slot: Slot, now: ContinuousClock.Instant = .now) -> Int? {
         guard isUseful else { return nil }
         return state.withLock { state in
             guard let range = state.ranges.first(where: { $0.slots.contains(slot.rawValue) }) else { return nil }
             if let index = state.nodes.firstIndex(of: range.node) { return state.isAside(index, now) ? nil : index }
-            // The leader is one of those that have not said who they are: every eighth request finds out.
+            // The leader must be an endpoint whose id is still unknown. Every eighth request tries such an endpoint.
             state.turn += 1
             guard state.turn % 8 == 1 else { return nil }
             return state.nodes.indices.first { state.nodes[$0] == nil && !state.isAside($0, now) }
         }
     }
 
-    /// Whether it is time to ask an endpoint; the caller that is told so asks.
+    /// Whether the caller should send `questions` to this endpoint now.
     func shouldAsk(_ index: Int, now: ContinuousClock.Instant = .now) -> Bool {
         guard isUseful else { return false }
         return state.withLock { state in
@@ -72,7 +71,7 @@ final class LeaderCache: Sendable {
             guard isDue || (state.nodes[index] == nil && !state.isAside(index, now)) else { return false }
             state.askedAt = now
             state.isDoubtful = false
-            // Until it answers, so that a burst asks once.
+            // The placeholder keeps a burst of requests from asking more than once.
             state.nodes[index] = state.nodes[index] ?? ""
             return true
         }
@@ -87,17 +86,19 @@ final class LeaderCache: Sendable {
         }
     }
 
-    /// An endpoint said who it is and who leads; what it does not know is nil.
+    /// Records the replies to `CLUSTER MYID` and `CLUSTER SLOTS`; a missing reply is nil.
     func learned(_ index: Int, node: String?, slots: RESPValue?) {
         state.withLock { state in
-            // One that does not say who it is is not asked again before the answers are old.
+            // If the endpoint gave no id, do not ask again until the cache expires.
             state.nodes[index] = node ?? ""
             if node != nil { state.failedAt[index] = nil }
             if let ranges = Self.ranges(slots), !ranges.isEmpty { state.ranges = ranges }
         }
     }
 
-    /// `CLUSTER SLOTS`: first, last, then nodes of host, port and id, the leader first.
+    /// Parses `CLUSTER SLOTS`.
+    ///
+    /// Each row has the first slot, the last slot, and then each node's host, port and id, leader first.
     private static func ranges(_ reply: RESPValue?) -> [Range]? {
         guard case .array(let rows)? = reply else { return nil }
         return rows.compactMap { row in
@@ -110,14 +111,14 @@ final class LeaderCache: Sendable {
         }
     }
 
-    /// The two questions, for one connection.
+    /// The commands that refresh the cache.
     static let questions: RESPCommands = {
         var commands = RESPCommands([Array("CLUSTER".utf8), Array("MYID".utf8)])
         commands.append([Array("CLUSTER".utf8), Array("SLOTS".utf8)])
         return commands
     }()
 
-    /// Takes an endpoint's answers.
+    /// Receives an endpoint's replies to `questions`.
     final class Answers: RESPReplySink {
         private let cache: LeaderCache
         private let index: Int

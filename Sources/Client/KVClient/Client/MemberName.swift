@@ -1,5 +1,5 @@
-// Answers of nodes of other versions are read as far as they are understood: a missing field has its empty value, a number may
-// come as text and text as a number.
+// Scan, collection and change pages are decoded leniently, to support nodes of other versions. A missing field gets its
+// empty value, and numbers and strings are interchangeable.
 
 /// The name of a JSON member.
 struct MemberName: CodingKey {
@@ -13,20 +13,18 @@ struct MemberName: CodingKey {
 
 extension KeyedDecodingContainer<MemberName> {
     func text(_ name: String) -> String? {
-        // Each form is tried; a member that has none of them counts as missing.
+        // A value that is neither a string nor a number counts as missing.
         if let text = try? decode(String.self, forKey: MemberName(name)) { return text }
         if let number = try? decode(UInt64.self, forKey: MemberName(name)) { return String(number) }
         return nil
     }
 
     func number(_ name: String) -> UInt64 {
-        // As above.
         if let number = try? decode(UInt64.self, forKey: MemberName(name)) { return number }
         return (try? decode(String.self, forKey: MemberName(name))).flatMap { UInt64($0) } ?? 0
     }
 
     func flag(_ name: String) -> Bool {
-        // As above.
         (try? decode(Bool.self, forKey: MemberName(name))) ?? false
     }
 }

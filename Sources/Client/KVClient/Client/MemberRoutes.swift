@@ -1,6 +1,7 @@
-/// The members that other nodes have announced, and the way to each of them.
+/// The members that other nodes have announced, and the route to each.
 ///
-/// An announced address may be of no use to a client outside the cluster's network. A given endpoint then relays.
+/// An announced address may be unreachable from outside the cluster's network. A configured endpoint then relays the
+/// requests.
 struct MemberRoutes {
     /// The endpoint to connect to, and the text to put before a request's path.
     struct Route {

@@ -1,10 +1,10 @@
-/// What an error reply means for the request it answers.
+/// Classifies an error reply by whether the request can be retried.
 enum ReplyCode: Equatable {
-    /// It had no effect and may have one elsewhere or later.
+    /// The request had no effect, and may succeed later or on another node.
     case retryable
-    /// It may or may not have taken effect.
+    /// The request may or may not have taken effect.
     case unknown
-    /// It had no effect and will have none.
+    /// The request had no effect, and a retry would fail too.
     case final
 
     init(_ code: String) {
@@ -17,7 +17,7 @@ enum ReplyCode: Equatable {
     }
 }
 
-/// Waits that double.
+/// Exponential backoff.
 struct BackOff {
     private var wait: Duration
     private let longest: Duration
@@ -34,7 +34,7 @@ struct BackOff {
 }
 
 extension Duration {
-    /// Whole milliseconds, rounded towards zero; the bounds of `Int64` where it is longer.
+    /// Whole milliseconds, rounded towards zero and clamped to the range of `Int64`.
     var milliseconds: Int64 {
         let (seconds, attoseconds) = components
         let (whole, overflow) = seconds.multipliedReportingOverflow(by: 1000)

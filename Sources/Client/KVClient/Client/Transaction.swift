@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-/// Reads and writes of keys in one slot that take effect together, or not at all, where all conditions hold.
+/// Reads and writes on keys of one slot, which run atomically if all conditions hold.
 ///
 ///     var transaction = Transaction()
 ///     transaction.require("{order-7}state", .version(seen.version))
@@ -8,15 +8,15 @@ import FoundationEssentials
 ///     transaction.increment("{order-7}payments")
 ///     let results = try await client.commit(transaction)
 ///
-/// Keys are in one slot where they are the same, or share a `{tag}`. Nobody sees a part of it.
+/// Keys that share a `{tag}` are in the same slot. No client sees a partly applied transaction.
 public struct Transaction: Sendable, Encodable {
-    /// What must hold for a key when the transaction is done.
+    /// A condition that a key must meet for the transaction to run.
     public enum Condition: Sendable, Equatable {
-        /// It has no value.
+        /// The key does not exist.
         case absent
-        /// It has a value.
+        /// The key exists.
         case present
-        /// It was not changed since it had this version.
+        /// The key still has this version.
         case version(UInt64)
     }
 
@@ -39,13 +39,13 @@ public struct Transaction: Sendable, Encodable {
     /// A transaction that does nothing yet.
     public init() {}
 
-    /// Whether anything is written.
+    /// Whether the transaction only reads.
     var isRead: Bool { operations.allSatisfy { $0.op == "get" } }
 
     /// How many results `KVClient.commit` returns: one for each operation.
     public var operationCount: Int { operations.count }
 
-    /// Lets all of it happen only where this holds.
+    /// Runs the transaction only if the key meets this condition.
     public mutating func require(_ key: [UInt8], _ condition: Condition) {
         var member = Member(key: Data(key))
         switch condition {
@@ -56,12 +56,12 @@ public struct Transaction: Sendable, Encodable {
         conditions.append(member)
     }
 
-    /// Reads a key, as it is when the operations before this one are done.
+    /// Reads a key, including the effects of earlier operations in this transaction.
     public mutating func get(_ key: [UInt8]) { operations.append(Member(op: "get", key: Data(key))) }
 
-    /// Sets a key; it expires after `timeToLive` where given.
+    /// Sets a key, with an optional time to live.
     ///
-    /// The result has the value before where `returnsPrevious`.
+    /// With `returnsPrevious`, the result includes the old value.
     public mutating func put(
         _ key: [UInt8],
         _ value: [UInt8],
@@ -73,76 +73,78 @@ public struct Transaction: Sendable, Encodable {
         operations.append(Member(op: "put", key: Data(key), value: Data(value), ttl: ttl, return: previous))
     }
 
-    /// Deletes a key; the result tells whether it was there, and its value where `returnsPrevious`.
+    /// Deletes a key.
+    ///
+    /// The result says whether the key existed, and with `returnsPrevious` includes the old value.
     public mutating func delete(_ key: [UInt8], returnsPrevious: Bool = false) {
         operations.append(Member(op: "delete", key: Data(key), return: returnsPrevious ? "previous" : nil))
     }
 
-    /// Adds to the decimal number that a key holds, 0 where it has no value; the result has the sum.
+    /// Adds to the decimal number that a key holds, 0 if it has no value; the result has the sum.
     public mutating func increment(_ key: [UInt8], by amount: Int64 = 1) {
         operations.append(Member(op: "increment", key: Data(key), by: String(amount)))
     }
 }
 
 extension Transaction {
-    /// As the other `require`, for a key of text.
+    /// Adds a condition on a key given as a string.
     public mutating func require(_ key: String, _ condition: Condition) { require(Array(key.utf8), condition) }
-    /// As the other `get`, for a key of text.
+    /// Reads a key given as a string.
     public mutating func get(_ key: String) { get(Array(key.utf8)) }
-    /// As the other `put`, for text.
+    /// Sets a key and value given as strings.
     public mutating func put(_ key: String, _ value: String, timeToLive: Duration? = nil) {
         put(Array(key.utf8), Array(value.utf8), timeToLive: timeToLive)
     }
-    /// As the other `delete`, for a key of text.
+    /// Deletes a key given as a string.
     public mutating func delete(_ key: String) { delete(Array(key.utf8)) }
-    /// As the other `increment`, for a key of text.
+    /// Increments a key given as a string.
     public mutating func increment(_ key: String, by amount: Int64 = 1) { increment(Array(key.utf8), by: amount) }
 }
 
-/// What one operation of a `Transaction` came to.
+/// The result of one operation in a `Transaction`.
 public struct TransactionResult: Sendable, Equatable, Decodable {
-    /// The key's version after it; 0 where it was deleted.
+    /// The key's version after the operation; 0 if the key was deleted.
     ///
-    /// It grows with each change and never repeats for a key.
+    /// A key's version increases with each change and never repeats.
     public var version: UInt64
-    /// Of a read: the value; nil where there is none.
+    /// The value that a read found; nil if the key does not exist.
     public var value: [UInt8]?
-    /// Of a write that returns it: the value before; nil where there was none.
+    /// The old value, if the write asked for it and the key existed.
     public var previous: [UInt8]?
-    /// Of an increment: the sum.
+    /// The sum after an increment.
     public var number: Int64?
-    /// Whether the key had a value: before a deletion, else after the operation.
+    /// For a delete, whether the key existed; for other operations, whether it exists afterwards.
     public var isFound: Bool
 
     private enum CodingKeys: String, CodingKey {
         case version, value, previous, number, found
     }
 
-    /// Reads what is there; a missing member is empty.
+    /// Decodes a result; a missing field gets its empty value.
     public init(from decoder: any Decoder) throws {
         let container = try decoder.container(keyedBy: CodingKeys.self)
         version = UInt64(try container.decodeIfPresent(String.self, forKey: .version) ?? "") ?? 0
         value = try container.decodeIfPresent(Data.self, forKey: .value).map(Array.init)
         previous = try container.decodeIfPresent(Data.self, forKey: .previous).map(Array.init)
         number = try container.decodeIfPresent(Int64.self, forKey: .number)
-        // Said only where there was none, and of reads.
+        // Nodes send `found` only for reads and for missing keys.
         isFound = try container.decodeIfPresent(Bool.self, forKey: .found) ?? true
     }
 }
 
 extension KVClient {
-    /// Does a transaction once; returns a result for each operation, in order.
+    /// Runs a transaction once, and returns a result for each operation, in order.
     ///
-    /// Where an answer is missing it is sent again under the same name, to the next node where needed, until the request's deadline: nodes do
-    /// it once. It goes over HTTP, so the client needs HTTP endpoints.
-    /// - Throws: `ClientError`; one whose `isConditionFailed` is true where a condition did not hold, `.unknownOutcome` where no node
-    ///   answered until the deadline. In every other case nothing was done.
+    /// Without a response, the client retries with the same idempotency key until the deadline. The request goes over
+    /// HTTP, so the client needs HTTP endpoints.
+    /// - Throws: `ClientError`; check `isConditionFailed` for a failed condition. Only after `.unknownOutcome` can the
+    ///   transaction have taken effect.
     public func commit(_ transaction: Transaction) async throws(ClientError) -> [TransactionResult] {
         struct Answer: Decodable { let results: [TransactionResult] }
         guard let body = try? JSONEncoder().encode(transaction) else {
             throw .invalidArgument("the transaction cannot be written as JSON")
         }
-        // A read may be done twice.
+        // A read needs no idempotency key.
         let name = transaction.isRead ? nil : UUID().uuidString
         let deadline = ContinuousClock.now + configuration.requestTimeout
         var backOff = BackOff(from: configuration.backOffMin, to: configuration.backOffMax)
@@ -156,7 +158,7 @@ extension KVClient {
                 return decoded.results
             } catch {
                 mayBeDone = mayBeDone || error.isOutcomeUnknown
-                // Nodes do it once: a condition that fails now failed for all attempts.
+                // Nodes deduplicate attempts, so a failed condition means that no earlier attempt succeeded.
                 guard !error.isConditionFailed else { throw error }
                 let isPassing =
                     switch error {
@@ -164,7 +166,7 @@ extension KVClient {
                     default: false
                     }
                 guard isPassing, ContinuousClock.now < deadline else {
-                    // Why this attempt was refused does not say what an earlier one did.
+                    // This attempt was refused, but an earlier attempt may have taken effect.
                     throw error.isOutcomeUnknown || !mayBeDone ? error : .unknownOutcome("sent, then: \(error)")
                 }
                 do { try await Task.sleep(for: backOff.next()) } catch {
@@ -174,7 +176,7 @@ extension KVClient {
         }
     }
 
-    /// The value of a key with its version, for a condition of a later write; nil where it has none.
+    /// The value of a key with its version, for a condition of a later write; nil if it has none.
     /// - Throws: `ClientError`, as `commit`.
     public func getVersioned(_ key: [UInt8]) async throws(ClientError) -> (value: [UInt8], version: UInt64)? {
         var read = Transaction()
@@ -185,7 +187,7 @@ extension KVClient {
 }
 
 extension ClientError {
-    /// Whether a transaction was not done since one of its conditions did not hold.
+    /// Whether a transaction was rejected because one of its conditions did not hold.
     public var isConditionFailed: Bool {
         if case .httpStatus(409, let message) = self { message.hasPrefix("condition_failed") } else { false }
     }

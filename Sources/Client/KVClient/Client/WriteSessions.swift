@@ -1,32 +1,34 @@
 import KVBase
 import Synchronization
 
-/// The sessions under which a client's writes are repeated without taking effect twice.
+/// The sessions that let a client retry writes without applying them twice.
 ///
-/// Each write has a number in one of them, and a repetition has the same; the node answers it with the first result. A session
-/// that is old, or in which an outcome is not known, is left alone: nodes forget it by themselves.
+/// Each write has a sequence number in a session. A retry reuses the number, and gets the original result. A session is
+/// abandoned when it is old or has a write with an unknown outcome; nodes expire it automatically.
 ///
-/// A general session serves all keys, but opening it needs every group. A slot session needs only the group of its slot.
+/// A general session serves all keys, but opening it needs every group. A slot session needs only the group of its
+/// slot.
 final class WriteSessions: Sendable {
-    /// One write's place.
+    /// Identifies one write within a session.
     struct Stamp: Equatable {
         let session: Int64
         let sequence: UInt64
-        /// The lowest number whose result is still waited for.
+        /// The lowest sequence number that still awaits its result.
         let lowest: UInt64
         /// Nil in a general session.
         var slot: Slot?
     }
 
-    /// How long a shard keeps a session that is not used in it, in milliseconds.
+    /// How long a shard keeps an idle session.
     static let lifeMilliseconds = 600_000
-    /// How long writes begin in a session after it was opened, however much it is used.
+    /// The age at which a session stops taking new writes, even if it is busy.
     ///
-    /// Use in one shard does not keep it in the others. Writes that are under way then have the rest of its life for their repetitions.
+    /// Use in one shard does not keep a session alive in other shards. The other half of its lifetime is left for
+    /// retries.
     static let ageMax = Duration.milliseconds(lifeMilliseconds / 2)
-    /// Nodes keep 256 results of a session in a shard: half of that may be waited for.
+    /// Half of the 256 results that a shard keeps per session.
     static let outstandingMax = 128
-    /// So far may the numbers go beyond the lowest that is waited for: past it nodes would take that one for answered.
+    /// How far sequence numbers may run ahead of the oldest outstanding write before nodes would drop its result.
     static let spanMax: UInt64 = 250
     /// How long the client retries opening a general session.
     static let generalPatience = Duration.milliseconds(500)
@@ -44,7 +46,9 @@ final class WriteSessions: Sendable {
     private let sessions = Mutex<[Slot?: [Session]]>([:])
     private let generalPausedUntil = Mutex<ContinuousClock.Instant?>(nil)
 
-    /// A place in a session of this slot, or in a general session if `slot` is nil; nil if one must be opened first.
+    /// Allocates a stamp in a session for `slot`, or in a general session.
+    ///
+    /// Returns nil if a session must be opened first.
     func take(in slot: Slot? = nil, at now: ContinuousClock.Instant = .now) -> Stamp? {
         withSessions(of: slot) { sessions in
             sessions.removeAll { now - $0.openedAt > Self.ageMax }
@@ -69,9 +73,9 @@ final class WriteSessions: Sendable {
         generalPausedUntil.withLock { $0 = nil }
     }
 
-    /// A write's outcome is known, or nobody waits for it any more.
+    /// Marks a write as finished or abandoned.
     ///
-    /// If it is not known, the session ends with it: a result that came late would otherwise be taken for another's.
+    /// An unknown outcome ends the session, so that a late result cannot be mistaken for that of another write.
     func finish(_ stamp: Stamp, isKnown: Bool) {
         withSessions(of: stamp.slot) { sessions in
             guard let index = sessions.firstIndex(where: { $0.number == stamp.session }) else { return }
@@ -100,12 +104,14 @@ final class WriteSessions: Sendable {
 }
 
 extension KVClient {
-    /// Sends a write; under a session where the configuration says so, and then repeated until its outcome is known.
+    /// Sends a write.
+    ///
+    /// With `repeatsWrites`, it uses a session and retries until the outcome is known.
     func write(_ words: [[UInt8]], key: [UInt8]) async throws(ClientError) -> RESPValue {
         try await write(key: key) { session in RESPCommands(session + words) }
     }
 
-    /// The same for commands on one key that take effect together; their replies are dropped.
+    /// Sends several commands on one key as one atomic write, and drops their replies.
     func write(atomically commands: [[[UInt8]]], key: [UInt8]) async throws(ClientError) {
         guard commands.count > 1 else {
             for words in commands { _ = try await write(words, key: key) }
@@ -119,7 +125,7 @@ extension KVClient {
         guard reply == .simple("OK") else { throw Self.unexpected("EXEC", reply) }
     }
 
-    /// `request` gets the words that put a command into the session; none if writes are not repeated.
+    /// `request` receives the command prefix that names the session, which is empty if `repeatsWrites` is off.
     private func write(
         key: [UInt8],
         request: (_ session: [[UInt8]]) -> RESPCommands
@@ -179,7 +185,7 @@ extension KVClient {
         var words = ["KV.SESSION", "OPEN", String(WriteSessions.lifeMilliseconds)].map { Array($0.utf8) }
         if let key { words.append(key) }
         let openedAt = ContinuousClock.now
-        // Opening one more than is needed does no harm.
+        // Retry like a read, because an extra session is harmless.
         let reply = try await execute(words, .read, key: key, retryingUntil: deadline)
         guard case .integer(let number) = reply else { throw .protocolViolation("KV.SESSION OPEN answered \(reply)") }
         sessions.add(number, in: key.map { Slot(key: $0) }, openedAt: openedAt)

@@ -1,6 +1,7 @@
 /// A key that holds a hash: fields with values.
 ///
-/// An absent key counts as an empty hash. If the key holds another type, calls throw an error whose `isWrongType` is true.
+/// An absent key counts as an empty hash. If the key holds another type, calls throw an error whose `isWrongType` is
+/// true.
 public struct HashKey: Sendable {
     let target: CollectionKey
 

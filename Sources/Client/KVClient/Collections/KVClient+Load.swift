@@ -1,9 +1,9 @@
 extension KVClient {
     /// Writes a value of any type from its elements, over the Redis protocol.
     ///
-    /// Up to 5,000 elements of together 1 MiB replace a value atomically. More are sent in parts, each of which takes
-    /// effect once. Other clients can then see the value grow, and after an error the parts so far stay stored.
-    /// Replacing a value with no elements deletes the key. A string has exactly one element, and can only be replaced.
+    /// A replacement is atomic up to 5,000 elements and 1 MiB. Larger values are sent in parts, each of which takes
+    /// effect once. Other clients can then see the value grow, and an error leaves the earlier parts stored. Replacing
+    /// a value with no elements deletes the key. A string has exactly one element, and can only be replaced.
     /// - Throws: `ClientError`; `isWrongType` is true if the key to extend holds another type.
     public func load(
         _ key: [UInt8],
@@ -25,8 +25,8 @@ extension KVClient {
             guard !parts.isEmpty else { return }
         }
         for part in parts { try await write(atomically: commands.adding(part), key: key) }
-        // Apart from the elements, because EXEC would set the expiry even if the key has another type. This also
-        // removes the rest of a value that expired between two parts.
+        // Set the expiry separately, because inside EXEC it would apply even to a key of the wrong type. This also
+        // removes the remainder of a value that expired between two parts.
         for command in commands.expiring(expiry) { _ = try await write(command, key: key) }
     }
 }

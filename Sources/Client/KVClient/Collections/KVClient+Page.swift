@@ -17,11 +17,12 @@ public struct ValuePage: Sendable, Equatable {
 }
 
 extension KVClient {
-    /// One page of a value of any type: the first, or the one that a page's `cursor` leads to; nil if the key is absent.
+    /// One page of a value of any type: the first, or the one that a page's `cursor` leads to; nil if the key is
+    /// absent.
     ///
-    /// A page has about `size` elements (1 to 10,000), and ends after about 1 MiB. The pages together have every field or
-    /// member that exists throughout, exactly once. The pages of a list or a stream fit together only if they have the
-    /// same `version`. The request goes over HTTP, so the client needs HTTP endpoints.
+    /// A page has about `size` elements (1 to 10,000), and ends after about 1 MiB. The pages together have every field
+    /// or member that exists throughout, exactly once. The pages of a list or a stream fit together only if they have
+    /// the same `version`. The request goes over HTTP, so the client needs HTTP endpoints.
     /// - Throws: `ClientError`.
     public func page(
         of key: some BytesConvertible,
@@ -96,9 +97,9 @@ private struct PageBody: Decodable {
 }
 
 extension KeyedDecodingContainer<MemberName> {
-    /// The member `type`; a string if it is missing.
+    /// Decodes the field `type`, which defaults to `string`.
     ///
-    /// A type of a later release is an error, because its value would pass for an empty string.
+    /// An unknown type is an error, because its value would look like an empty string.
     func keyType() throws -> KeyType {
         guard contains(MemberName("type")) else { return .string }
         let name = try decode(String.self, forKey: MemberName("type"))

@@ -1,7 +1,7 @@
 /// A key that holds a list.
 ///
-/// Indices count from 0 for the first element, or from -1 for the last. An absent key counts as an empty list. If the key
-/// holds another type, calls throw an error whose `isWrongType` is true.
+/// Indices count from 0 for the first element, or from -1 for the last. An absent key counts as an empty list. If the
+/// key holds another type, calls throw an error whose `isWrongType` is true.
 public struct ListKey: Sendable {
     let target: CollectionKey
 
@@ -26,7 +26,7 @@ public struct ListKey: Sendable {
         try await push("RPUSH", elements.map(\.storedBytes))
     }
 
-    /// Adds elements at the start, where they stand in the given order; returns the new length.
+    /// Adds elements at the start, keeping their order; returns the new length.
     @discardableResult
     public func prepend(_ elements: [some BytesConvertible]) async throws(ClientError) -> Int {
         try await push("LPUSH", elements.reversed().map(\.storedBytes))

@@ -10,7 +10,7 @@ struct LoadCommands {
     let key: [UInt8]
     let type: KeyType
 
-    /// Cuts elements into parts that each fit into one request.
+    /// Splits elements into parts that each fit into one request.
     static func parts(of elements: [ValueElement]) -> [ArraySlice<ValueElement>] {
         var parts: [ArraySlice<ValueElement>] = []
         var (start, bytes) = (0, 0)
@@ -41,7 +41,7 @@ struct LoadCommands {
         }
     }
 
-    /// Cuts a list back to `count` elements, so that adding the part after them twice does no harm.
+    /// Trims a list to `count` elements, so that appending the next part is idempotent.
     func trimming(to count: Int) -> [Command] {
         guard type == .list else { return [] }
         return [count == 0 ? command("DEL") : command("LTRIM", [Self.word(0), Self.word(count - 1)])]

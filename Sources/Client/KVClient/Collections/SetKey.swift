@@ -1,6 +1,7 @@
 /// A key that holds a set of distinct members.
 ///
-/// An absent key counts as an empty set. If the key holds another type, calls throw an error whose `isWrongType` is true.
+/// An absent key counts as an empty set. If the key holds another type, calls throw an error whose `isWrongType` is
+/// true.
 public struct SetKey: Sendable {
     let target: CollectionKey
 

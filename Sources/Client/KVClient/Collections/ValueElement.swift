@@ -14,12 +14,13 @@ public enum KeyType: String, Sendable, CaseIterable {
     case sortedSet = "zset"
     /// Entries with ids, and consumer groups.
     ///
-    /// Each element is an entry or a fact about the stream or a group. Pass them to `load` unchanged to copy the stream.
+    /// Each element is an entry or a fact about the stream or a group. Pass them to `load` unchanged to copy the
+    /// stream.
     case stream
 
     /// Whether its elements have a value beside their member.
     package var hasValues: Bool { self == .hash || self == .stream }
-    /// Whether its pages are cut by index, so that any change can shift their elements.
+    /// Whether the type is paged by index, so that any change can shift elements between pages.
     package var isPagedByIndex: Bool { self == .list || self == .stream }
 }
 
@@ -34,7 +35,7 @@ public struct ValueElement: Sendable, Equatable {
     /// When a hash's field expires, in milliseconds since 1970; 0 for never.
     public var expiresAt: UInt64
 
-    /// An element with these parts; each type ignores the parts that it does not have.
+    /// Creates an element; each type ignores the fields that it does not use.
     public init(_ member: [UInt8], value: [UInt8] = [], score: Double = 0, expiresAt: UInt64 = 0) {
         self.member = member
         self.value = value

@@ -29,7 +29,9 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
     private var isFlushScheduled = false
     private var isClosed = false
     private var timer: Scheduled<Void>?
-    /// Sinks that were given something since the last pause; one or two, so a list does.
+    /// The sinks that received replies since the last `paused` call.
+    ///
+    /// There are only one or two, so an array suffices.
     private var touched: [any RESPReplySink] = []
 
     init(options: RESPConnection.Options, channel: any Channel) {
@@ -159,11 +161,11 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
         for sink in sinks { sink.paused() }
     }
 
-    // MARK: The end
+    // MARK: Closing
 
-    /// Fails everything in flight with `error` and closes.
+    /// Fails all requests in flight and closes the connection.
     ///
-    /// What was written may have been executed, whatever ended it.
+    /// Any request that was sent may have been executed.
     private func end(_ error: ClientError) {
         guard !isClosed else { return }
         isClosed = true

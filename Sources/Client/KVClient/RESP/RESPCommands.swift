@@ -1,6 +1,6 @@
 public import NIOCore
 
-/// Requests of the Redis protocol, encoded one behind the other for one write.
+/// A batch of encoded Redis commands, to be sent in one write.
 public struct RESPCommands: Sendable {
     /// The encoded bytes.
     public private(set) var buffer: ByteBuffer
@@ -35,9 +35,9 @@ public struct RESPCommands: Sendable {
         count = position + 1
     }
 
-    /// Appends `SET key value`, without an array around the words: the import's inner loop.
+    /// Appends `SET key value` without allocating an array, for the import's inner loop.
     ///
-    /// With `PXAT` where the key expires: `expiresAt` is in milliseconds since 1970, and 0 for never.
+    /// A nonzero `expiresAt`, in milliseconds since 1970, adds `PXAT`.
     public mutating func appendSet(key: [UInt8], value: [UInt8], expiresAt: UInt64 = 0) {
         buffer.writeStaticString(expiresAt == 0 ? "*3\r\n$3\r\nSET\r\n" : "*5\r\n$3\r\nSET\r\n")
         writeBulk(key)

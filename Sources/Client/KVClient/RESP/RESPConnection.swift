@@ -4,25 +4,24 @@ import NIOPosix
 import NIOSSL
 import Synchronization
 
-/// One connection to a node that speaks the Redis protocol, with many requests in flight.
+/// A pipelined Redis protocol connection to one node.
 ///
-/// Replies come in the order of the requests, so a request that is not answered in time takes the connection with it: the
-/// replies behind it can no longer be told apart from late ones. Whatever was submitted and not answered by then fails with
-/// `.unknownOutcome`, also where it was only a read: the layer above knows which it was.
+/// Replies are matched to requests by order, so one timeout closes the connection. All unanswered requests then fail
+/// with `.unknownOutcome`, even reads, because this type cannot tell reads from writes.
 ///
-/// Any thread may call; calls of one thread keep their order.
+/// The connection is thread-safe, and calls from one thread keep their order.
 public final class RESPConnection: Sendable {
-    /// Bounds of one connection.
+    /// The limits and security settings of one connection.
     public struct Options: Sendable {
         /// How long a connection may take to come up.
         public var connectTimeout: Duration
         /// How long a request may wait for its reply.
         public var requestTimeout: Duration
-        /// The most requests in flight; one over it fails at once with `.tooManyInFlight`, unsent.
+        /// The maximum number of requests in flight; further requests fail immediately with `.tooManyInFlight`.
         public var inFlightMax: Int
-        /// Who the client is; nil where the node does not ask.
+        /// The credentials; nil if the node does not require authentication.
         public var credentials: Credentials?
-        /// Whom the client believes; nil where it speaks in the clear.
+        /// The TLS settings; nil for plaintext.
         public var tls: ClientTLS?
 
         /// Options with these values.
@@ -41,11 +40,11 @@ public final class RESPConnection: Sendable {
         }
     }
 
-    /// The node's address, as it was asked for.
+    /// The address that was dialled.
     public let endpoint: Endpoint
     private let channel: any Channel
     private let handler: RESPClientHandler
-    /// When the node was last seen to answer a request that it was asked for that.
+    /// When the node last responded to a liveness check.
     private let provedAt = Mutex(ContinuousClock.now)
 
     private init(endpoint: Endpoint, channel: any Channel, handler: RESPClientHandler) {
@@ -71,7 +70,7 @@ public final class RESPConnection: Sendable {
         }
     }
 
-    /// Connects; the future fails with whatever NIO says.
+    /// Connects; the future fails with NIO's original error.
     static func start(
         to endpoint: Endpoint,
         options: Options,
@@ -99,10 +98,10 @@ public final class RESPConnection: Sendable {
             .flatMap { connection in connection.introduce(options) }
     }
 
-    /// Says who the client is; the future fails with what the node says where it does not believe that.
+    /// Logs in, or fails with the node's error.
     ///
-    /// The node has to answer something in any case: one that is frozen, or a TLS handshake that fails later, would leave open whether the
-    /// first request was done.
+    /// Even without credentials, this waits for one reply. Otherwise a frozen node or a late TLS failure would leave
+    /// the outcome of the first request unknown.
     private func introduce(_ options: Options) -> EventLoopFuture<RESPConnection> {
         let promise = channel.eventLoop.makePromise(of: RESPConnection.self)
         promise.completeWithTask {
@@ -111,11 +110,11 @@ public final class RESPConnection: Sendable {
                 reply = try await self.send(options.credentials?.respWords ?? [Array("PING".utf8)])
             } catch {
                 self.close()
-                // Nothing but this was sent.
+                // Only the handshake was sent, so this is a connection failure.
                 guard case .unknownOutcome(let text) = error else { throw error }
                 throw ClientError.cannotConnect("\(self.endpoint): \(text)")
             }
-            // Where nodes ask who the client is and it does not say, its requests are refused one by one.
+            // Without credentials, ignore an error here: a secured node will refuse each later request.
             guard options.credentials != nil, case .error(let code, let message) = reply else { return self }
             self.close()
             guard ReplyCode(code) == .final else {
@@ -126,8 +125,8 @@ public final class RESPConnection: Sendable {
         return promise.futureResult
     }
 
-    /// Has the node answer something harmless, unless it did so a moment ago, so that what may not be sent twice is not sent to one that hangs.
-    /// - Throws: `.cannotConnect` where it does not.
+    /// Pings the node unless it was checked very recently, so that a request that cannot be retried avoids a hung node.
+    /// - Throws: `.cannotConnect` if the node does not respond.
     func prove() async throws(ClientError) {
         guard ContinuousClock.now - provedAt.withLock({ $0 }) > EndpointHealth.proofLifetime else { return }
         do throws(ClientError) {
@@ -139,19 +138,19 @@ public final class RESPConnection: Sendable {
         provedAt.withLock { $0 = .now }
     }
 
-    /// Whether the connection still stands.
+    /// Whether the connection is open.
     public var isActive: Bool { channel.isActive }
 
     /// Completes once the connection is gone.
     public var closeFuture: EventLoopFuture<Void> { channel.closeFuture }
 
     /// Sends one request and waits for its reply, which may be an error of the node.
-    /// - Throws: `.tooManyInFlight` or `.closed` where nothing was sent, `.unknownOutcome` where it may have been.
+    /// - Throws: `.tooManyInFlight` or `.closed` if nothing was sent, `.unknownOutcome` if it may have been.
     public func send(_ words: [[UInt8]]) async throws(ClientError) -> RESPValue {
         try await send(request: RESPCommands(words))
     }
 
-    /// The same for one encoded request, which may be a transaction.
+    /// Sends one encoded request, which may be a transaction, and waits for its reply.
     func send(request commands: RESPCommands) async throws(ClientError) -> RESPValue {
         let result: Result<RESPValue, ClientError> = await withCheckedContinuation { continuation in
             handler.submit(commands, to: .one(continuation))
@@ -159,21 +158,20 @@ public final class RESPConnection: Sendable {
         return try result.get()
     }
 
-    /// Sends requests in one write; each reply, or the loss of the connection, comes to `sink` under the numbers from
-    /// `first` on.
+    /// Sends requests in one write, numbered from `first`, and reports each reply or failure to `sink`.
     ///
-    /// The cheap way: no task and no allocation for each request.
+    /// Unlike `send`, this needs no task or allocation per request.
     public func submit(_ commands: RESPCommands, numberedFrom first: UInt64, to sink: any RESPReplySink) {
         guard commands.count > 0 else { return }
         handler.submit(commands, to: .bulk(sink, next: first))
     }
 
-    /// Closes; what is in flight fails with `.unknownOutcome`.
+    /// Closes the connection; requests in flight fail with `.unknownOutcome`.
     public func close() {
         channel.close(promise: nil)
     }
 
-    /// What NIO's error says, without the noise of its types.
+    /// A readable message for a NIO error, without its type names.
     static func reason(_ error: any Error) -> String {
         switch error {
         case let error as NIOConnectionError:

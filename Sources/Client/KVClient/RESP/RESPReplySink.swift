@@ -5,10 +5,11 @@ public protocol RESPReplySink: AnyObject, Sendable {
     /// The reply to the request with this number.
     func received(_ reply: RESPValue, for number: UInt64)
 
-    /// These requests get no reply: the connection is gone. `error` is `.unknownOutcome` where they may have been sent, else
-    /// one that says they were not.
+    /// Reports requests that will get no reply.
+    ///
+    /// `error` is `.unknownOutcome` if they may have been sent.
     func failed(_ numbers: Range<UInt64>, _ error: ClientError)
 
-    /// Everything that came in one read has been handed over: a good moment to pass it on in one go.
+    /// Called after all replies from one socket read, so that the sink can process them as a batch.
     func paused()
 }

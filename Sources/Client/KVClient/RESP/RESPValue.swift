@@ -20,10 +20,10 @@ public indirect enum RESPValue: Equatable, Sendable {
     case array([RESPValue])
     /// `%2`: keys and values in order.
     case map([RESPPair])
-    /// `>2`: out of band, no reply to a request.
+    /// `>2`: an out-of-band message, which does not answer a request.
     case push([RESPValue])
 
-    /// The bytes of a text of either kind, or nil.
+    /// The bytes of a bulk or simple string; nil for other types.
     public var bytes: [UInt8]? {
         switch self {
         case .bulk(let bytes): bytes
@@ -40,7 +40,7 @@ public struct RESPPair: Equatable, Sendable {
     /// The value.
     public let value: RESPValue
 
-    /// A pair of these.
+    /// Creates a pair.
     public init(key: RESPValue, value: RESPValue) {
         self.key = key
         self.value = value
@@ -49,9 +49,9 @@ public struct RESPPair: Equatable, Sendable {
 
 /// How a peer broke the Redis protocol.
 public enum RESPError: Error, Equatable, Sendable {
-    /// A reply starts with a byte that stands for no type.
+    /// A reply starts with an unknown type byte.
     case unknownType(UInt8)
-    /// A header line is no number, or one that makes no sense.
+    /// A header contains an invalid number.
     case badNumber(String)
     /// The bytes after a bulk string are not CR LF.
     case missingTerminator
@@ -64,10 +64,10 @@ public enum RESPError: Error, Equatable, Sendable {
 }
 
 extension RESPError: CustomStringConvertible {
-    /// One line for people.
+    /// A human-readable message.
     public var description: String {
         switch self {
-        // An alert of TLS: a node that is spoken to in the clear.
+        // 0x15 starts a TLS alert, which a TLS listener sends in response to plaintext.
         case .unknownType(0x15): "the node uses TLS but the client does not; give its CA certificate (kvctl: --ca FILE)"
         case .unknownType(let byte):
             "a reply begins with the byte \(byte), which is invalid in the Redis protocol; is this the node's RESP port?"

@@ -33,7 +33,7 @@ struct ExpiryWarnings {
         }
     }
 
-    /// Nil if there are none.
+    /// The warnings; nil if there are none.
     var texts: [String]? {
         let texts = [
             past.text("has passed, so the key or field is not stored"), distant.text("is after the year 9999"),

@@ -1,12 +1,12 @@
 import Glibc
 package import SystemPackage
 
-// What imports, exports and kvctl do with files.
+// File helpers for imports, exports and kvctl.
 
 extension FileDescriptor {
-    /// Opens a file for writing, and makes it where there is none.
+    /// Opens a file for writing, creating it if necessary.
     ///
-    /// It is emptied unless `appends`; where `isSecret`, a new one is for its owner alone.
+    /// The file is truncated unless `appends` is set. With `isSecret`, only the owner can access a new file.
     /// - Throws: `Errno`.
     package static func create(_ path: String, appends: Bool = false, isSecret: Bool = false) throws -> FileDescriptor {
         try open(
@@ -17,13 +17,13 @@ extension FileDescriptor {
         )
     }
 
-    /// Waits until what was written is on stable storage.
+    /// Syncs the file to stable storage.
     /// - Throws: `Errno`.
     package func synchronize() throws {
         guard fsync(rawValue) == 0 else { throw Errno(rawValue: errno) }
     }
 
-    /// The next bytes, at most so many; none at the end.
+    /// Reads up to `count` bytes; the result is empty at the end of the file.
     /// - Throws: `Errno`.
     package func read(atMost count: Int) throws -> [UInt8] {
         try [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in

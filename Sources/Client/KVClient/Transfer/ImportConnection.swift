@@ -1,6 +1,5 @@
 import NIOCore
 
-/// What happened to one of an import's connections.
 enum ImportConnectionEvent: Sendable {
     case connected(RESPConnection)
     case connectFailed(String)
@@ -9,7 +8,7 @@ enum ImportConnectionEvent: Sendable {
     case lost(ClientError)
 }
 
-/// Gathers one connection's replies and posts them in one go.
+/// Collects one connection's replies and posts them in batches.
 ///
 /// SENDABLE: `gathered` is touched only on the connection's event loop.
 final class ImportReplySink: RESPReplySink, @unchecked Sendable {
@@ -36,9 +35,9 @@ final class ImportReplySink: RESPReplySink, @unchecked Sendable {
     }
 }
 
-/// One endpoint's part in an import: at most one connection, and what is in flight on it.
+/// An import's connection to one endpoint, and the records in flight on it.
 ///
-/// Belongs to the import's thread.
+/// Only the import's thread uses it.
 struct ImportConnection {
     enum State {
         case down(until: ContinuousClock.Instant)
@@ -48,7 +47,7 @@ struct ImportConnection {
 
     let endpoint: Endpoint
     private(set) var state: State
-    /// Counts connections, so that what an old one still posts is told apart.
+    /// Increases with each connection attempt, so that late events from an old connection can be ignored.
     private(set) var generation = 0
     /// Sequence numbers in the order in which they were sent.
     private(set) var inFlight = CircularBuffer<UInt64>()
@@ -66,10 +65,10 @@ struct ImportConnection {
 
     var isUp: Bool { if case .up = state { true } else { false } }
 
-    /// When it should be connected again, where it is down.
+    /// When to reconnect; nil unless the connection is down.
     var connectAt: ContinuousClock.Instant? { if case .down(let until) = state { until } else { nil } }
 
-    /// A connection is being made; returns the generation its events carry.
+    /// Starts a connection attempt, and returns the generation for its events.
     mutating func connecting() -> Int {
         generation += 1
         state = .connecting
@@ -86,7 +85,7 @@ struct ImportConnection {
         state = .down(until: now + backOff.next())
     }
 
-    /// The connection is gone; returns what was in flight.
+    /// Marks the connection as lost, and returns the sequence numbers that were in flight.
     mutating func lost(_ why: String, at now: ContinuousClock.Instant) -> CircularBuffer<UInt64> {
         defer { inFlight.removeAll() }
         if case .up(let connection, _) = state { connection.close() }
@@ -104,10 +103,10 @@ struct ImportConnection {
         nextNumber += UInt64(commands.count)
     }
 
-    /// The request that a reply answers.
+    /// Removes and returns the oldest request in flight, to which the next reply belongs.
     mutating func answered() -> UInt64? { inFlight.popFirst() }
 
-    /// The endpoint stores records: should it fail, the first attempt to come back is quick again.
+    /// Resets the reconnection backoff after the endpoint has stored a record.
     mutating func proved() { backOff = Self.freshBackOff }
 
     mutating func close() {

@@ -2,20 +2,20 @@ import FoundationEssentials
 import Glibc
 import SystemPackage
 
-/// How far an import came, kept in a file beside the one it reads.
+/// An import's checkpoint, which is saved in a state file for resuming.
 struct ImportJournal: Codable, Equatable {
-    /// The layout of this file.
+    /// The version of the file format.
     var version = 1
-    /// How many records, from the first on, are settled: acknowledged, but for those in `refused`.
+    /// How many leading records are settled: either acknowledged, or listed in `refused`.
     var records: UInt64
-    /// The line of the last of them.
+    /// The line of the last settled record.
     var line: UInt64
-    /// The chained checksum of their keys and values, so that another file is not taken for this one.
+    /// The chained checksum of the settled records, which detects a different input file.
     var checksum: UInt32
     /// The ordinals of settled records that a node refused; a resumed import sends them again.
     var refused: [UInt64]
 
-    /// Reads a journal; nil where there is none.
+    /// Reads a journal; nil if there is none.
     static func read(_ path: String) throws(ImportError) -> ImportJournal? {
         guard FileManager.default.fileExists(atPath: path) else { return nil }
         do {
@@ -33,7 +33,7 @@ struct ImportJournal: Codable, Equatable {
         }
     }
 
-    /// Writes it, synced, in place of what was there.
+    /// Replaces the state file atomically, and syncs it.
     func write(_ path: String) throws(ImportError) {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
@@ -56,7 +56,7 @@ package func replaceFile(_ path: String, with bytes: [UInt8], synced: Bool) thro
     guard rename(temporary, path) == 0 else { throw Errno(rawValue: errno) }
     guard synced else { return }
     let folder = FilePath(path).removingLastComponent()
-    // The name is durable only once the folder is.
+    // The rename is durable only after the directory is synced.
     let directory = try FileDescriptor.open(folder.isEmpty ? "." : folder, .readOnly)
     try directory.closeAfter { try directory.synchronize() }
 }

@@ -1,20 +1,19 @@
 import KVBase
 import NIOCore
 
-/// What an import knows of every record between the first unacknowledged one and the last admitted: plain state, no clock, no
-/// connection.
+/// Tracks every record from the oldest unacknowledged one to the newest admitted one, without a clock or I/O.
 ///
-/// | state        | event                         | then                                                    |
-/// |--------------|-------------------------------|---------------------------------------------------------|
-/// | waiting      | the record before it with the same key is settled | ready                               |
-/// | ready        | `take`                        | inFlight                                                |
-/// | inFlight     | `acknowledged`                | acknowledged; the next record of the key becomes ready  |
-/// | inFlight     | `failed` (no effect or unknown) | delayed                                               |
-/// | delayed      | its time has come             | ready                                                   |
-/// | inFlight     | `rejected`                    | rejected; the next record of the key becomes ready      |
+/// | state    | event                                     | next state                                        |
+/// |----------|-------------------------------------------|---------------------------------------------------|
+/// | waiting  | the key's previous record is settled      | ready                                             |
+/// | ready    | `take`                                    | inFlight                                          |
+/// | inFlight | `acknowledge`                             | acknowledged; the key's next record becomes ready |
+/// | inFlight | `reject`                                  | rejected; the key's next record becomes ready     |
+/// | inFlight | `fail` (no effect, or an unknown outcome) | delayed                                           |
+/// | delayed  | the delay has passed                      | ready                                             |
 ///
-/// One record of a key at a time is in flight, so retries never let an older value overtake a newer one of the file. The
-/// records held are bounded twice: unsettled ones by `inFlightMax`, all by `spanMax`.
+/// A record is settled once it is acknowledged or rejected. Only one record per key is in flight, so a retry never
+/// overwrites a newer value. `inFlightMax` limits the unsettled records, and `spanMax` limits all tracked records.
 struct ImportLedger {
     enum State: Equatable {
         case waiting
@@ -31,17 +30,17 @@ struct ImportLedger {
         var attempts = 0
         /// The next record with the same key, which waits for this one.
         var successor: UInt64?
-        /// How far the import is once this record and all before it are settled.
+        /// The checkpoint that applies once this record and all earlier ones are settled.
         let mark: Mark
     }
 
-    /// Up to where all records are settled: what a resumed import need not send.
+    /// A checkpoint: the leading records that a resumed import can skip.
     struct Mark: Equatable {
-        /// How many records, from the first on, are acknowledged or refused.
+        /// How many leading records are acknowledged or refused.
         var records: UInt64 = 0
-        /// The line of the last of them.
+        /// The line of the last settled record.
         var line: UInt64 = 0
-        /// The chained checksum of them.
+        /// The chained checksum of the settled records.
         var checksum: UInt32 = 0
     }
 
@@ -52,14 +51,16 @@ struct ImportLedger {
     private var entries = CircularBuffer<Entry>()
     private var lastOfKey: [[UInt8]: UInt64] = [:]
     private var ready = CircularBuffer<UInt64>()
-    /// Nearly all wait equally long, so the first is due first; where one behind it is due before, it waits a little longer.
+    /// A FIFO suffices, because delays are nearly equal.
+    ///
+    /// A record that is due before the head just waits a little longer.
     private var delayed = CircularBuffer<(due: ContinuousClock.Instant, sequence: UInt64)>()
     /// The sequence number of the first entry.
     ///
-    /// Sequence numbers count what was admitted, from 0 on.
+    /// Records are numbered from 0 as they are admitted.
     private var base: UInt64 = 0
 
-    /// Up to where all is settled.
+    /// The current checkpoint.
     private(set) var mark: Mark
     private(set) var unsettled = 0
     private(set) var acknowledged: UInt64 = 0
@@ -81,20 +82,20 @@ struct ImportLedger {
     /// Whether another record may be admitted.
     var hasRoom: Bool { unsettled < inFlightMax && entries.count < spanMax }
 
-    /// Whether something can be sent at once.
+    /// Whether a record is ready to send.
     var hasReady: Bool { !ready.isEmpty }
 
     /// When the next delayed record is due.
     var nextDue: ContinuousClock.Instant? { delayed.first?.due }
 
-    /// The checksum of the records up to and with `record`, where `seed` is that of those before it.
+    /// Extends `seed`, the checksum of all earlier records, with `record`.
     static func checksum(_ record: Record, after seed: UInt32) -> UInt32 {
         let sizes = CRC32C.checksum(of: UInt64(record.key.count) << 32 | UInt64(record.value.count), seed: seed)
         let checksum = CRC32C.checksum(record.value, seed: CRC32C.checksum(record.key, seed: sizes))
         return record.collection?.checksum(after: checksum) ?? checksum
     }
 
-    /// Takes in a record; once it and all before it are settled, the import has come to `mark`.
+    /// Adds a record; `mark` becomes the checkpoint once this record and all earlier ones are settled.
     /// - Precondition: `hasRoom`.
     mutating func admit(_ record: Record, mark: Mark) {
         precondition(hasRoom, "\(unsettled) unsettled of \(entries.count) records")
@@ -111,7 +112,7 @@ struct ImportLedger {
         unsettled += 1
     }
 
-    /// Moves due records to the ready ones.
+    /// Makes delayed records ready if they are due.
     mutating func wake(at now: ContinuousClock.Instant) {
         while let first = delayed.first, first.due <= now {
             delayed.removeFirst()
@@ -130,9 +131,7 @@ struct ImportLedger {
         return (sequence, entries[index].record)
     }
 
-    /// The record was stored.
-    ///
-    /// Returns it.
+    /// Marks a record as stored, and returns it.
     mutating func acknowledge(_ sequence: UInt64) -> Record {
         let record = settle(sequence, as: .acknowledged)
         acknowledged += 1
@@ -140,9 +139,7 @@ struct ImportLedger {
         return record
     }
 
-    /// The record was refused for good.
-    ///
-    /// Returns it.
+    /// Marks a record as permanently refused, and returns it.
     mutating func reject(_ sequence: UInt64) -> Record {
         let record = settle(sequence, as: .rejected)
         rejected += 1
@@ -150,10 +147,10 @@ struct ImportLedger {
         return record
     }
 
-    /// The record was not stored, or nobody knows: it is sent again after a while.
+    /// Schedules a retry for a record that failed or has an unknown outcome.
     ///
-    /// The longer nothing has succeeded, the longer the while, up to a second. Sending the same key and value twice does no harm, since the
-    /// import owns its keys while it runs.
+    /// The delay grows with the time since the last success, up to a second. Resending is harmless, because nobody else
+    /// may write the import's keys while it runs.
     mutating func fail(_ sequence: UInt64, at now: ContinuousClock.Instant, idleFor idle: Duration = .zero) {
         let index = index(sequence)
         precondition(entries[index].state == .inFlight, "record \(sequence) is \(entries[index].state)")
@@ -176,7 +173,7 @@ struct ImportLedger {
         precondition(entries[index].state == .inFlight, "record \(sequence) is \(entries[index].state)")
         let record = entries[index].record
         entries[index].state = state
-        // What is settled may wait long for the mark to pass it: its bytes go now.
+        // Free the record's data now, because the checkpoint may take long to pass it.
         entries[index].record.key = []
         entries[index].record.value = []
         entries[index].record.collection = nil

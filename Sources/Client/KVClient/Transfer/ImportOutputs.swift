@@ -3,16 +3,14 @@ import FoundationEssentials
 import Synchronization
 import SystemPackage
 
-/// The files that an import writes: what is acknowledged, what is not, how far it is, and the state to resume from.
+/// Writes an import's files: acknowledged records, unacknowledged records, progress and the checkpoint.
 ///
-/// They are written on a queue of their own, in the order of the calls, since a sync may take as long as many round trips to
-/// the cluster and would else show up as a gap between acknowledgements. Failures surface at the next `check`.
+/// A serial queue does the writing, so that a slow sync does not stall the import. The next `check` throws any failure.
 ///
-/// SENDABLE: `buffer` belongs to the import's thread, the handles to the queue; the rest is atomic or
-/// under a lock.
+/// SENDABLE: `buffer` belongs to the import's thread, the handles to the queue; the rest is atomic or under a lock.
 final class ImportOutputs: @unchecked Sendable {
     private static let chunkBytesMax = 1 << 16
-    /// A disk slower than the cluster holds the import up here, at 4 MiB.
+    /// If the disk is slower than the cluster, the import blocks once 4 MiB are queued.
     private static let chunksWaitingMax = 64
 
     private let options: ImportOptions
@@ -31,7 +29,7 @@ final class ImportOutputs: @unchecked Sendable {
     }
 
     deinit {
-        // What matters was synced; a file that cannot be closed is closed with the process.
+        // The data is already synced, so an error from closing can be ignored.
         for file in [acknowledgedFile, unacknowledgedFile] { try? file?.close() }
     }
 
@@ -53,7 +51,7 @@ final class ImportOutputs: @unchecked Sendable {
         }
     }
 
-    /// Replaces the progress file; passed over where the one before still waits for the disk.
+    /// Replaces the progress file, unless the previous update is still queued.
     func progress(_ acknowledged: UInt64) {
         guard let path = options.progressFile, !isProgressWaiting.exchange(true, ordering: .acquiringAndReleasing)
         else {
@@ -65,12 +63,12 @@ final class ImportOutputs: @unchecked Sendable {
         }
     }
 
-    /// Replaces the state file, synced; passed over where the one before still waits for the disk.
+    /// Replaces and syncs the state file, unless the previous update is still queued.
     func journal(_ journal: ImportJournal) {
         guard let path = options.stateFile, !isJournalWaiting.exchange(true, ordering: .acquiringAndReleasing) else {
             return
         }
-        // The state may never claim more than the list of acknowledged records holds.
+        // The checkpoint must never be ahead of the file of acknowledged records.
         passOnBuffer()
         post(path) { outputs in
             defer { outputs.isJournalWaiting.store(false, ordering: .releasing) }
@@ -79,12 +77,14 @@ final class ImportOutputs: @unchecked Sendable {
         }
     }
 
-    /// Throws what a write failed with.
+    /// Throws if an earlier write failed.
     func check() throws(ImportError) {
         if let error = failure.withLock({ $0 }) { throw error }
     }
 
-    /// Waits until everything is written and synced, with the last figures; a state of nil removes the state file.
+    /// Writes the final counts and waits until all files are synced.
+    ///
+    /// A nil `state` removes the state file.
     func finish(acknowledged: UInt64, state: ImportJournal?) throws(ImportError) {
         passOnBuffer()
         queue.sync {}

@@ -1,6 +1,6 @@
-/// For how long an import's records have waited for an acknowledgement.
+/// Measures how long an import has waited for an acknowledgement.
 ///
-/// While no record waits, time does not count: the input may be a pipe whose sender pauses.
+/// Time without outstanding records does not count, because the input may be a pipe that pauses.
 struct ImportPatience {
     private var waitingSince: ContinuousClock.Instant
     /// When the last record was acknowledged.
@@ -12,16 +12,15 @@ struct ImportPatience {
         waitingSince = start
     }
 
-    /// Records begin to wait, where none did.
+    /// Restarts the clock after a period without outstanding records.
     mutating func began(at now: ContinuousClock.Instant) { waitingSince = now }
 
-    /// A record was acknowledged.
     mutating func acknowledged(at now: ContinuousClock.Instant) {
         if let last = lastAcknowledgement { longestGap = max(longestGap, now - max(last, waitingSince)) }
         lastAcknowledgement = now
     }
 
-    /// For how long the records that wait have had no acknowledgement.
+    /// How long the outstanding records have gone without any acknowledgement.
     func idleTime(at now: ContinuousClock.Instant) -> Duration {
         now - max(lastAcknowledgement ?? waitingSince, waitingSince)
     }

@@ -1,9 +1,7 @@
 import FoundationEssentials
 import NIOCore
 
-/// One import under way.
-///
-/// Everything here belongs to the import's thread.
+/// The state of a running import, which only the import's thread uses.
 struct ImportRun {
     enum Event: Sendable {
         case feed(RecordFeed.Event)
@@ -26,7 +24,9 @@ struct ImportRun {
 
     private var ledger: ImportLedger
     private var connections: [ImportConnection]
-    /// Records read and not yet admitted, a batch at a time, and where in the first batch the next one is.
+    /// Records that were read but not yet admitted.
+    ///
+    /// `batchOffset` indexes the next record in the first batch.
     private var batches = CircularBuffer<[Record]>()
     private var batchOffset = 0
     private var checksum: UInt32 = 0
@@ -41,7 +41,7 @@ struct ImportRun {
 
     private let start: ContinuousClock.Instant
     private var patience: ImportPatience
-    /// What a node said last where it did not take a record for now.
+    /// The most recent retryable error from a node.
     private var lastRefusal: String?
     private var lastTick: ContinuousClock.Instant
     private var lastJournal: ContinuousClock.Instant
@@ -90,7 +90,7 @@ struct ImportRun {
         defer {
             feed.stop()
             for index in connections.indices { connections[index].close() }
-            // Connections that were being made come later.
+            // Close any connection that completes after the import has ended.
             mailbox.end {
                 if case .connection(_, generation: _, .connected(let connection)) = $0 { connection.close() }
             }
@@ -182,7 +182,7 @@ struct ImportRun {
             let mailbox = self.mailbox
             let sink = ImportReplySink { mailbox.post(.connection(index, generation: generation, $0)) }
             connections[index].connected(connection, sink)
-            // An idle connection's end is no one's failure, so nobody else would hear of it.
+            // Closing an idle connection fails no request, so it must be reported here.
             connection.closeFuture.whenComplete { _ in
                 mailbox.post(.connection(index, generation: generation, .lost(.connectionLost("closed by the node"))))
             }
@@ -242,7 +242,7 @@ struct ImportRun {
 
     // MARK: Sending
 
-    /// Moves records from what was read into the ledger, as far as it has room; passes over those that an earlier run settled.
+    /// Admits records to the ledger while it has room, skipping records that an earlier run settled.
     private mutating func admit() throws(ImportError) {
         if ledger.unsettled == 0 { patience.began(at: .now) }
         while ledger.hasRoom, let batch = batches.first {
@@ -274,7 +274,7 @@ struct ImportRun {
         }
     }
 
-    /// Hands what is ready to the connections, each up to its share, the emptiest first.
+    /// Distributes ready records over the connections, least loaded first, up to each connection's share.
     private mutating func dispatch() {
         let up = connections.indices.filter { connections[$0].isUp }
         guard !up.isEmpty else { return }
@@ -304,7 +304,7 @@ struct ImportRun {
         }
     }
 
-    // MARK: The end
+    // MARK: Finishing
 
     private var isOver: Bool {
         if stopped != nil { return true }
@@ -349,7 +349,7 @@ struct ImportRun {
 
     private var journal: ImportJournal {
         let mark = ledger.mark
-        // What was refused behind the mark is sent again anyway.
+        // Records after the checkpoint are resent anyway, so they need not be listed.
         let passed = refused.filter { $0 < mark.records }.sorted()
         return ImportJournal(records: mark.records, line: mark.line, checksum: mark.checksum, refused: passed)
     }
@@ -386,9 +386,9 @@ struct ImportRun {
         return summary
     }
 
-    /// Where the part begins that was never even admitted; nil where the whole input was.
+    /// The first line that was never admitted; nil if the whole input was admitted.
     private func firstUnsentLine() -> UInt64? {
-        // What comes first may be what an earlier run settled.
+        // An earlier run may already have settled the first pending record.
         if let batch = batches.first { return max(batch[batchOffset].line, lastLine + 1) }
         switch inputEnd {
         case .reached: return nil

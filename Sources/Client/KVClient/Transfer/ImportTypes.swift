@@ -16,24 +16,24 @@ public struct ImportOptions: Sendable {
     public var connectTimeout: Duration
     /// The import gives up after this long without a single acknowledgement.
     public var giveUpAfter: Duration
-    /// Who the import is; nil where the nodes do not ask.
+    /// The credentials; nil if the cluster does not require authentication.
     public var credentials: Credentials?
-    /// Whom the import believes; nil where it speaks in the clear.
+    /// The TLS settings; nil for plaintext.
     public var tls: ClientTLS?
-    /// Where how far it came is kept; nil for nowhere.
+    /// The path of the checkpoint file, if any.
     ///
-    /// Removed once every record is acknowledged.
+    /// It is removed once every record is acknowledged.
     public var stateFile: String?
-    /// Whether to go on from the state file, where there is one.
+    /// Whether to resume from the state file, if it exists.
     public var resumes: Bool
     /// A file that gets the line number and the key of each acknowledged record; appended to on resumption.
     public var acknowledgedFile: String?
-    /// A file that gets each record that was not acknowledged, where there are any.
+    /// A file that lists the unacknowledged records; it is created only if there are any.
     public var unacknowledgedFile: String?
     /// A file that is replaced about every 100 ms by the number of acknowledged records in decimal.
     public var progressFile: String?
 
-    /// Options for this layout, and else the defaults.
+    /// Creates the default options for a record specification.
     public init(_ specification: RecordSpecification) {
         self.specification = specification
         inFlightMax = 1024
@@ -44,13 +44,13 @@ public struct ImportOptions: Sendable {
     }
 }
 
-/// How far an import is.
+/// The progress of a running import.
 public struct ImportProgress: Sendable, Equatable {
-    /// Records acknowledged, those of an earlier run with them.
+    /// The number of acknowledged records, including those of earlier runs.
     public var acknowledged: UInt64
     /// Bytes of the file read.
     public var bytesRead: UInt64
-    /// How long it runs.
+    /// The time since the import started.
     public var elapsed: Duration
     /// Records sent more than once.
     public var retried: UInt64
@@ -58,29 +58,29 @@ public struct ImportProgress: Sendable, Equatable {
 
 /// How an import ended.
 public struct ImportSummary: Sendable, Equatable, Codable {
-    /// Records read, those of an earlier run with them.
+    /// The number of records read, including those of earlier runs.
     public var records: UInt64
-    /// Records acknowledged, those of an earlier run with them.
+    /// The number of acknowledged records, including those of earlier runs.
     public var acknowledged: UInt64
-    /// Of these, the ones that an earlier run had acknowledged.
+    /// The number of records that earlier runs acknowledged.
     public var acknowledgedEarlier: UInt64
-    /// Records that a node refused for good.
+    /// The number of records that were permanently refused.
     public var refused: UInt64
-    /// Records read and not acknowledged, the refused ones with them.
+    /// The number of records that were read but not acknowledged, including refused ones.
     public var unacknowledged: UInt64
     /// How often a record was sent again.
     public var retried: UInt64
     /// How long it took.
     public var seconds: Double
-    /// Records acknowledged in this run, a second.
+    /// The rate of acknowledgements in this run.
     public var recordsPerSecond: Double
     /// The longest time between two acknowledgements.
     public var longestGapMilliseconds: Double
-    /// Why it stopped before the end; nil where it reached it.
+    /// Why the import stopped early; nil if it reached the end.
     public var stopped: String?
-    /// The line from which on nothing was sent; nil where all was read.
+    /// The first line that was never sent; nil if the whole input was read.
     public var firstUnsentLine: UInt64?
-    /// Up to 20 of the records that were not acknowledged; all of them are in the file.
+    /// Up to 20 unacknowledged records; `ImportOptions.unacknowledgedFile` lists them all.
     public var examples: [Unacknowledged]
     /// Sentences about records that are valid but may be mistakes, such as expired ones; nil if there are none.
     public var warnings: [String]?
@@ -89,7 +89,7 @@ public struct ImportSummary: Sendable, Equatable, Codable {
     public struct Unacknowledged: Sendable, Equatable, Codable {
         /// Its line.
         public var line: UInt64
-        /// Its key, with bytes that are no printable ASCII as `\xNN`.
+        /// The key, with bytes outside printable ASCII escaped as `\xNN`.
         public var key: String
         /// `refused: …`, `sent, outcome unknown` or `not sent`.
         public var reason: String
@@ -101,22 +101,22 @@ public struct ImportSummary: Sendable, Equatable, Codable {
 
 /// Why an import could not start or go on.
 public enum ImportError: Error, Equatable, Sendable {
-    /// The state file can not be understood.
+    /// The state file is invalid.
     case badState(path: String, what: String)
-    /// The state file is of another input or another layout.
+    /// The state file belongs to a different input or record specification.
     case otherInput(path: String, records: UInt64)
-    /// A file can not be written.
+    /// A file cannot be written.
     case cannotWrite(path: String, what: String)
-    /// No endpoint took a connection; nothing was sent.
+    /// No endpoint accepted a connection; nothing was sent.
     case cannotConnect(String)
     /// A record could not be read before anything was sent.
     case badRecord(RecordError)
-    /// The input can not be read.
+    /// The input cannot be read.
     case cannotRead(String)
 }
 
 extension ImportError: CustomStringConvertible {
-    /// One sentence.
+    /// A human-readable message.
     public var description: String {
         switch self {
         case .badState(let path, let what):
@@ -131,7 +131,7 @@ extension ImportError: CustomStringConvertible {
     }
 }
 
-/// A key for people: printable ASCII as it is, a backslash doubled, any other byte as `\xNN`.
+/// Escapes a key for display: backslashes are doubled, and bytes outside printable ASCII become `\xNN`.
 public func escapedText(_ bytes: [UInt8]) -> String {
     var out = ""
     for byte in bytes {

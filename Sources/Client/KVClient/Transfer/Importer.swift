@@ -3,21 +3,22 @@ import FoundationEssentials
 public import NIOCore
 import NIOPosix
 
-/// Imports a file of records: reads it in constant memory, keeps many `SET`s in flight on a connection to each endpoint, and
-/// acknowledges a record only when a node has.
+/// Imports a file of records in constant memory, by pipelining `SET` commands to every endpoint.
 ///
-/// 1. A thread reads and parses; another, the import's own, holds all state (`ImportLedger`, `ImportConnection`) and hands each
-///    connection as many records in one write as it has room for. Replies come back in batches; there is no task for a record.
-/// 2. A record that a node could not serve, or whose connection ended before the answer, is sent again, over whichever
-///    connection has room. That is safe because a plain `SET` of the same key and value may take effect twice, and the import owns its
-///    keys: do not write the same keys from elsewhere meanwhile. Records of one key are stored in the file's order, one at a
-///    time. (One limit: a request that is lost with its connection, lies in a node for seconds, and then still takes effect,
-///    could put back an older value of a key that the file has more than once. Only sessions rule that out.) A part of a
-///    collection is a transaction that may also take effect twice; see `CollectionPart`.
-/// 3. A record that a node refuses (too long, say) is reported and passed over. Without any acknowledgement for `giveUpAfter` the import gives
-///    up and reports exactly what was not acknowledged.
-/// 4. Where everything up to a record is settled, the state file says so, synced about once a second, together with a checksum
-///    of those records: a resumed import reads over them and goes on behind.
+/// One thread reads and parses. A second thread owns all state (`ImportLedger`, `ImportConnection`), and sends records
+/// and handles replies in batches. A record counts as imported only once a node has acknowledged it.
+///
+/// After a retryable error or a lost connection, a record is resent on any connection. This is safe because `SET` and
+/// `CollectionPart` are idempotent, provided that nobody else writes the same keys during the import.
+///
+/// Records with the same key are sent one at a time, in file order. However, imports use no sessions. A request from a
+/// lost connection could take effect seconds later, and restore an older value of a repeated key.
+///
+/// A record that a node refuses is reported and skipped. After `giveUpAfter` without any acknowledgement, the import
+/// stops and reports exactly which records are unacknowledged.
+///
+/// About once a second, the import syncs a checkpoint with a checksum to the state file. A resumed import skips the
+/// records before the checkpoint.
 public final class Importer: Sendable {
     private let endpoints: [Endpoint]
     private let options: ImportOptions
@@ -43,10 +44,8 @@ public final class Importer: Sendable {
         group = eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton
     }
 
-    /// Runs it to the end.
-    ///
-    /// A summary that is not complete says what is missing.
-    /// - Throws: `ImportError` where nothing was sent, or a file of the import itself can not be written.
+    /// Runs the import; if it is incomplete, the summary says which records are missing.
+    /// - Throws: `ImportError` if nothing was sent, or if one of the import's own files cannot be written.
     public func run() async throws(ImportError) -> ImportSummary {
         let result: Result<ImportSummary, ImportError> = await withCheckedContinuation { continuation in
             DispatchQueue(label: "import").async { [self] in
@@ -68,7 +67,7 @@ public final class Importer: Sendable {
         return try result.get()
     }
 
-    /// Stops sending, as soon as can be; `run` then reports what was not acknowledged.
+    /// Stops sending as soon as possible; `run` then reports the unacknowledged records.
     public func stop(_ why: String = "stopped") {
         mailbox.post(.stop(why))
     }

@@ -1,37 +1,37 @@
 import Dispatch
 import Synchronization
 
-/// Where event loops and the reading thread leave what the import's own thread is to know.
+/// A queue of events from the event loops and the reader thread to the import's thread.
 final class Mailbox<Event: Sendable>: Sendable {
     private struct State {
         var events: [Event] = []
-        /// Who gets what comes after the end.
-        var heir: (@Sendable (Event) -> Void)?
+        /// Receives the events that are posted after `end`.
+        var lateHandler: (@Sendable (Event) -> Void)?
     }
 
     private let state = Mutex(State())
-    /// One signal for each time that there was nothing before.
+    /// Signalled whenever the queue becomes non-empty.
     private let arrival = DispatchSemaphore(value: 0)
 
     func post(_ event: Event) {
-        let (isFirst, heir) = state.withLock { state in
-            if state.heir == nil { state.events.append(event) }
-            return (state.heir == nil && state.events.count == 1, state.heir)
+        let (isFirst, lateHandler) = state.withLock { state in
+            if state.lateHandler == nil { state.events.append(event) }
+            return (state.lateHandler == nil && state.events.count == 1, state.lateHandler)
         }
         if isFirst { arrival.signal() }
-        heir?(event)
+        lateHandler?(event)
     }
 
-    /// Nobody takes anything any more: what is there, and what comes, goes to `heir`, on any thread.
-    func end(_ heir: @escaping @Sendable (Event) -> Void) {
+    /// Closes the mailbox, and passes all queued and future events to `lateHandler`, on any thread.
+    func end(_ lateHandler: @escaping @Sendable (Event) -> Void) {
         let left = state.withLock { state in
-            defer { state = State(heir: heir) }
+            defer { state = State(lateHandler: lateHandler) }
             return state.events
         }
-        for event in left { heir(event) }
+        for event in left { lateHandler(event) }
     }
 
-    /// Everything that was posted; waits for the first at most until `deadline`.
+    /// Removes all queued events, waiting until `deadline` if there are none.
     func take(until deadline: ContinuousClock.Instant) -> [Event] {
         while true {
             let posted = state.withLock { state in
@@ -40,7 +40,7 @@ final class Mailbox<Event: Sendable>: Sendable {
             }
             let left = deadline - ContinuousClock.now
             guard posted.isEmpty, left > .zero else { return posted }
-            // What was taken without waiting leaves its signal: then this goes round once more.
+            // Events taken without waiting leave a stale signal, which only causes an extra iteration.
             _ = arrival.wait(timeout: .now() + left / .seconds(1))
         }
     }

@@ -1,17 +1,16 @@
 import Dispatch
 import Synchronization
 
-/// Reads and parses an import's input on a thread of its own, some batches ahead of whoever takes them.
+/// Reads and parses an import's input on its own thread, a few batches ahead of the consumer.
 final class RecordFeed: Sendable {
-    /// What the reader has to say, in order.
     enum Event: Sendable {
         case records([Record], bytesRead: UInt64)
-        /// The input is read, or can not be read on; `explanation` says more than the error, where more is known.
+        /// The input has ended or failed; `explanation` may add detail to the error.
         case ended(ImportError?, explanation: String? = nil, bytesRead: UInt64)
     }
 
     private static let batchRecordsMax = 512
-    /// A batch is also full at this size, so that what waits is bounded by bytes too.
+    /// Also limits a batch by size, to bound the memory of queued batches.
     private static let batchBytesMax = 1 << 20
     private static let batchesAheadMax = 8
 
@@ -31,10 +30,12 @@ final class RecordFeed: Sendable {
         DispatchQueue(label: "import-reader").async { self.run() }
     }
 
-    /// Says that a batch was used up, which lets another be read.
+    /// Reports that a batch was consumed, so that another may be read.
     func batchTaken() { room.signal() }
 
-    /// Ends the reading at the next batch; nothing is delivered for certain after this.
+    /// Stops reading at the next batch.
+    ///
+    /// Further events may or may not arrive.
     func stop() {
         isStopped.store(true, ordering: .releasing)
         room.signal()
@@ -69,7 +70,7 @@ final class RecordFeed: Sendable {
                         if isStopped.load(ordering: .acquiring) { return }
                     }
                 }
-                // A pipe that trickles is not held back until a batch is full.
+                // Deliver a partial batch, so that records from a slow pipe are not delayed.
                 flush()
             }
             deliver(.ended(nil, bytesRead: bytesRead))

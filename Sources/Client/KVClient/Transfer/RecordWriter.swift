@@ -5,7 +5,7 @@ import KVJSON
 public struct RecordWriter: Sendable {
     private let format: RecordFormat
 
-    /// A writer of TSV or JSON lines; nil for CSV, which cannot say which bytes are no text.
+    /// Creates a writer for TSV or JSON lines; nil for CSV, which cannot represent binary data.
     public init?(_ format: RecordFormat) {
         guard format != .csv else { return nil }
         self.format = format
@@ -13,20 +13,22 @@ public struct RecordWriter: Sendable {
 
     /// Appends one record's line.
     ///
-    /// JSON lines: `{"key":…,"value":…}`, where a text that is not UTF-8 comes in base64 as `key64` or `value64`, and
-    /// `expiresAt` where the key expires. TSV: key and value; what is not UTF-8, or holds a tab, a line break or a zero byte, or starts with
-    /// what a reader would take for something else, comes as `base64:…` (read with `decodesBase64`).
+    /// JSON lines have `key`, `value`, and `expiresAt` if the key expires. Data that is not UTF-8 goes into `key64` or
+    /// `value64` as base64.
     ///
-    /// A listing does not have the elements of a collection. For such a row, the line has no value, so an import refuses it.
+    /// TSV has the key and the value. A column is written as `base64:…` if it is not UTF-8, contains a tab, line break
+    /// or zero byte, or has an ambiguous prefix. Read it with `decodesBase64`.
+    ///
+    /// A scan does not return the elements of a collection. Such a row gets no value, so an import refuses it.
     public func append(_ row: ScanPage.Row, to out: inout [UInt8]) {
         switch format {
         case .tsv, .csv:
-            // At the start of a line these mean quoting, or name the separator.
+            // A reader would take these prefixes for quoting or for a separator declaration.
             let isMark = row.key.first == quotationMark || row.key.starts(with: Array("sep=".utf8))
             Self.appendColumn(row.key, isMark: isMark, to: &out)
             guard row.type == .string else { break }
             out.append(UInt8(ascii: "\t"))
-            // A quote without another looks like one that encloses a column.
+            // A reader would take a single leading quote for an unclosed quoted column.
             let isOpen = row.value.first == quotationMark && !row.value.dropFirst().contains(quotationMark)
             Self.appendColumn(row.value, isMark: isOpen, to: &out)
         case .jsonl:
@@ -45,12 +47,12 @@ public struct RecordWriter: Sendable {
         out.append(lineFeed)
     }
 
-    /// Appends a column of CSV, with quotes around it where it needs them (RFC 4180).
+    /// Appends a column of CSV, with quotes around it if it needs them (RFC 4180).
     static func appendQuoted(_ column: ArraySlice<UInt8>, separator: UInt8, isAlone: Bool, to out: inout [UInt8]) {
         let isPlain = !column.contains {
             $0 == separator || $0 == quotationMark || $0 == lineFeed || $0 == carriageReturn
         }
-        // A line without anything would be no record.
+        // Quote a lone empty column, because a reader skips blank lines.
         guard !isPlain || (isAlone && column.isEmpty) else {
             out += column
             return

@@ -2,39 +2,45 @@ package import KVAdminModel
 package import KVBase
 package import KVRequests
 
-/// What an administrator may ask of a node: who belongs to the cluster, and changes of that.
+/// Lists and changes the cluster's members.
 ///
-/// Changes of members are taken by the leader of group 0 alone; any other node answers `notLeader` with where it is. A change is
-/// only an aim that is written down: the leaders of the groups pursue it step by step, and whoever asked may go away, come back and
-/// look at `members`. Asking for the same again is no error. Any thread.
+/// Only the leader of group 0 accepts changes; other nodes answer `notLeader` and name the leader. A change only
+/// records the desired state, which each group's leader then reconciles. Callers can poll `members` for progress.
+/// Repeating a change is not an error. Thread-safe.
 package protocol AdminService: AnyObject, Sendable {
-    /// Who belongs to the cluster, as this node knows it.
+    /// Lists the members as this node sees them.
     func members(completion: @escaping @Sendable (Result<ClusterMembers, ServiceError>) -> Void)
-    /// Writes down a change of the members; answered once it is committed, not once it is carried out.
+    /// Records a membership change, and completes when it is committed, before it is carried out.
     ///
-    /// False where things stand so already, and nothing was changed.
+    /// The result is false if nothing needed to change.
     func change(_ change: MemberChange, completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void)
-    /// Hands over the leadership of the groups that this node leads (of one, where named), to `node` or to who is best placed;
-    /// answered when others lead or that did not come about in time.
+    /// Transfers the leadership of `group`, or of all groups that this node leads.
+    ///
+    /// If `node` is nil, the best candidate is chosen. Completes when the transfers have finished or timed out.
     func transferLeadership(
         of group: GroupID?,
         to node: NodeID?,
         completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
     )
-    /// Stops this node gracefully, after the answer; `force` also where the others are no majority.
+    /// Stops this node gracefully after responding.
+    ///
+    /// Without `force`, the remaining nodes must form a majority.
     func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void)
 }
 
-/// A change of who belongs to the cluster.
 package enum MemberChange: Sendable, Equatable {
-    /// A new host: a learner first, a voter once it has caught up, unless it is to stay a learner.
-    case add(NodeID, peerAddress: String, staysLearner: Bool)
-    /// A learner becomes a voter.
-    case promote(NodeID)
-    /// A host leaves every group.
-    case remove(NodeID)
-    /// A host takes another's place, in one step; the same id where the host lost its data.
+    /// Adds a node as a learner.
     ///
-    /// That it did is believed where `isKnownLost`, and else where a host with a new data directory asks for its place.
+    /// It becomes a voter once it has caught up, unless `staysLearner` is set.
+    case add(NodeID, peerAddress: String, staysLearner: Bool)
+    /// Makes a learner a voter.
+    case promote(NodeID)
+    /// Removes a node from every group.
+    case remove(NodeID)
+    /// Replaces a node in one step.
+    ///
+    /// Both ids are equal if the node lost its data.
+    ///
+    /// Equal ids require `isKnownLost`, or a join request from that node with a new data directory.
     case replace(NodeID, by: NodeID, peerAddress: String, isKnownLost: Bool = true)
 }

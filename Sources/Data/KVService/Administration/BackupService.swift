@@ -2,9 +2,9 @@ package import KVAdminModel
 package import KVBase
 package import KVRequests
 
-/// What a backup asks of a node: its tablets at one applied index, file by file, and its log behind that.
+/// Serves backups: the files of a node's tablets at one applied index, and the log after that index.
 ///
-/// A snapshot is made once, read in pieces and ended; one that nobody reads is removed after a while. Any thread.
+/// A snapshot is created, read in pieces, and released. An unread snapshot expires. Thread-safe.
 package protocol BackupService: AnyObject, Sendable {
     /// Captures groups at their applied indexes, all in one turn of the loop; the files stay until `endBackup`.
     ///
@@ -14,7 +14,7 @@ package protocol BackupService: AnyObject, Sendable {
         of groups: [GroupID]?,
         completion: @escaping @Sendable (Result<HeldSnapshot, ServiceError>) -> Void
     )
-    /// Reads part of a file of a snapshot; shorter than `count` at its end.
+    /// Reads up to `count` bytes from a file of a snapshot.
     func readBackup(
         _ id: String,
         path: String,
@@ -24,7 +24,7 @@ package protocol BackupService: AnyObject, Sendable {
     )
     /// Removes a snapshot that was made for a backup.
     func endBackup(_ id: String, completion: @escaping @Sendable (ServiceError?) -> Void)
-    /// Reads applied entries of a group's log from `index` on, at most about `bytesMax`, as far as they are kept.
+    /// Reads up to about `bytesMax` of applied log entries, starting at `index`, if the log still has them.
     func readLog(
         _ group: GroupID,
         from index: UInt64,
@@ -33,14 +33,18 @@ package protocol BackupService: AnyObject, Sendable {
     )
 }
 
-/// What a backup has of the writes around it.
+/// Determines which writes a backup contains.
 package enum BackupConsistency: Sendable {
-    /// Every write that was answered before it was asked for, perhaps some that came meanwhile. The node hears from each group's leader how
-    /// far that is.
+    /// All writes acknowledged before the request, and possibly later ones.
+    ///
+    /// The node asks each group's leader for the index to wait for.
     case current
-    /// One moment of the whole cluster: every write that was answered before, and no other. Only a node that leads every group can make
-    /// one, another answers `notLeader`.
+    /// Exactly the writes acknowledged before one point in time.
+    ///
+    /// A node that does not lead every group answers `notLeader`.
     case fenced
-    /// What this node has applied, however old that is: for what is left of a cluster that has no majority.
+    /// The writes that this node has applied, however far it lags.
+    ///
+    /// This works without a majority.
     case stale
 }

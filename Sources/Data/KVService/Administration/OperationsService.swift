@@ -2,19 +2,18 @@ package import KVAdminModel
 package import KVBase
 package import KVRequests
 
-/// What an operator may ask of one process: its settings, a change of those that can change, and compaction.
+/// Reads and changes one process's settings, and runs manual compactions.
 ///
-/// Any thread.
+/// Thread-safe.
 package protocol OperationsService: AnyObject, Sendable {
     /// Every setting in the order of the reference file.
     var settings: [NodeSetting] { get }
 
     /// Changes a setting until the process ends.
-    /// - Throws: `notFound` for an unknown name, `badRequest` for a value that it does not take, `conflict` where it cannot change.
+    /// - Throws: `notFound` for an unknown name, `badRequest` for an invalid value, `conflict` if it needs a restart.
     func changeSetting(_ name: String, to value: String) throws(ServiceError) -> NodeSetting
 
-    /// Rewrites this node's own tablets (one shard's, where named) without what deletions and older versions take; answered when
-    /// that is done.
+    /// Compacts one shard or all shards on this node, dropping deleted and overwritten values.
     func compact(
         _ shard: ShardID?,
         completion: @escaping @Sendable (Result<[CompactedShard], ServiceError>) -> Void

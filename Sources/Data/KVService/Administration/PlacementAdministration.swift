@@ -2,9 +2,10 @@ package import KVAdminModel
 package import KVBase
 package import KVRequests
 
-/// The requests of an administrator about which nodes hold which groups.
+/// Reports and controls which nodes hold which groups.
 ///
-/// Only the leader of group 0 accepts changes; other nodes answer `notLeader`. Repeating a change is not an error. Any thread.
+/// Only the leader of group 0 accepts changes; other nodes answer `notLeader`. Repeating a change is not an error.
+/// Thread-safe.
 package protocol PlacementAdministration: AnyObject, Sendable {
     /// Reports where the groups are, and what the driver does and does not do.
     ///
@@ -20,7 +21,7 @@ package protocol PlacementAdministration: AnyObject, Sendable {
     )
 }
 
-/// An administrator's order about placement.
+/// An administrator's request to change placement, with parsed ids.
 package enum PlacementChange: Sendable, Equatable {
     /// Turns placement on, or changes the number of replicas; nil keeps the present number, at most 5.
     case turnOn(replicas: Int?)
@@ -57,9 +58,10 @@ package enum PlacementGoal: String, Sendable, CaseIterable {
     case leaders
 }
 
-/// One step of the placement driver, as an operator sees it.
+/// A step that the placement driver has decided on.
+///
+/// Operators see its `report`.
 package struct PlacementStep: Sendable, Equatable {
-    /// The kinds of step.
     package enum Kind: String, Sendable, CaseIterable {
         /// A replica on `target` replaces the one on `source`.
         case move
@@ -77,15 +79,14 @@ package struct PlacementStep: Sendable, Equatable {
         case lead
     }
 
-    /// The kind of step.
     package var kind: Kind
     /// The goal that the step serves; nil for an operator's order, or if an earlier leader of group 0 began it.
     package var goal: PlacementGoal?
     /// The group that changes.
     package var group: GroupID
-    /// The node that gives.
+    /// The node that loses a replica, a vote or the leadership.
     package var source: NodeID?
-    /// The node that takes.
+    /// The node that gains a replica, a vote or the leadership.
     package var target: NodeID?
     /// About how many bytes the step sends.
     package var bytes: UInt64 = 0
@@ -94,7 +95,6 @@ package struct PlacementStep: Sendable, Equatable {
     /// The step and its reason as one sentence.
     package var text = ""
 
-    /// A step that sends nothing and has no text yet.
     package init(_ kind: Kind, _ group: GroupID, from source: NodeID? = nil, to target: NodeID? = nil) {
         self.kind = kind
         self.group = group

@@ -1,6 +1,7 @@
 /// The `placement.*` settings of a node.
 ///
-/// `capacityBytes` describes this node. The other settings count for the whole cluster as the leader of group 0 has them.
+/// `capacityBytes` describes this node. For the other settings, the values on the leader of group 0 apply to the whole
+/// cluster.
 package struct PlacementSettings: Sendable, Equatable {
     /// How many replicas the groups of a new cluster get.
     package enum Replicas: String, Sendable, CaseIterable {
@@ -30,11 +31,10 @@ package struct PlacementSettings: Sendable, Equatable {
         case never
     }
 
-    /// Counts only when a cluster is founded.
+    /// Used only when a cluster is created.
     package var replicas = Replicas.all
     /// How long a node may be unreachable before its replicas are rebuilt on other nodes.
     package var repairAfterNanoseconds: UInt64 = 600_000_000_000
-    /// Whether groups may be divided.
     package var divide = Divide.ask
     /// The most shards in one group; 0 makes as few groups as balance needs.
     package var shardsPerGroup = 0

@@ -2,7 +2,7 @@ package import KVAdminModel
 import KVBase
 package import KVRequests
 
-// Converts the records that the server computes with into the reports of KVAdminModel.
+// Converts the server's internal records to the reports of KVAdminModel.
 
 extension TabletDigest {
     package var report: ShardDigest {

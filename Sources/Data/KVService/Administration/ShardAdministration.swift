@@ -2,19 +2,21 @@ package import KVAdminModel
 package import KVBase
 package import KVRequests
 
-/// What an administrator may ask of groups and shards.
+/// Adds groups, and moves shards between them.
 ///
-/// As with members, changes are taken by the leader of group 0 alone and are aims that are written down: who asked may go away. Any thread.
+/// Only the leader of group 0 accepts changes. A recorded change is carried out even if the caller disconnects.
+/// Thread-safe.
 package protocol ShardAdministration: AnyObject, Sendable {
-    /// The groups, and who owns which shard, as this node knows it.
+    /// Lists the groups and the owner of each shard, as this node sees them.
     func shards(completion: @escaping @Sendable (Result<ClusterShards, ServiceError>) -> Void)
-    /// Adds a group with a replica on every node, which owns no shard yet; answered with its number once that is committed.
+    /// Adds an empty group with a replica on every node, and returns its number once the change is committed.
     ///
-    /// `group` is the number that it is to have: the next one, or one that is there already, so that asking twice adds one. The cluster's
-    /// feature level rises where it has to: all members must support it.
+    /// `group` makes retries safe: it must be the next number, or an existing group, in which case nothing is added.
+    /// The cluster's feature level is raised if necessary, which all members must support.
     func addGroup(_ group: GroupID?, completion: @escaping @Sendable (Result<GroupID, ServiceError>) -> Void)
-    /// Writes down which shards are to go where; answered with these moves once that is committed, not once they are carried out. With
-    /// `isDryRun` it only says which they would be.
+    /// Records the moves for a change, and returns them once they are committed, before they are carried out.
+    ///
+    /// A dry run only computes the moves.
     func place(
         _ change: ShardChange,
         isDryRun: Bool,
@@ -22,28 +24,28 @@ package protocol ShardAdministration: AnyObject, Sendable {
     )
 }
 
-/// A change of which groups own which shards.
+/// An administrator's request to move shards, with parsed ids.
 package enum ShardChange: Sendable, Equatable {
-    /// One shard goes to a group; where it is on its way elsewhere and the group has it still, it stays.
+    /// Moves a shard to a group.
+    ///
+    /// Naming its current owner aborts a pending move.
     case move(ShardID, to: GroupID)
     /// A group gets its share of the shards.
     case join(GroupID)
     /// A group gives all its shards to the others.
     case leave(GroupID)
-    /// The groups that own shards come to own equally many.
+    /// Evens out the number of shards among the groups that own any.
     case rebalance
 }
 
-/// A shard that goes, or is to go, from one group to another.
+/// A shard's planned or ongoing move between two groups.
+///
+/// Operators see its `report`.
 package struct ShardReassignment: Sendable, Equatable {
-    /// The shard.
     package var shard: ShardID
-    /// The group that owns it.
     package var source: GroupID
-    /// The group that is to own it.
     package var target: GroupID
 
-    /// A shard on its way.
     package init(_ shard: ShardID, from source: GroupID, to target: GroupID) {
         self.shard = shard
         self.source = source

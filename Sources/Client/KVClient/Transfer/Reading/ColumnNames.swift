@@ -4,10 +4,10 @@
 struct ColumnNames {
     private(set) var all: [String] = []
     private var exact: [String: Int] = [:]
-    /// The first column of each folded name, and whether another has the same.
+    /// For each normalized name, its first column and whether the name is unique.
     private var folded: [String: (index: Int, isUnique: Bool)] = [:]
 
-    /// How many columns there are up to the last that has a name.
+    /// The number of columns, excluding unnamed trailing columns.
     private(set) var namedCount = 0
 
     init() {}

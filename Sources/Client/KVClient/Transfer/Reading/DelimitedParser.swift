@@ -10,8 +10,8 @@
 /// | quoteClosed    | column    | error          | record        | error       |
 /// | comment        |           |                | → recordStart |             |
 ///
-/// CR before a line feed belongs to the line end, elsewhere to the column; where CR alone ends lines, it is read as a line feed. With
-/// `skipsSpaces`, the spaces at a column's start are passed over; they always are where only a quote follows them.
+/// A CR is data, unless a line feed follows or the layout ends lines with CR alone. Leading spaces in a column are
+/// skipped before a quote, and always with `skipsSpaces`.
 struct DelimitedParser {
     private enum State {
         case recordStart
@@ -19,7 +19,7 @@ struct DelimitedParser {
         case column
         case quoted
         case quoteInside
-        /// Behind the space that follows a closing quote.
+        /// In the spaces after a closing quote.
         case quoteClosed
         case comment
     }
@@ -38,7 +38,7 @@ struct DelimitedParser {
     private var sawReturn = false
     private var currentLine: UInt64 = 1
 
-    /// The columns' bytes, one behind the other, once `next` said true.
+    /// The concatenated columns of the record, valid after `next` returns true.
     private(set) var bytes: [UInt8] = []
     /// Where each column ends in `bytes`.
     private(set) var ends: [Int] = []
@@ -46,7 +46,7 @@ struct DelimitedParser {
     private(set) var line: UInt64 = 1
     /// Whether one of the columns was in quotes.
     private(set) var hasQuotes = false
-    /// Whether a column starts with a quote that is text.
+    /// Whether a column starts with a literal quote.
     private(set) var hasPlainQuote = false
     private var isWhole = false
 
@@ -59,14 +59,16 @@ struct DelimitedParser {
         self.bytesMax = bytesMax
     }
 
-    /// Gives the next piece; what came before must have been read to its end.
+    /// Supplies the next piece of input.
+    ///
+    /// The previous piece must be fully consumed.
     mutating func feed(_ piece: [UInt8]) {
         precondition(position == input.count, "\(input.count - position) bytes are still unread")
         input = piece
         position = 0
     }
 
-    /// Says that nothing follows.
+    /// Marks the end of the input.
     mutating func finish() {
         isFinished = true
     }
@@ -79,7 +81,7 @@ struct DelimitedParser {
         bytes[(index == 0 ? 0 : ends[index - 1])..<ends[index]]
     }
 
-    /// Reads on to the end of the next record; false where more bytes are needed, or none follow.
+    /// Parses the next record; returns false if more input is needed or the input has ended.
     /// - Throws: `unclosedQuote`, `textAfterQuote`, `tooLong`.
     mutating func next() throws(RecordError) -> Bool {
         if isWhole { startRecord() }
@@ -104,7 +106,7 @@ struct DelimitedParser {
                 continue
             }
             if byte == carriageReturn, state != .quoted, state != .comment {
-                // Two in a row: the first was taken as text, this one may end the line.
+                // After two CRs in a row, the first is data, and the second may still end the line.
                 sawReturn = true
                 continue
             }
@@ -117,7 +119,7 @@ struct DelimitedParser {
         return try end()
     }
 
-    /// Takes the bytes of a column up to the next that may mean something, in one go; false where there are none.
+    /// Copies a run of ordinary bytes into the column; returns false if the run is empty.
     private mutating func takeRun() throws(RecordError) -> Bool {
         var end = position
         while end < input.count {
@@ -132,7 +134,7 @@ struct DelimitedParser {
         return true
     }
 
-    /// One byte; true where it completes a record.
+    /// Processes one byte, and returns whether it completes a record.
     private mutating func step(_ byte: UInt8) throws(RecordError) -> Bool {
         switch state {
         case .comment:
@@ -167,7 +169,7 @@ struct DelimitedParser {
         return false
     }
 
-    /// A byte of a column outside quotes, or the quote that opens or doubles.
+    /// Processes an unquoted byte, an opening quote, or the second quote of a doubled pair.
     private mutating func take(_ byte: UInt8) throws(RecordError) {
         if byte == quote {
             switch state {
@@ -208,7 +210,7 @@ struct DelimitedParser {
 
     private mutating func end() throws(RecordError) -> Bool {
         guard state != .quoted else { throw .unclosedQuote(line: line) }
-        // A lone CR at the very end is half a line end.
+        // A CR at the end of the input counts as a line ending.
         sawReturn = false
         guard state != .recordStart, state != .comment else { return false }
         ends.append(bytes.count)

@@ -2,7 +2,7 @@
 enum ExpiryMember {
     typealias Failure = JSONLineScanner.Failure
 
-    /// As milliseconds these times are before 1974, and as seconds they are between 1973 and 5138.
+    /// These values are probably seconds (1973 to 5138), because as milliseconds they would be before 1974.
     private static let likelySeconds: Range<UInt64> = 100_000_000..<100_000_000_000
 
     /// The time in milliseconds since 1970; 0 for never.
@@ -23,7 +23,7 @@ enum ExpiryMember {
         guard let time = date.milliseconds() else {
             throw refusal("is neither milliseconds since 1970 nor a time with its zone, such as 2030-01-31T12:00:00Z")
         }
-        // A date before 1970 has passed like any other.
+        // 0 would mean never, so clamp dates up to 1970 to the earliest expired time.
         return UInt64(max(1, time))
     }
 
@@ -40,11 +40,11 @@ enum ExpiryMember {
     }
 }
 
-/// Reads a time of RFC 3339, also as databases print it: `2030-01-31 12:00:00+01`.
+/// Parses an RFC 3339 time, or the variant that databases print: `2030-01-31 12:00:00+01`.
 private struct DateScanner {
     var rest: ArraySlice<UInt8>
 
-    /// Since 1970; nil if the text is anything else, or names a day that does not exist.
+    /// The time in milliseconds since 1970; nil if the text is not a valid time.
     mutating func milliseconds() -> Int? {
         guard let days = days(), take("T") || take(" "), let hour = number(0...23), take(":"),
             let minute = number(0...59), let second = take(":") ? number(0...60) : 0

@@ -1,4 +1,4 @@
-/// How the bytes of an import's file stand for text.
+/// The text encoding of an import file.
 public enum InputEncoding: String, Sendable, CaseIterable {
     /// UTF-8, with or without a byte-order mark.
     case utf8 = "utf-8"
@@ -6,22 +6,22 @@ public enum InputEncoding: String, Sendable, CaseIterable {
     case utf16LittleEndian = "utf-16le"
     /// UTF-16 with the high byte first.
     case utf16BigEndian = "utf-16be"
-    /// What Western European Windows calls "ANSI"; Latin-1 but for 27 characters.
+    /// The "ANSI" encoding of Western European Windows, which differs from Latin-1 in 27 characters.
     case windows1252 = "windows-1252"
     /// Not text: keys and values are the bytes of the file.
     case bytes
 
-    /// What the first bytes of a file say of its encoding.
+    /// The encoding that a file's first bytes indicate.
     struct Evidence: Equatable {
         let encoding: InputEncoding
         /// How long the byte-order mark is.
         var markCount = 0
     }
 
-    /// Tells the encoding by a byte-order mark, or by the zero bytes that only UTF-16 puts into text.
+    /// Detects the encoding from a byte-order mark, or from the zero bytes that are typical of UTF-16.
     ///
-    /// What is neither is taken for UTF-8, and each record is checked.
-    /// - Returns: nil for UTF-32, which is not read.
+    /// Anything else is assumed to be UTF-8, and is validated record by record.
+    /// - Returns: nil for UTF-32, which is not supported.
     static func detect(_ head: [UInt8]) -> Evidence? {
         if head.starts(with: [0xff, 0xfe, 0, 0]) || head.starts(with: [0, 0, 0xfe, 0xff]) { return nil }
         if head.starts(with: byteOrderMark) { return Evidence(encoding: .utf8, markCount: 3) }
@@ -30,7 +30,7 @@ public enum InputEncoding: String, Sendable, CaseIterable {
         return Evidence(encoding: unmarkedUTF16(head.prefix(4096)) ?? .utf8)
     }
 
-    /// A whole text that a person or a program saved, in UTF-8 or UTF-16, without its byte-order mark; nil where it is neither.
+    /// Decodes a UTF-8 or UTF-16 file and drops its byte-order mark; nil for any other encoding.
     package static func text(_ bytes: [UInt8]) -> String? {
         guard let found = detect(bytes) else { return nil }
         var decoder = InputDecoder(found.encoding)
@@ -43,7 +43,7 @@ public enum InputEncoding: String, Sendable, CaseIterable {
         }
     }
 
-    /// How long the mark of this encoding is that the file starts with.
+    /// The length of this encoding's byte-order mark at the start of `head`; 0 if there is none.
     func markCount(_ head: [UInt8]) -> Int {
         guard self != .bytes, let found = Self.detect(head), found.encoding == self else { return 0 }
         return found.markCount
@@ -59,12 +59,13 @@ public enum InputEncoding: String, Sendable, CaseIterable {
         guard own.zeros == 0, own.marks > 0 else { return nil }
         // Latin letters fill every other byte with zeros.
         if own.narrow * 2 >= own.all { return other.narrow * 8 <= own.narrow ? encoding : nil }
-        // Other scripts do that only in separators, digits and line ends. Their bytes are not UTF-8, and seldom all printable ASCII.
+        // Non-Latin scripts have zero bytes only in separators, digits and line endings. Their UTF-16 is invalid as
+        // UTF-8, and seldom all printable ASCII.
         guard String(validating: sample, as: UTF8.self) == nil else { return nil }
         return own.marks >= 2 && other.marks * 4 <= own.marks && own.printablePairs * 2 < own.all ? encoding : nil
     }
 
-    /// What a sample would hold if it were UTF-16 of one byte order.
+    /// Counts the kinds of code unit in a sample, assuming UTF-16 of one byte order.
     private struct UnitCounts {
         var all = 0
         /// U+0000, which text does not have.
@@ -73,7 +74,7 @@ public enum InputEncoding: String, Sendable, CaseIterable {
         var narrow = 0
         /// Separators, quotes, digits and line ends.
         var marks = 0
-        /// Units of which both bytes are printable ASCII: text of one byte a character looks so.
+        /// Units whose two bytes are both printable ASCII, which suggests a single-byte encoding.
         var printablePairs = 0
 
         init(_ sample: ArraySlice<UInt8>, highByte: Int) {
@@ -97,13 +98,13 @@ public enum InputEncoding: String, Sendable, CaseIterable {
     }
 }
 
-/// Turns the pieces of a file into UTF-8, whatever the places at which they were cut.
+/// Converts a file to UTF-8 piece by piece, even if pieces end within a character.
 struct InputDecoder {
-    /// The input is not in the encoding that it was taken for.
+    /// The input is invalid in the assumed encoding.
     struct Failure: Error {}
 
     let encoding: InputEncoding
-    /// The first half of a character that the last piece ended in.
+    /// The incomplete character at the end of the previous piece.
     private var held: [UInt8] = []
 
     init(_ encoding: InputEncoding) {
@@ -119,7 +120,7 @@ struct InputDecoder {
         }
     }
 
-    /// Says that nothing follows.
+    /// Marks the end of the input, and throws if a character is incomplete.
     func finish() throws(Failure) {
         guard held.isEmpty else { throw Failure() }
     }
@@ -165,7 +166,9 @@ struct InputDecoder {
         return out
     }
 
-    /// The characters of 0x80 to 0x9F; the five that have none stay the control characters that browsers make of them.
+    /// The characters for 0x80 to 0x9F.
+    ///
+    /// The five unassigned bytes map to control characters, as in browsers.
     private static let windows1252: [Unicode.Scalar] = Array(
         "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ".unicodeScalars
     )

@@ -1,37 +1,36 @@
-/// How an input separates its records and columns, as far as its first records tell.
+/// How an input separates records and columns, as detected from its first records.
 ///
-/// People and spreadsheets save one table in many ways. Files as `RecordFormat` describes them are read as they are; the others are
-/// recognised here, before the first record is read.
+/// This covers the variants of `RecordFormat` that spreadsheets and editors produce.
 struct InputLayout: Equatable, Sendable {
-    /// What stands between columns.
+    /// The column separator.
     var separator: UInt8
-    /// What encloses a column that has a separator in it; nil where every byte stands for itself.
+    /// The quote character; nil if the format has no quoting.
     var quote: UInt8? = nil
     /// Whether a carriage return alone ends a line, as on an old Mac.
     var returnEndsLine = false
-    /// Whether the spaces behind a separator belong to it.
+    /// Whether spaces after a separator are ignored.
     var skipsSpaces = false
-    /// Whether the first record only names the separator (`sep=;`), as spreadsheets write it for each other.
+    /// Whether the first line only declares the separator (`sep=;`), as some spreadsheets do.
     var hasSeparatorLine = false
-    /// Whether the JSON objects are not one a line: an array, or objects over several lines.
+    /// Whether the JSON is an array or has multi-line objects, instead of one object per line.
     var isObjectStream = false
 
-    /// What the start of an input tells.
+    /// The result of layout detection.
     enum Finding: Equatable {
-        /// The end of a record is needed that is not here yet.
+        /// More input is needed.
         case undecided
         case layout(InputLayout)
-        /// It cannot be read as it is, from this line on.
+        /// The input cannot be imported, because of this line.
         case refused(line: UInt64, why: String)
     }
 
-    /// How much of an input is looked at.
+    /// The maximum amount of input that detection examines.
     static let headBytesMax = 64 * 1024
 
-    /// Looks at the start of an input, as UTF-8.
+    /// Detects the layout from the start of a UTF-8 input.
     ///
-    /// The same bytes give the same finding however they arrive, since it needs no more than it waits for: one record, or two below a header,
-    /// where these leave no doubt, else as much as `headBytesMax`.
+    /// The result does not depend on how the input is split into pieces. Detection waits for one record, or two with a
+    /// header. If those are ambiguous, it waits for up to `headBytesMax`.
     static func find(in head: [UInt8], isWhole: Bool, _ specification: RecordSpecification) -> Finding {
         let isEnough = isWhole || head.count >= headBytesMax
         guard let returnEndsLine = returnEndsLine(head, isEnough, specification) else { return .undecided }
@@ -57,7 +56,7 @@ struct InputLayout: Equatable, Sendable {
         }
         var finding: Finding
         if specification.format == .jsonl {
-            // A line is one column: no byte but its end ends one.
+            // Using the line feed as separator makes each line a single column.
             finding = .layout(InputLayout(separator: lineFeed, isObjectStream: lines.first?.isObjectStream ?? false))
         } else {
             let search = SeparatorSearch(
@@ -81,9 +80,9 @@ struct InputLayout: Equatable, Sendable {
         return finding
     }
 
-    /// Whether a carriage return alone ends lines; nil where that cannot be told yet.
+    /// Whether a lone CR ends lines; nil if more input is needed.
     ///
-    /// It does where no line feed is in sight and the lines that it makes have equally many columns. Elsewhere it is text.
+    /// It does if the sample has no line feed, and splitting at CR gives lines with equal column counts.
     private static func returnEndsLine(_ head: [UInt8], _ isEnough: Bool, _ specification: RecordSpecification) -> Bool?
     {
         guard let first = head.firstIndex(where: { $0 == lineFeed || $0 == carriageReturn }) else {
@@ -103,7 +102,7 @@ struct InputLayout: Equatable, Sendable {
         )
         let rows = sample.rows
         guard rows.count > 1 else { return false }
-        // The last may be cut off.
+        // Compare only the first two rows, because the last row may be truncated.
         return InputSample.separators.contains { byte in
             rows[0].count(of: byte) > 0 && rows[0].count(of: byte) == rows[1].count(of: byte)
         }
@@ -111,7 +110,7 @@ struct InputLayout: Equatable, Sendable {
 }
 
 extension RecordFormat {
-    /// What a file is read as if nobody says it: by its name, else by how it begins.
+    /// Guesses the format from the file extension, or else from the first bytes.
     package static func guess(fileExtension: String?, head: [UInt8]) -> RecordFormat {
         switch fileExtension?.lowercased() {
         case "csv": return .csv

@@ -1,6 +1,6 @@
-/// The first records of an input, taken apart as far as finding out its layout needs.
+/// The first records of an input, parsed just enough to detect the layout.
 struct InputSample {
-    /// What may stand between columns; the bar only where nothing else does.
+    /// The candidate separators; `|` is chosen only if no other occurs.
     static let separators = [UInt8(ascii: ","), UInt8(ascii: ";"), UInt8(ascii: "\t"), UInt8(ascii: "|")]
     private static let rowsMax = 100
 
@@ -8,12 +8,12 @@ struct InputSample {
     struct Row {
         var text: ArraySlice<UInt8>
         let line: UInt64
-        /// How often each of `separators` stands outside quotes.
+        /// How often each of `separators` occurs outside quotes.
         var counts = [0, 0, 0, 0]
-        /// How many of these are followed by a space, or end the record.
+        /// How often each separator is followed by a space or ends the record.
         var spaced = [0, 0, 0, 0]
-        /// Whether it goes on behind the head.
-        var isCut = false
+        /// Whether the record continues beyond the sample.
+        var isTruncated = false
         /// Whether its line ending is CRLF.
         var endsWithReturn = false
 
@@ -29,7 +29,7 @@ struct InputSample {
             InputSample.separators.firstIndex(of: separator).map { values[$0] } ?? 0
         }
 
-        /// The separator that a record names which says nothing else: `sep=;`, perhaps in quotes.
+        /// The separator that a `sep=;` line declares; the line may be quoted.
         var namedSeparator: UInt8? {
             var rest = text
             if rest.first == quotationMark, rest.last == quotationMark, rest.count > 1 {
@@ -46,14 +46,14 @@ struct InputSample {
                 rest = rest.dropFirst().drop(while: isSpace)
                 return rest.isEmpty || rest.first == UInt8(ascii: "{") || rest.first == UInt8(ascii: "]")
             }
-            guard rest.first == UInt8(ascii: "{"), !isCut else { return false }
+            guard rest.first == UInt8(ascii: "{"), !isTruncated else { return false }
             var scan = JSONDepth()
             for byte in rest { scan.take(byte) }
-            // A line that was cut off elsewhere is only a broken one.
+            // A line that ends anywhere but after `{` or `,` is malformed, not the start of a multi-line object.
             return scan.depth > 0 && !scan.isInString && [UInt8(ascii: "{"), UInt8(ascii: ",")].contains(rest.last)
         }
 
-        /// Whether all of at least three columns but the first are empty.
+        /// Whether the row has at least three columns, and only the first has a value.
         func hasOnlyFirstColumn(_ separator: UInt8) -> Bool {
             guard count(of: separator) > 1, text.first != separator, let end = text.firstIndex(of: separator) else {
                 return false
@@ -86,25 +86,25 @@ struct InputSample {
             return cells
         }
 
-        /// Whether every one of at least two columns stands in quotes.
+        /// Whether the row has at least two columns, all of them quoted.
         func isQuotedThroughout(_ separator: UInt8) -> Bool {
             guard count(of: separator) > 0, text.first == quotationMark, text.last == quotationMark else {
                 return false
             }
             let inner = text.indices.filter { text[$0] == separator }
-            // A separator within quotes is text, so only as many as were counted have to stand between quotes.
+            // Separators inside quotes are data, so only the counted separators need a quote on both sides.
             return inner.count { offset in
                 text[offset - 1] == quotationMark && text[offset + 1] == quotationMark
             } >= count(of: separator)
         }
     }
 
-    /// The whole records of the head, without blank lines and comments.
+    /// The sample's complete records, without blank lines and comments.
     var rows: [Row] = []
 
-    /// Reads records as far as the head has them whole.
+    /// Parses the complete records in `head`.
     ///
-    /// With `hasQuotes`, separators and line ends in quotes are text; in JSON lines and plain TSV quotes mean nothing.
+    /// With `hasQuotes`, quoted separators and line endings are data. JSON lines and plain TSV have no quoting.
     init(_ head: [UInt8], lineEnd: UInt8, comment: UInt8?, hasQuotes: Bool, isWhole: Bool, isEnough: Bool) {
         var offset = 0
         var line: UInt64 = 1
@@ -125,7 +125,7 @@ struct InputSample {
                 } else if byte == quotationMark, hasQuotes, !isComment,
                     isColumnStart || head[offset - 1] == quotationMark
                 {
-                    // The second of a doubled quote opens it again.
+                    // The second quote of a doubled pair reopens the quoted section.
                     isQuoted = true
                 } else if let index = Self.separators.firstIndex(of: byte) {
                     row.counts[index] += 1
@@ -140,9 +140,9 @@ struct InputSample {
                 if byte != UInt8(ascii: " ") { isColumnStart = false }
                 offset += 1
             }
-            // What goes on behind the head says little, and is used only where there is nothing else.
-            row.isCut = offset == head.count && !isWhole
-            guard !row.isCut || (isEnough && rows.isEmpty) else { return }
+            // A truncated row is unreliable, so use it only if there is no other row.
+            row.isTruncated = offset == head.count && !isWhole
+            guard !row.isTruncated || (isEnough && rows.isEmpty) else { return }
             var text = head[start..<offset]
             row.endsWithReturn = text.last == carriageReturn
             if row.endsWithReturn { text.removeLast() }
@@ -154,7 +154,7 @@ struct InputSample {
     }
 }
 
-/// A column's name for comparing: people write `ID`, `id ` and `Id` for one.
+/// Normalizes a column name, so that `ID`, `id ` and `Id` compare equal.
 func foldedName(_ name: ArraySlice<UInt8>) -> String { trimmedText(name).lowercased() }
 
 /// A column without the whitespace and invisible marks around it.

@@ -1,4 +1,4 @@
-/// Reads one JSON object, keeping each member's text as it stands, so that a number or a nested value loses nothing on the way.
+/// Parses one JSON object, keeping numbers and nested values as their original text.
 struct JSONLineScanner {
     /// A member's value.
     enum Member: Equatable {
@@ -7,7 +7,6 @@ struct JSONLineScanner {
         /// Anything else, as written.
         case raw([UInt8])
 
-        /// The text of either.
         var bytes: [UInt8] {
             switch self {
             case .string(let text), .raw(let text): text
@@ -15,7 +14,7 @@ struct JSONLineScanner {
         }
     }
 
-    /// What is wrong, for people.
+    /// A parse error with a human-readable message.
     struct Failure: Error, Equatable {
         let what: String
     }
@@ -29,7 +28,9 @@ struct JSONLineScanner {
         position = bytes.startIndex
     }
 
-    /// The members of the object that `line` is; of members with one name the last counts.
+    /// Parses a line as a JSON object.
+    ///
+    /// If a name occurs twice, the last value wins.
     static func members(of line: ArraySlice<UInt8>) throws(Failure) -> [String: Member] {
         guard String(validating: line, as: UTF8.self) != nil else { throw Failure(what: "invalid UTF-8") }
         var scanner = JSONLineScanner(line)
@@ -173,9 +174,9 @@ struct JSONLineScanner {
         while let byte = peek(), byte == 0x20 || byte == 0x09 || byte == 0x0d || byte == 0x0a { position += 1 }
     }
 
-    /// Passes over space and then `token`, where that is what follows.
+    /// Consumes `token` if it comes next.
     ///
-    /// Inside a string no space may follow a token that matters.
+    /// Whitespace is skipped first, except for the tokens of a string escape.
     private mutating func take(_ token: Unicode.Scalar) -> Bool {
         if token != "\\" && token != "u" { skipSpace() }
         guard peek() == UInt8(ascii: token) else { return false }

@@ -1,4 +1,4 @@
-/// How deep in arrays and objects a place of a JSON text is.
+/// Tracks the nesting depth while scanning JSON.
 struct JSONDepth {
     private(set) var depth = 0
     private(set) var isInString = false
@@ -24,13 +24,13 @@ struct JSONDepth {
     }
 }
 
-/// Takes the objects out of a JSON array, or out of a text of objects over several lines, in pieces of any size.
+/// Splits a streamed JSON array, or a sequence of multi-line objects, into single objects.
 ///
-/// Each comes without the space between its parts, as JSON lines have it. What an object holds is not checked here.
+/// Whitespace between tokens is removed, as in JSON lines. The objects are not validated.
 struct JSONObjectSplitter {
     private enum State {
         case start
-        /// In the array, or between objects without one.
+        /// Before an object, inside or outside an array.
         case awaitsObject
         case inObject
         case awaitsComma
@@ -48,9 +48,9 @@ struct JSONObjectSplitter {
     private var sawReturn = false
     private var sawSpace = false
 
-    /// The object, once `next` said true.
+    /// The object, valid after `next` returns true.
     private(set) var bytes: [UInt8] = []
-    /// The line on which it starts.
+    /// The line on which the object starts.
     private(set) var line: UInt64 = 1
 
     init(bytesMax: Int) {
@@ -64,7 +64,7 @@ struct JSONObjectSplitter {
 
     mutating func finish() { isFinished = true }
 
-    /// Reads on to the end of the next object; false where more bytes are needed, or none follow.
+    /// Finds the next object; returns false if more input is needed or the input has ended.
     /// - Throws: `badJSON`, `tooLong`.
     mutating func next() throws(RecordError) -> Bool {
         if state != .inObject { bytes.removeAll(keepingCapacity: true) }
@@ -88,13 +88,13 @@ struct JSONObjectSplitter {
         }
     }
 
-    /// A byte of an object; true where it is the last.
+    /// Processes a byte within an object, and returns whether it completes the object.
     private mutating func take(_ byte: UInt8) throws(RecordError) -> Bool {
         if !scan.isInString, isSpace(byte) {
             sawSpace = true
             return false
         }
-        // Two words that only a space parted would become one.
+        // Keep a space between two bare tokens, so that the invalid `1 2` does not become `12`.
         if sawSpace, let last = bytes.last, Self.isOfWord(last), Self.isOfWord(byte) { bytes.append(0x20) }
         sawSpace = false
         guard bytes.count < bytesMax else { throw .tooLong(line: line, bytesMax: bytesMax) }
@@ -114,7 +114,7 @@ struct JSONObjectSplitter {
         }
     }
 
-    /// A byte that is no space, outside objects.
+    /// Processes a non-whitespace byte between objects.
     private mutating func between(_ byte: UInt8) throws(RecordError) {
         switch (state, byte) {
         case (.start, UInt8(ascii: "[")): (state, isArray) = (.awaitsObject, true)
@@ -126,7 +126,7 @@ struct JSONObjectSplitter {
             scan.take(byte)
             sawSpace = false
         case (.awaitsComma, UInt8(ascii: ",")): state = .awaitsObject
-        // Also behind a comma, where programs that write arrays leave one.
+        // A trailing comma is allowed, because some programs write one.
         case (.awaitsComma, UInt8(ascii: "]")),
             (.awaitsObject, UInt8(ascii: "]")) where isArray:
             state = .ended

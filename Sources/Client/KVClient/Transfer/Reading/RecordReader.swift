@@ -1,18 +1,18 @@
 import FoundationEssentials
 
-/// Reads a file's records, piece by piece, in constant memory: feed a piece, take records until there are none, feed the next.
+/// Reads a file's records in constant memory: call `feed`, then `next` until it returns nil, and repeat.
 ///
-/// This is the one place that reads imports. Bytes become UTF-8 (`InputDecoder`), the first records tell the layout (`InputLayout`), a parser
-/// finds columns (`DelimitedParser`) or objects (`JSONObjectSplitter`), and the specification says which of them are key and value.
+/// `InputDecoder` converts the bytes to UTF-8, and `InputLayout` detects the layout. `DelimitedParser` then finds
+/// columns, or `JSONObjectSplitter` finds objects. The specification selects the key and the value.
 public struct RecordReader {
     private let specification: RecordSpecification
     private let recordBytesMax: Int
-    /// What came before the layout was known; nil since then.
+    /// The input that is buffered until the layout is known; nil afterwards.
     private var head: [UInt8]? = []
-    /// How much of the head was looked at in vain.
+    /// The size of `head` at the last inconclusive attempt to detect the layout.
     private var headTriedCount = 0
     private var decoder: InputDecoder?
-    /// What is wrong with what was fed; thrown by `next`.
+    /// An error found by `feed`, which `next` throws.
     private var fault: (error: RecordError, explanation: String)?
 
     private var parser: DelimitedParser
@@ -23,15 +23,15 @@ public struct RecordReader {
     private var names = ColumnNames()
     private var nextOrdinal: UInt64 = 0
     private var collections = CollectionLineReader()
-    /// Where the key's columns are by the header, then the value's; nil for what it does not have.
+    /// The positions of the key columns, followed by that of the value; nil for a name that the header lacks.
     private var columnPositions: [Int?] = []
-    /// Where the key's columns are in the record that is read.
+    /// The positions of the key columns in the current record.
     private var keyPositions: [Int] = []
-    /// Whether the record that is read may hold what is not UTF-8: the first of each piece, and all where the piece does.
+    /// Whether the current record needs its own UTF-8 check: it is the first of a piece, or the piece is invalid.
     private var isTextDoubtful = false
     private var isPieceText = true
 
-    /// What the last error means, with what to do about it, where more is known than the error says.
+    /// More detail about the last error and how to fix it, if available.
     public private(set) var explanation: String?
 
     /// A reader at the start of a file.
@@ -49,13 +49,13 @@ public struct RecordReader {
 
     // MARK: Input
 
-    /// Gives the next piece of the file.
+    /// Supplies the next piece of the file.
     ///
-    /// Everything before it must have been taken.
+    /// Call `next` until it returns nil before feeding more.
     public mutating func feed(_ piece: [UInt8]) {
         guard fault == nil else { return }
         guard let held = head else { return pass(decoded(piece)) }
-        // The head is looked at when a line has ended, or when it has doubled: a pipe may bring it byte by byte.
+        // A pipe may deliver single bytes, so retry detection only after a line ending or when the buffer has doubled.
         let hasLineEnd = held.last == carriageReturn || piece.contains { $0 == lineFeed || $0 == carriageReturn }
         head = held + piece
         let count = held.count + piece.count
@@ -65,10 +65,10 @@ public struct RecordReader {
         findLayout(isWhole: false)
     }
 
-    /// Says that the file ends here.
+    /// Marks the end of the file.
     public mutating func finish() {
         if head != nil, fault == nil { findLayout(isWhole: true) }
-        // A character that was cut at the end of the last piece stays so.
+        // The last piece may have ended within a character.
         isTextDoubtful = true
         do throws(InputDecoder.Failure) { try decoder?.finish() } catch { refuseEncoding() }
         parser.finish()
@@ -94,7 +94,7 @@ public struct RecordReader {
                 self.decoder = decoder
                 return refuseEncoding()
             }
-            // It only looked like UTF-16.
+            // The input is not UTF-16 after all.
             decoder = InputDecoder(.utf8)
         }
         switch InputLayout.find(in: text, isWhole: isWhole, specification) {
@@ -102,7 +102,7 @@ public struct RecordReader {
         case .refused(let line, let why):
             return refuse(.missingColumn(line: line, column: keyName, columns: 1), "line \(line): \(why)")
         case .layout(var layout):
-            // Tables in UTF-16 come from spreadsheets of Windows, which enclose columns in quotes.
+            // UTF-16 tables come from Windows spreadsheets, which quote columns.
             let isWide = encoding == .utf16LittleEndian || encoding == .utf16BigEndian
             if specification.format == .tsv, specification.separator == nil, isWide { layout.quote = quotationMark }
             self.layout = layout
@@ -119,7 +119,7 @@ public struct RecordReader {
         }
     }
 
-    /// Files that hold a table and are no text.
+    /// Recognizes ZIP and gzip files, to give a helpful error.
     private static func container(_ head: [UInt8]) -> (name: String, remedy: String)? {
         if head.starts(with: [0x50, 0x4b, 3, 4]) { return ("ZIP", "if it is a spreadsheet, save it as CSV") }
         if head.starts(with: [0x1f, 0x8b]) { return ("gzip", "decompress it first: zcat FILE | kvctl import -") }
@@ -136,13 +136,13 @@ public struct RecordReader {
     }
 
     private mutating func pass(_ text: [UInt8], isLast: Bool = false) {
-        // One look at the whole piece costs far less than one at each record.
+        // Validating the whole piece is much cheaper than validating each record.
         isPieceText = Self.isText(text, isLast: isLast)
         isTextDoubtful = true
         if splitter != nil { splitter?.feed(text) } else { parser.feed(text) }
     }
 
-    /// Whether a piece is UTF-8 but for the characters that were cut at its ends.
+    /// Whether a piece is valid UTF-8, ignoring incomplete characters at both ends.
     private static func isText(_ piece: [UInt8], isLast: Bool) -> Bool {
         let isContinuation = { (byte: UInt8) in byte & 0xc0 == 0x80 }
         let start = piece.prefix(3).prefix(while: isContinuation).count
@@ -167,8 +167,8 @@ public struct RecordReader {
 
     // MARK: Records
 
-    /// The next record; nil where more bytes are needed, or none follow.
-    /// - Throws: `RecordError`, with the line; the reader cannot go on after it.
+    /// Returns the next record; nil if more input is needed or the input has ended.
+    /// - Throws: `RecordError` with the line number; the reader cannot continue afterwards.
     public mutating func next() throws(RecordError) -> Record? {
         explanation = nil
         if head == nil {
@@ -188,7 +188,7 @@ public struct RecordReader {
 
     private var line: UInt64 { splitter?.line ?? parser.line }
 
-    /// What the parser found, as a record; nil for what is none: a header, `sep=`, a blank row.
+    /// Converts the parsed row to a record; nil for a header, a `sep=` line or a blank row.
     private mutating func record() throws(RecordError) -> Record? {
         if splitter == nil, isBlank { return nil }
         if isSeparatorLineDue {
@@ -212,9 +212,9 @@ public struct RecordReader {
         return record
     }
 
-    /// Whether a row is empty, as spreadsheets leave them: nothing but separators or spaces.
+    /// Whether a row has only separators or spaces, like an empty spreadsheet row.
     ///
-    /// Two empty columns of TSV may be an empty key and value from an export, where that key sorts first.
+    /// A first TSV row with two empty columns may be an exported empty key, which sorts first.
     private var isBlank: Bool {
         guard !parser.hasQuotes else { return false }
         if parser.count == 1 { return parser.bytes.allSatisfy { $0 == space || $0 == tab } && !parser.bytes.isEmpty }
@@ -223,9 +223,9 @@ public struct RecordReader {
         return layout.quote != nil || specification.hasHeader || parser.count > 2 || !mayBeExport
     }
 
-    /// Refuses text in an encoding that nothing told, whose keys nobody would find again.
+    /// Rejects text in an undetected encoding, because lookups in UTF-8 would never find its keys.
     ///
-    /// TSV may hold any bytes, so there only what could be text is refused: bytes with control characters are none.
+    /// TSV may hold binary data, so rows with control characters are accepted there.
     private mutating func checkText() throws(RecordError) {
         if specification.encoding == .bytes || (try? UTF8Span(validating: parser.bytes.span)) != nil { return }
         let bytes = parser.bytes
@@ -238,9 +238,9 @@ public struct RecordReader {
         throw .badJSON(line: parser.line, what: "invalid UTF-8")
     }
 
-    /// Refuses a column of TSV that opens a quote and does not close it: what it enclosed had a tab or a line break, and was cut there.
+    /// Rejects a TSV column with an unclosed quote, which suggests a quoted value split at a tab or line break.
     ///
-    /// What export wrote, and a separator that was named, leave no doubt.
+    /// The check is skipped for exports, and if the separator was given explicitly.
     private mutating func checkQuotes() throws(RecordError) {
         guard specification.separator == nil, !specification.decodesBase64 else { return }
         let isOpen = (0..<parser.count).contains { index in
@@ -278,7 +278,7 @@ public struct RecordReader {
         columnPositions = specification.keyColumns.map(position) + [specification.valueColumn.flatMap(position)]
     }
 
-    /// Where a column is that must be in this record.
+    /// Returns a column's position, or throws if the record lacks the column.
     private mutating func require(_ position: Int?, _ column: Column) throws(RecordError) -> Int {
         if let position, position < parser.count { return position }
         if case .name(let name) = column { explainMissing(name) } else { explainComment() }
@@ -333,7 +333,7 @@ public struct RecordReader {
         return (key, value)
     }
 
-    /// Refuses a row below a header whose key is empty, or is a dash in the first row: all such rows would share one key.
+    /// Rejects an empty key below a header, or a dash as the first key, because such rows would overwrite each other.
     private mutating func checkKey() throws(RecordError) {
         guard !keyPositions.isEmpty else { return }
         let isEmpty = keyPositions.allSatisfy { parser.column($0).isEmpty }
@@ -346,7 +346,7 @@ public struct RecordReader {
         throw .missingColumn(line: line, column: keyName, columns: parser.count)
     }
 
-    /// The only column that is not in the key; an empty one behind it is no column but a separator at the end of the row.
+    /// Finds the only column that is not part of the key, ignoring a trailing separator.
     private mutating func columnLeft() throws(RecordError) -> Int {
         let left = (0..<parser.count).filter { !keyPositions.contains($0) }
         if left.count == 2, left[1] == parser.count - 1, parser.column(left[1]).isEmpty, !parser.column(left[0]).isEmpty
@@ -372,9 +372,11 @@ public struct RecordReader {
         bytes += data
     }
 
-    /// The record as a line of its format: of CSV with commas and the quotes that it needs, whatever the file has.
+    /// The whole record as one line.
+    ///
+    /// CSV is normalized to commas and minimal quoting.
     private func wholeRecord() -> [UInt8] {
-        // Separators at the end of every row make columns without a name.
+        // Drop the unnamed, empty columns that trailing separators create.
         var count = parser.count
         while count > 1, count > names.namedCount, !names.all.isEmpty, parser.column(count - 1).isEmpty { count -= 1 }
         let separator = specification.format == .csv ? UInt8(ascii: ",") : tab
@@ -419,10 +421,10 @@ public struct RecordReader {
         }
     }
 
-    /// A member's bytes: a string's text, anything else as written.
+    /// The content of a string member, or the JSON text of any other member.
     ///
-    /// A member that is missing is looked for under its name with `64` behind, in base64, as `export` writes what is
-    /// not text, and then under its name in another letter case.
+    /// If the name is missing, this tries the suffix `64`, which exports use for base64, and then a case-insensitive
+    /// match.
     private func bytes(
         _ column: Column,
         _ members: [String: JSONLineScanner.Member],
@@ -444,5 +446,5 @@ public struct RecordReader {
     }
 }
 
-/// What stands before a column of TSV that is base64.
+/// The prefix of a base64-encoded TSV column.
 let base64Mark = Array("base64:".utf8)

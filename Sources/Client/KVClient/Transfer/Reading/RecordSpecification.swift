@@ -1,9 +1,9 @@
 /// How records are laid out in a file.
 public enum RecordFormat: String, Sendable, CaseIterable {
-    /// Columns between tabs, one record a line, no quoting: any byte but tab and line feed stands for itself.
+    /// Tab-separated columns, one record per line, without quoting or escaping.
     case tsv
-    /// Columns between commas; a column in double quotes may hold commas, line breaks and doubled quotes (RFC 4180). Semicolons and tabs
-    /// in place of the commas are recognised.
+    /// Columns between commas; a column in double quotes may hold commas, line breaks and doubled quotes (RFC 4180).
+    /// Semicolons and tabs in place of the commas are recognised.
     case csv
     /// One JSON object a line; an array of objects is read as well.
     case jsonl
@@ -11,9 +11,9 @@ public enum RecordFormat: String, Sendable, CaseIterable {
 
 /// A column of a record.
 public enum Column: Hashable, Sendable, CustomStringConvertible {
-    /// By place, 1 for the first.
+    /// By position, starting at 1.
     case number(Int)
-    /// By name: of the header line, or of the JSON member.
+    /// By its name in the header line or the JSON object.
     case name(String)
     /// The whole record: the line of JSON, or the columns with the delimiter between them.
     case whole
@@ -29,7 +29,7 @@ public enum Column: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// As it is typed.
+    /// The column in the syntax that `init(_:)` reads.
     public var description: String {
         switch self {
         case .number(let number): String(number)
@@ -45,24 +45,26 @@ public struct RecordSpecification: Sendable, Equatable {
     public var format: RecordFormat
     /// The columns that make the key, in this order.
     public var keyColumns: [Column]
-    /// What comes between them.
+    /// The bytes that join the key columns.
     public var keySeparator: [UInt8]
     /// The column that is the value; nil for the only one that is not in the key (`value` in JSON lines).
     public var valueColumn: Column?
     /// Whether the first record names the columns.
     public var hasHeader: Bool
-    /// Lines that start with this byte are passed over; TSV and CSV only.
+    /// Lines that start with this byte are skipped; TSV and CSV only.
     public var comment: UInt8?
-    /// Whether a column that starts with `base64:` is decoded, as `export` to TSV writes what is not plain text.
+    /// Whether columns that start with `base64:` are decoded.
+    ///
+    /// TSV exports write binary data that way.
     public var decodesBase64: Bool
-    /// What stands between the columns of CSV and TSV; nil for what the first records show.
+    /// The column separator for CSV and TSV; nil to detect it.
     public var separator: UInt8?
-    /// The encoding of the file; nil for what its first bytes show, or else UTF-8.
+    /// The file's encoding; nil to detect it, with UTF-8 as the fallback.
     public var encoding: InputEncoding?
     /// Whether a first row that looks like a title is refused.
     public var refusesTitle = true
 
-    /// The names of columns that a header has to have, for comparing.
+    /// The normalized column names that the header must contain.
     var namedColumns: Set<String> {
         Set(
             (keyColumns + [valueColumn].compactMap(\.self)).compactMap { column in
@@ -71,10 +73,10 @@ public struct RecordSpecification: Sendable, Equatable {
         )
     }
 
-    /// Whether records are read as `export` writes them, so that `expiresAt` is when the key expires and not just another member.
+    /// Whether records have the export format, in which `expiresAt` sets the key's expiry.
     public var isExported: Bool { format == .jsonl && keyColumns == [.name("key")] && valueColumn == nil }
 
-    /// A specification with these parts.
+    /// Creates a specification.
     public init(
         format: RecordFormat,
         keyColumns: [Column],
@@ -109,7 +111,7 @@ public struct Record: Sendable, Equatable {
     /// The elements, if the record is a part of a collection; `value` is empty then.
     public var collection: CollectionPart?
 
-    /// A record with these parts.
+    /// Creates a record.
     public init(ordinal: UInt64, line: UInt64, key: [UInt8], value: [UInt8], expiresAt: UInt64 = 0) {
         self.ordinal = ordinal
         self.line = line
@@ -131,9 +133,9 @@ public enum RecordError: Error, Equatable, Sendable {
     case textAfterQuote(line: UInt64)
     /// The record is longer than any key and value may be.
     case tooLong(line: UInt64, bytesMax: Int)
-    /// The line is no JSON object, or no text.
+    /// The line is not a JSON object, or is not valid text.
     case badJSON(line: UInt64, what: String)
-    /// A column is not the base64 it should be.
+    /// A column contains invalid base64.
     case badBase64(line: UInt64, column: String)
 }
 
@@ -147,7 +149,7 @@ extension RecordError: CustomStringConvertible {
         }
     }
 
-    /// One sentence, the line first.
+    /// A human-readable message that starts with the line number.
     public var description: String {
         switch self {
         case .missingColumn(let line, let column, let columns):

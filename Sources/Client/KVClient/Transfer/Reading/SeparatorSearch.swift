@@ -1,11 +1,11 @@
-/// Finds what stands between the columns of a table from its first records.
+/// Detects a table's column separator from its first records.
 struct SeparatorSearch {
-    /// The first records where quotes are text, as in plain TSV.
+    /// The first records, parsed without quoting, as in plain TSV.
     let lines: [InputSample.Row]
-    /// The same where what is in quotes belongs to a column.
+    /// The first records, parsed with quoting, as in CSV.
     let rows: [InputSample.Row]
     let specification: RecordSpecification
-    /// Whether no more of the input is to be waited for.
+    /// Whether the search must decide without more input.
     let isEnough: Bool
 
     func run() -> InputLayout.Finding {
@@ -30,14 +30,14 @@ struct SeparatorSearch {
         if specification.hasHeader,
             let byte = [tab, UInt8(ascii: ","), UInt8(ascii: ";")].first(where: { first.hasOnlyFirstColumn($0) })
         {
-            // A title over a table that spreadsheets widened to its columns, with an empty row below it.
+            // Detect a title that a spreadsheet padded to the table's width, followed by an empty row.
             guard rows.count > 1 || isEnough else { return .undecided }
             if rows.count > 1, rows[1].isBare(byte) { return title(first, columns: first.count(of: byte) + 1) }
         }
         if isTSV, firstLine.count(of: tab) > 0 {
             return .layout(layout(tab, rows, isLiteral: !first.isQuotedThroughout(tab)))
         }
-        // A header alone does not show whether its rows have spaces behind separators.
+        // A header alone does not show whether the rows have spaces after separators.
         guard rows.count > 1 || !specification.hasHeader || isEnough else { return .undecided }
         return isTSV ? withoutTabs(first) : fromCandidates(first)
     }
@@ -50,7 +50,7 @@ struct SeparatorSearch {
         return InputLayout(separator: separator, quote: quotationMark, skipsSpaces: isSpaced || isSpacedBelow)
     }
 
-    /// TSV whose first record has no tab: a list of one column, or a table of another kind under that name.
+    /// Handles TSV whose first record has no tab: either a single column, or another format mislabelled as TSV.
     private func withoutTabs(_ first: InputSample.Row) -> InputLayout.Finding {
         let plain = InputLayout.Finding.layout(InputLayout(separator: tab))
         guard lines.count > 1 || isEnough else { return .undecided }
@@ -80,7 +80,7 @@ struct SeparatorSearch {
             return below > 0
                 ? title(first, columns: below + 1) : .layout(layout(comma, rows, isLiteral: false))
         }
-        // More than one may be it. The header knows, or the count that is the same in every record.
+        // Several candidates occur. Choose by the header's names, or by a count that is equal in all records.
         if specification.hasHeader {
             let fitting = present.filter { isNamed(by: first, $0) }
             if fitting.count == 1 { return .layout(layout(fitting[0], rows, isLiteral: false)) }
@@ -95,13 +95,13 @@ struct SeparatorSearch {
         )
     }
 
-    /// Whether a header has the columns that are asked for by name, with this separator.
+    /// Whether splitting the header at this separator yields all requested column names.
     private func isNamed(by header: InputSample.Row, _ separator: UInt8) -> Bool {
         let wanted = specification.namedColumns
         return specification.hasHeader && !wanted.isEmpty && Set(header.names(separator)).isSuperset(of: wanted)
     }
 
-    /// Whether a record of a single column could not be stored.
+    /// Whether the specification requires more than one column.
     private var needsColumns: Bool {
         guard let value = specification.valueColumn else { return true }
         return value != .whole && !specification.keyColumns.contains(value)

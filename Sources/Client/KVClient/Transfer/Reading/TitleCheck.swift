@@ -1,7 +1,7 @@
 /// Detects a title above a table that has no header.
 ///
-/// Spreadsheets pad a title to the width of the table, so it parses as a record with empty columns. The check compares the only
-/// value of such a row with the value below it.
+/// Spreadsheets pad a title to the width of the table, so it parses as a record with empty columns. The check compares
+/// the only value of such a row with the value below it.
 struct TitleCheck {
     /// How many rows a title, its subtitles and empty rows may take.
     private static let titleRowsMax = 8
