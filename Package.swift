@@ -301,6 +301,7 @@ let tree: [[Module]] = [
             .test,
             ["KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVRequests", "KVService"]
         ),
+        Module("KVAdminModelTests", .test, ["KVAdminModel", "KVBase"]),
         Module(
             "KVBackupTests",
             .test,
