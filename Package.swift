@@ -346,7 +346,8 @@ let tree: [[Module]] = [
             .test,
             [
                 "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVPlacement", "KVRaft",
-                "KVReplication", "KVRequests", "KVService", "KVStorage", "KVTestSupport", "KVTransport",
+                "KVReplication", "KVRequests", "KVService", "KVSimulation", "KVStorage", "KVTestSupport", "KVTransport",
+                "Logging",
             ]
         ),
         Module(

@@ -44,7 +44,7 @@ struct Joining {
             return address
         }
         var identity: NodeIdentity?
-        switch try Node.joinProgress(settings, environment.fileSystem) {
+        switch try DataDirectory.joinProgress(settings, environment.fileSystem) {
         case .done:
             log.info("the node is already a member: --join is ignored")
             return nil
@@ -56,7 +56,7 @@ struct Joining {
             for address in addresses {
                 let answer: JoinAnswer
                 do {
-                    let hello = Node.joinHello(settings, identity)
+                    let hello = DataDirectory.joinHello(settings, identity)
                     answer = try await JoinCall.ask(
                         address,
                         hello,
@@ -73,7 +73,7 @@ struct Joining {
                     continue
                 }
                 if identity == nil || identity?.cluster != answer.cluster {
-                    identity = try Node.beginJoin(settings, cluster: answer.cluster, environment)
+                    identity = try DataDirectory.beginJoin(settings, cluster: answer.cluster, environment)
                 }
                 for member in answer.members where member.node != settings.node {
                     guard let other = PeerAddress(member.address), !addresses.contains(other) else { continue }

@@ -166,7 +166,8 @@ struct KVNodeCommand: AsyncParsableCommand {
             throw ExitCode(Exit.configuration)
         }
         let faults =
-            files.faults + [Node.directoryFault(configuration.nodeSettings, PosixFileSystem())].compactMap { $0 }
+            files.faults
+            + [DataDirectory.directoryFault(configuration.nodeSettings, PosixFileSystem())].compactMap { $0 }
         if faults.isEmpty {
             print(files.defects.isEmpty ? "ok" : "the node would start, but clients may refuse its certificate")
         } else {

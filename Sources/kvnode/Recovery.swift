@@ -25,7 +25,7 @@ struct Recovery {
         )
         let log = Logger(label: "kvnode") { _ in SwiftLogNoOpLogHandler() }
         let settings = configuration.nodeSettings
-        guard try Node.isFormed(settings, machine.environment.fileSystem) else {
+        guard try DataDirectory.isFormed(settings, machine.environment.fileSystem) else {
             throw NodeError(
                 "\(settings.dataDirectory) is not the data directory of a cluster member: there is nothing to recover"
             )

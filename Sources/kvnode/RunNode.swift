@@ -75,7 +75,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         throw error
     }
     let operations = Operations(loaded, node, log)
-    let relay = AdminRelay(node)
+    let relay = node.adminRelay
     let server = HTTPServer(
         service: node,
         admin: node,

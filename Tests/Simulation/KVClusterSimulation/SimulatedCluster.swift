@@ -156,7 +156,7 @@ final class SimulatedCluster: @unchecked Sendable {
         let environment = makeEnvironment(for: host)
         guard !host.isFounder else { return open(host, settings, environment) }
         do {
-            switch try Node.joinProgress(settings, host.disk) {
+            switch try DataDirectory.joinProgress(settings, host.disk) {
             case .done: open(host, settings, environment)
             case .begun(let identity): ask(host, settings, environment, identity, life: host.life)
             case .fresh: ask(host, settings, environment, nil, life: host.life)
@@ -187,7 +187,7 @@ final class SimulatedCluster: @unchecked Sendable {
             let other = others[randomness.below(others.count)]
             guard let member = other.node else { return }
             other.home?.execute { [self] in
-                member.join(Node.joinHello(settings, identity)) { [self] answer in
+                member.join(DataDirectory.joinHello(settings, identity)) { [self] answer in
                     world.after(200_000) { [self] in
                         guard host.life == life, host.domain != nil, host.node == nil else { return }
                         take(answer, host, settings, environment, identity, life: life)
@@ -213,7 +213,7 @@ final class SimulatedCluster: @unchecked Sendable {
     ) {
         host.lastAnswer = world.now
         do {
-            let identity = try identity ?? Node.beginJoin(settings, cluster: answer.cluster, environment)
+            let identity = try identity ?? DataDirectory.beginJoin(settings, cluster: answer.cluster, environment)
             switch answer.state {
             case .unknown: ask(host, settings, environment, identity, life: life)
             case .refused: refuse(host, NodeError(answer.text))

@@ -21,7 +21,7 @@ import Testing
     ) throws -> (result: Result<[UInt8], ServiceError>, tenths: UInt64) {
         let start = placed.world.now
         let result = try placed.ask(NodeID(1)) { node, done in
-            node.call(peer, .shardQuery, payload, timeoutNanoseconds: 1_000_000_000, completion: done)
+            node.calls.call(peer, .shardQuery, payload, timeoutNanoseconds: 1_000_000_000, completion: done)
             _ = node.home.schedule(afterNanoseconds: 400_000_000) { meanwhile(node) }
         }
         return (result, (placed.world.now - start) / 100_000_000)
@@ -37,8 +37,8 @@ import Testing
         placed.pause(peer)
         #expect(try call().tenths == 10)
         let extended = try call { node in
-            for id in node.remote.calls.ids(to: peer) {
-                node.receive(PeerCall(.pending, id: id, topic: 2, payload: []), from: peer)
+            for id in node.calls.openCalls.ids(to: peer) {
+                node.calls.receive(PeerCall(.pending, id: id, topic: 2, payload: []), from: peer)
             }
         }
         #expect(extended.tenths == 14)

@@ -65,7 +65,7 @@ struct LineageTests {
 
     @Test(arguments: [Lineage.successor, .predecessor, .sibling])
     func `only a successor supersedes by answering at a member's address`(lineage: Lineage) {
-        var peers = Peers(idleNanoseconds: second)
+        let peers = Peers(idleNanoseconds: second)
         let supersedes = peers.noteRelated(
             hello(in: unrelated),
             lineage,
@@ -78,7 +78,7 @@ struct LineageTests {
 
     @Test func `a caller supersedes only as a member that has been missing since the start`() {
         func secondsUntilSuperseded(incarnation: UInt64, wasRunning: Bool) -> UInt64? {
-            var peers = Peers(idleNanoseconds: second)
+            let peers = Peers(idleNanoseconds: second)
             if wasRunning { peers.noteConnected(hello(in: old)) }
             _ = peers.noteDisconnected(NodeID(1))
             let caller = hello(in: old.successor(random: 10), incarnation: incarnation)

@@ -18,13 +18,13 @@ struct NodeStateTests {
     }
 
     @Test func `a host alarm is reported once when it is raised and once when it clears`() {
-        var health = HealthReports()
+        let health = HealthReports()
         let changes = [nil, "91 %", "92 %", nil].map { health.setHostAlarm(.diskLow, $0) }
         #expect(changes == [.unchanged, .raised("91 %"), .unchanged, .cleared])
     }
 
     @Test func `clearing the alarm of one group leaves those of other groups`() {
-        var health = HealthReports()
+        let health = HealthReports()
         for number: UInt32 in [10, 1, 2] { health.raise(.groupStopped, of: GroupID(number), "\(number)") }
         health.clear(.groupStopped, of: GroupID(1))
         #expect(health.eventAlarms.map(\.text) == ["2", "10"])
@@ -36,9 +36,9 @@ struct NodeStateTests {
         hasOne: Bool,
         isCreated: Bool
     ) {
-        var duties = ControllerDuties()
-        duties.enqueue(.init(name: "root", hash: "", isRecovery: isRecovery))
-        #expect((duties.takeAdministrator(clusterHasOne: hasOne) != nil) == isCreated)
-        #expect(!duties.hasPendingAdministrator)
+        var bootstrap = AdministratorBootstrap()
+        bootstrap.enqueue(.init(name: "root", hash: "", isRecovery: isRecovery))
+        #expect((bootstrap.takeAdministrator(clusterHasOne: hasOne) != nil) == isCreated)
+        #expect(!bootstrap.hasPendingAdministrator)
     }
 }

@@ -32,7 +32,7 @@ struct GroupQuorum {
         let lacks = Self.lacks(of: rest)
         let has = "group \(group) has \(count) voter\(count == 1 ? "" : "s"), of which"
         let can = lacks.isEmpty ? "can be reached" : "could take over"
-        let (left, majority) = ("\(fit.count)\(Node.names(fit))", "a majority is \(count / 2 + 1)\(lacks)")
+        let (left, majority) = ("\(fit.count)\(Self.names(fit))", "a majority is \(count / 2 + 1)\(lacks)")
         switch loss {
         case .removed: return "without node \(node), \(has) \(left) \(can); \(majority)"
         case .moved:
@@ -40,8 +40,13 @@ struct GroupQuorum {
                 + " Start the other nodes, or run 'kvctl group recover \(group)' if they are lost"
         case .stopped:
             let now = voters.filter { $0.fitness == .fit }.map(\.node)
-            return "\(has) \(now.count)\(Node.names(now)) \(can) now, and \(left) without node \(node); \(majority)"
+            return "\(has) \(now.count)\(Self.names(now)) \(can) now, and \(left) without node \(node); \(majority)"
         }
+    }
+
+    /// The ids in parentheses; empty if there are none.
+    static func names(_ ids: [NodeID]) -> String {
+        ids.isEmpty ? "" : " (\(ids.map(\.description).joined(separator: ", ")))"
     }
 
     /// Why the connected ones among these voters could not take over, as the end of a sentence.

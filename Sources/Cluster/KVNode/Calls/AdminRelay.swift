@@ -1,36 +1,51 @@
 package import KVBase
+import KVEnvironment
 package import KVRequests
 
 /// Carries administrators' requests between the HTTP servers of two nodes, without looking into them.
 ///
-/// Any thread. docs/formats/peer-call.md
-package struct AdminRelay: Sendable {
+/// See docs/formats/peer-call.md.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+package final class AdminRelay: @unchecked Sendable {
     /// Takes a response, or the reason why there is none.
     package typealias Completion = @Sendable (Result<[UInt8], ServiceError>) -> Void
     /// Answers a request that another node has sent.
     package typealias Handler = @Sendable ([UInt8], NodeID, @escaping Completion) -> Void
-
     private static let patienceNanoseconds: UInt64 = 1_000_000_000
 
-    private let node: Node
+    private let settings: NodeSettings
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let controller: ControllerStateMachine
+    private let lifecycle: Lifecycle
+    private let calls: PeerCalls
 
-    /// The relay of a node.
-    package init(_ node: Node) { self.node = node }
+    private var relayHandler: Handler?
+
+    init(_ context: NodeContext, _ controller: ControllerStateMachine, _ lifecycle: Lifecycle, _ calls: PeerCalls) {
+        settings = context.settings
+        home = context.home
+        clock = context.clock
+        self.controller = controller
+        self.lifecycle = lifecycle
+        self.calls = calls
+    }
 
     /// Starts to accept the requests of other nodes.
     package func serve(with handler: @escaping Handler) {
-        node.onHome { node.remote.relayHandler = handler }
+        home.perform { [self] in relayHandler = handler }
     }
 
     /// Sends a request once; it fails with `unavailable` if nothing has changed, and otherwise with `unknownOutcome`.
     package func send(_ request: [UInt8], to target: NodeID, isChange: Bool, completion: @escaping Completion) {
-        node.onHome {
+        home.perform { [self] in
             // An empty question finds out a frozen node or an older release, while the request can still go elsewhere.
-            node.call(target, .relay, [], timeoutNanoseconds: Self.patienceNanoseconds) { probe in
+            calls.call(target, .relay, [], timeoutNanoseconds: Self.patienceNanoseconds) { [self] probe in
                 if case .failure(let error) = probe {
                     return completion(.failure(ServiceError(.unavailable, error.message)))
                 }
-                node.call(target, .relay, request) { finish($0, isChange: isChange, completion) }
+                calls.call(target, .relay, request) { [self] answer in finish(answer, isChange: isChange, completion) }
             }
         }
     }
@@ -41,8 +56,8 @@ package struct AdminRelay: Sendable {
                 (try reader.readVarint(), Array(try reader.readLengthPrefixed()))
             }
             // The client's next request to this node should find the change, such as a new password.
-            node.wait(until: node.clock.monotonicNanoseconds + Self.patienceNanoseconds) {
-                !isChange || node.controller.appliedIndex >= index
+            lifecycle.wait(until: clock.monotonicNanoseconds + Self.patienceNanoseconds) { [self] in
+                !isChange || controller.appliedIndex >= index
             } then: {
                 completion(.success(response))
             }
@@ -54,16 +69,16 @@ package struct AdminRelay: Sendable {
 
     /// Answers a call, on the home scheduler.
     func receive(_ request: [UInt8], from sender: NodeID, reply: @escaping Completion) {
-        guard let handler = node.remote.relayHandler else {
-            return reply(.failure(ServiceError(.unavailable, "node \(node.settings.node) is starting; try again")))
+        guard let handler = relayHandler else {
+            return reply(.failure(ServiceError(.unavailable, "node \(settings.node) is starting; try again")))
         }
         guard !request.isEmpty else { return reply(.success([])) }
-        handler(request, sender) { result in
-            node.onHome {
+        handler(request, sender) { [self] result in
+            home.perform { [self] in
                 reply(
                     result.map { response in
                         var answer: [UInt8] = []
-                        answer.append(varint: node.controller.appliedIndex)
+                        answer.append(varint: controller.appliedIndex)
                         answer.append(lengthPrefixed: response)
                         return answer
                     }

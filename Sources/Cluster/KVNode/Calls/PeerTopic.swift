@@ -1,4 +1,3 @@
-import KVBase
 import KVRequests
 
 /// The subject of a call between nodes. docs/formats/peer-call.md
@@ -54,32 +53,3 @@ extension PeerTopic {
 
 /// Takes the answer to a call.
 typealias CallCompletion = @Sendable (Result<[UInt8], ServiceError>) -> Void
-
-extension Node {
-    /// Passes a question or a notice to the handler of its topic, on the home scheduler.
-    ///
-    /// The handler of a question calls `reply` once, from any thread, or throws. For a notice, `reply` does nothing.
-    func handle(_ topic: PeerTopic, _ payload: [UInt8], from node: NodeID, reply: @escaping CallCompletion) throws {
-        switch topic {
-        case .leaders: noteClaims(try LeaderClaims(decoding: payload), of: node)
-        case .shardQuery, .census: readAvailableShards(try ShardQuery(decoding: payload)) { reply($0.map(\.encoded)) }
-        case .changes: readChanges(try ChangeRead(decoding: payload)) { reply($0.map(\.encoded)) }
-        case .messages: messageLinks.receive(payload, from: node, reply: reply)
-        case .relayedMessages: try MessageRelay(self).receive(payload, from: node, reply: reply)
-        case .fact: try proposeFact(payload)
-        case .leadership: handOverIfFit(try LeadershipRequest(decoding: payload))
-        case .introduction: meet(try Introduction(decoding: payload))
-        case .summary: reply(.success(makeSummary(version: payload.first ?? 0).encoded))
-        case .report: reply(.success(makeReport().encoded))
-        case .placement: describePlacement(reply: reply)
-        case .relay: AdminRelay(self).receive(payload, from: node, reply: reply)
-        case .histories: reply(.success(historyReport.encoded))
-        case .retention: try orderRetention(payload, reply: reply)
-        case .wait: takeWait(try WaitOrder(decoding: payload), from: node, reply: reply)
-        case .withdraw: try withdrawWait(payload)
-        case .longRequest: try LongForwarding(self).serve(payload, from: node, reply: reply)
-        case .messagePart: reply(.success(try remote.longMessages.part(askedFor: payload)))
-        case .survivingReplica: reply(.success(try describeSurvivor(payload)))
-        }
-    }
-}

@@ -3,14 +3,7 @@ import KVEnvironment
 import KVRequests
 
 /// A node's state for serving the change stream. docs/design/changes.md
-struct ChangeFeed {
-    /// A read at the end of a local replica's history, which is answered when that replica applies an entry.
-    struct HeldRead {
-        let group: GroupID
-        let timer: any ScheduledJob
-        let resume: () -> Void
-    }
-
+final class ChangeFeed {
     /// The read by which this node follows one group.
     struct Round {
         let id: UInt64
@@ -24,16 +17,7 @@ struct ChangeFeed {
     var rounds: [GroupID: Round] = [:]
     /// When a query that may wait was last open.
     var wantedAt: UInt64 = 0
-    var sources = ChangeSources()
-    /// Each peer has one for each group, and one more for a moment after a shard has moved.
-    var held: [UInt64: HeldRead] = [:]
     var counts = ChangeCounts()
-    private var lastID: UInt64 = 0
-
-    mutating func makeID() -> UInt64 {
-        lastID += 1
-        return lastID
-    }
 
     /// In the order of their arrival, so that a simulated run repeats exactly.
     var sortedQueries: [OpenChangeQuery] { queries.values.ordered { $0.id < $1.id } }

@@ -20,7 +20,8 @@ final class OpenChangeQuery: @unchecked Sendable {
     private(set) var id: UInt64 = 0
     /// The shards that can have a matching key; the others keep their place in the position.
     private(set) var shards: [ShardID] = []
-    private let node: Node
+    private let changeServer: ChangeServer
+    private let feed: ChangeFeed
     private let query: ChangeQuery
     private let completion: ChangeService.ChangeCompletion
     private var phase = Phase.new
@@ -40,18 +41,27 @@ final class OpenChangeQuery: @unchecked Sendable {
     var filter: ChangeFilter { query.filter }
     var mayWait: Bool { query.waitMilliseconds > 0 }
 
-    init(_ query: ChangeQuery, at node: Node, _ completion: @escaping ChangeService.ChangeCompletion) {
-        (self.query, self.node, self.completion) = (query, node, completion)
-        draft = PageDraft(from: ChangePosition(cluster: node.identity.cluster, revisions: []), limit: query.limit)
+    init(
+        _ query: ChangeQuery,
+        at changeServer: ChangeServer,
+        feed: ChangeFeed,
+        _ completion: @escaping ChangeService.ChangeCompletion
+    ) {
+        (self.query, self.changeServer, self.completion) = (query, changeServer, completion)
+        self.feed = feed
+        draft = PageDraft(
+            from: ChangePosition(cluster: changeServer.identity.cluster, revisions: []),
+            limit: query.limit
+        )
         isTimeUp = query.waitMilliseconds == 0
     }
 
     /// Starts the query, which the node has checked and counted as open.
     func begin(id: UInt64) {
-        (self.id, phase, shards) = (id, .working, node.shards(matching: filter))
+        (self.id, phase, shards) = (id, .working, changeServer.shards(matching: filter))
         if mayWait {
             let wait = min(query.waitMilliseconds, ChangeLimits.waitMillisecondsMax)
-            timer = node.home.schedule(afterNanoseconds: wait * 1_000_000) { [weak self] in
+            timer = changeServer.home.schedule(afterNanoseconds: wait * 1_000_000) { [weak self] in
                 // Cancelling a timer that has fired would search all timers of the scheduler in vain.
                 self?.timer = nil
                 self?.endWait(byCaller: false)
@@ -78,9 +88,9 @@ final class OpenChangeQuery: @unchecked Sendable {
     func wake() -> Bool {
         guard phase == .waiting else { return false }
         phase = .working
-        node.changeFeed.waiting.remove(id, filter)
+        feed.waiting.remove(id, filter)
         for shard in shards {
-            draft.position[shard] = max(draft.position[shard], node.changeFeed.tails[shard]?.head ?? 0)
+            draft.position[shard] = max(draft.position[shard], feed.tails[shard]?.head ?? 0)
         }
         return true
     }
@@ -102,8 +112,8 @@ final class OpenChangeQuery: @unchecked Sendable {
         }
         guard behind.isEmpty else { return read(behind) }
         (phase, reserved) = (.waiting, nil)
-        node.changeFeed.waiting.add(id, filter)
-        if node.changeFeed.rounds.isEmpty { node.followChanges() }
+        feed.waiting.add(id, filter)
+        if feed.rounds.isEmpty { changeServer.followChanges() }
     }
 
     func fail(_ failure: ChangeFailure) { finish(.failure(failure)) }
@@ -113,7 +123,7 @@ final class OpenChangeQuery: @unchecked Sendable {
     /// Moves the position along the tails, and returns the shards that must be read from a replica.
     private func skipQuietChanges() -> [ShardID] {
         shards.filter { shard in
-            if let tail = node.changeFeed.tails[shard] {
+            if let tail = feed.tails[shard] {
                 draft.position[shard] = tail.skip(from: draft.position[shard], for: filter)
                 if draft.position[shard] == tail.head { return draft.position[shard] < reached(shard) }
             }
@@ -123,20 +133,20 @@ final class OpenChangeQuery: @unchecked Sendable {
     }
 
     private func reached(_ shard: ShardID) -> UInt64 {
-        max(newest[shard] ?? 0, node.changeFeed.tails[shard]?.head ?? 0)
+        max(newest[shard] ?? 0, feed.tails[shard]?.head ?? 0)
     }
 
     private var areTailsFresh: Bool {
-        let now = node.clock.monotonicNanoseconds
+        let now = changeServer.clock.monotonicNanoseconds
         return shards.allSatisfy { shard in
-            node.changeFeed.tails[shard].map { now - $0.confirmedAt < Self.staleNanosecondsMax } ?? false
+            feed.tails[shard].map { now - $0.confirmedAt < Self.staleNanosecondsMax } ?? false
         }
     }
 
     // MARK: Reading
 
     private func read(_ wanted: [ShardID], isLinearizable: Bool = false) {
-        if reserved == nil, let memory = node.memory {
+        if reserved == nil, let memory = changeServer.memory {
             return memory.reservePage(of: ChangeLimits.pageBytesMax) { [self] charge in
                 guard phase == .working else { return }
                 reserved = charge
@@ -176,9 +186,9 @@ final class OpenChangeQuery: @unchecked Sendable {
     }
 
     private func readEnds(_ next: @escaping @Sendable (_ oldest: ChangePosition, _ now: ChangePosition) -> Void) {
-        let all = node.allShards
+        let all = changeServer.cluster.allShards
         fetch(ChangeRead(starts: all.map { .init(shard: $0) }, isLinearizable: true)) {
-            [cluster = node.identity.cluster] found in
+            [cluster = changeServer.identity.cluster] found in
             let parts = all.compactMap { found[$0] }
             next(
                 ChangePosition(cluster: cluster, revisions: parts.map(\.floor)),
@@ -188,8 +198,8 @@ final class OpenChangeQuery: @unchecked Sendable {
     }
 
     private func fetch(_ read: ChangeRead, _ next: @escaping @Sendable ([ShardID: ShardChanges]) -> Void) {
-        node.changeFeed.counts.reads += 1
-        ChangeFetch.run(read, at: node) { [self] result in
+        feed.counts.reads += 1
+        ChangeFetch.run(read, at: changeServer.changeReader) { [self] result in
             guard phase == .working else { return }
             do throws(ServiceError) { next(try result.get()) } catch { stop(for: error) }
         }
@@ -203,9 +213,9 @@ final class OpenChangeQuery: @unchecked Sendable {
     }
 
     private func answer(hasMore: Bool) {
-        node.changeFeed.counts.events += UInt64(draft.events.count)
+        feed.counts.events += UInt64(draft.events.count)
         var page = ChangePage(events: draft.events, position: draft.position, hasMore: hasMore)
-        page.charge = node.memory?.charge(forPageOf: page.events.reduce(0) { $0 + $1.pageBytes })
+        page.charge = changeServer.memory?.charge(forPageOf: page.events.reduce(0) { $0 + $1.pageBytes })
         finish(.success(page))
     }
 
@@ -213,11 +223,11 @@ final class OpenChangeQuery: @unchecked Sendable {
         guard phase != .answered else { return }
         _ = wake()
         (phase, reserved) = (.answered, nil)
-        node.memory?.lookSoon()
+        changeServer.memory?.lookSoon()
         timer.take()?.cancel()
-        node.changeFeed.queries[id] = nil
-        if mayWait { node.changeFeed.wantedAt = node.clock.monotonicNanoseconds }
-        if case .failure(let failure) = result, failure.oldest != nil { node.changeFeed.counts.compacted += 1 }
+        feed.queries[id] = nil
+        if mayWait { feed.wantedAt = changeServer.clock.monotonicNanoseconds }
+        if case .failure(let failure) = result, failure.oldest != nil { feed.counts.compacted += 1 }
         completion(result)
     }
 }

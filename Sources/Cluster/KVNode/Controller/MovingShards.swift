@@ -41,8 +41,6 @@ struct MovingShards {
     /// How long the alarm for an aborted move lasts.
     private static let alarmNanoseconds: UInt64 = 600_000_000_000
 
-    /// Whether a move may have work left; while this is false, ticks and requests skip their checks for moves.
-    var isBusy = true
     /// Moves that finished or were aborted by this node's verdict.
     private(set) var finishedCount: UInt64 = 0
     private(set) var givenUpCount: UInt64 = 0

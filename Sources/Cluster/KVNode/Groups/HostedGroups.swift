@@ -1,8 +1,11 @@
 import KVBase
 import KVReplication
+import KVRequests
 
 /// The replicas on this node, by group.
-struct HostedGroups {
+///
+/// SENDABLE: touched on the home scheduler only.
+final class HostedGroups: @unchecked Sendable {
     private var replicas: [GroupID: GroupReplica] = [:]
     private var shardMachines: [GroupID: ShardGroupMachine] = [:]
     /// Groups whose directory a worker is creating.
@@ -11,14 +14,8 @@ struct HostedGroups {
     private(set) var sorted: [GroupReplica] = []
     /// Why the shared log is known to lack acknowledged entries; a group that opens later must stop too.
     private(set) var logLoss: String?
-    /// The replicas that have stopped and whose files are being deleted.
-    var deletions: [GroupID: ReplicaDeleter] = [:]
-    /// Groups that have a directory but no replica, because creating or deleting the replica was interrupted.
-    var leftovers: Set<GroupID> = []
-    /// Groups whose new replica could not be created at the last attempt.
-    var unopened: Set<GroupID> = []
-    /// Sees each replica as it stops for deletion; for tests.
-    var onDeleted: ((GroupID, ReplicaID) -> Void)?
+    /// Whether a shard move may have work left; while false, ticks and requests skip their checks for moves.
+    var mayHaveMovingShards = true
 
     subscript(id: GroupID) -> GroupReplica? { replicas[id] }
 
@@ -31,30 +28,34 @@ struct HostedGroups {
 
     func isOpening(_ id: GroupID) -> Bool { opening.contains(id) }
 
-    /// Returns false if the group is open, or if its directory is being created or deleted.
-    mutating func beginOpening(_ id: GroupID) -> Bool {
-        guard replicas[id] == nil, deletions[id] == nil, opening.insert(id).inserted else { return false }
-        leftovers.remove(id)
-        unopened.remove(id)
-        return true
-    }
+    /// Returns false if the group is open or being opened.
+    func beginOpening(_ id: GroupID) -> Bool { replicas[id] == nil && opening.insert(id).inserted }
 
-    mutating func endOpening(_ id: GroupID) { opening.remove(id) }
+    func endOpening(_ id: GroupID) { opening.remove(id) }
 
-    mutating func add(_ replica: GroupReplica, machine: any GroupStateMachine) {
+    func add(_ replica: GroupReplica, machine: any GroupStateMachine) {
         replicas[replica.id] = replica
         shardMachines[replica.id] = machine as? ShardGroupMachine
         sorted.insert(replica, at: sorted.firstIndex { $0.id > replica.id } ?? sorted.endIndex)
     }
 
-    mutating func remove(_ id: GroupID) {
+    func remove(_ id: GroupID) {
         replicas[id] = nil
         shardMachines[id] = nil
         sorted.removeAll { $0.id == id }
     }
 
+    /// Waits for the barrier of every group, one after the other.
+    func barrier(_ groups: [GroupReplica], _ completion: @escaping @Sendable (ServiceError?) -> Void) {
+        guard let first = groups.first else { return completion(nil) }
+        let rest = Array(groups.dropFirst())
+        first.barrier { [self] error in
+            if let error { completion(error) } else { barrier(rest, completion) }
+        }
+    }
+
     /// Records that one group found the shared log incomplete, and returns the other replicas, which must stop.
-    mutating func noteLogLoss(foundBy id: GroupID, reason: String) -> [GroupReplica] {
+    func noteLogLoss(foundBy id: GroupID, reason: String) -> [GroupReplica] {
         logLoss = reason
         return sorted.filter { $0.id != id }
     }

@@ -5,8 +5,8 @@ import KVService
 
 /// The state that a node keeps to report on its health.
 ///
-/// Most alarms are not stored here: `Node.standingAlarms` derives them from the current state.
-struct HealthReports {
+/// Most alarms are not stored here: `Alarms.standingAlarms` derives them from the current state.
+final class HealthReports {
     typealias Alarm = (alarm: NodeAlarm, text: String)
 
     /// The changes that a report from the host caused.
@@ -39,16 +39,16 @@ struct HealthReports {
     /// The alarms about the host's disk, memory, descriptors and certificates.
     var hostAlarms: [Alarm] { NodeAlarm.allCases.compactMap { alarm in hostTexts[alarm].map { (alarm, $0) } } }
 
-    mutating func raise(_ alarm: NodeAlarm, of group: GroupID? = nil, _ text: String) {
+    func raise(_ alarm: NodeAlarm, of group: GroupID? = nil, _ text: String) {
         eventTexts[Key(alarm: alarm, group: group)] = text
     }
 
-    mutating func clear(_ alarm: NodeAlarm, of group: GroupID? = nil) {
+    func clear(_ alarm: NodeAlarm, of group: GroupID? = nil) {
         eventTexts[Key(alarm: alarm, group: group)] = nil
     }
 
     /// Sets or clears a host alarm; a new text for a raised alarm does not count as a change.
-    mutating func setHostAlarm(_ alarm: NodeAlarm, _ text: String?) -> Change {
+    func setHostAlarm(_ alarm: NodeAlarm, _ text: String?) -> Change {
         let wasRaised = hostTexts[alarm] != nil
         hostTexts[alarm] = text
         guard let text else { return wasRaised ? .cleared : .unchanged }
@@ -56,7 +56,7 @@ struct HealthReports {
     }
 
     /// Picks the slowest of the requests after `lastSlowID` for the log, and counts the rest.
-    mutating func pickSlowest(of fresh: [SlowRequestRecord]) -> (picked: [SlowRequestRecord], omittedCount: UInt64) {
+    func pickSlowest(of fresh: [SlowRequestRecord]) -> (picked: [SlowRequestRecord], omittedCount: UInt64) {
         guard let newest = fresh.last else { return ([], 0) }
         let count = newest.id - lastSlowID
         lastSlowID = newest.id

@@ -16,11 +16,11 @@ final class HeavyWrites {
     private var recent = RecentLongWrites()
 
     /// Whether the batch was taken over; otherwise the caller routes it.
-    func takes(_ batch: RequestBatch, for sink: any ReplySink, _ gate: MemoryGate, at node: Node) -> Bool {
+    func takes(_ batch: RequestBatch, for sink: any ReplySink, _ gate: MemoryGate, at router: Router) -> Bool {
         let id = ObjectIdentifier(sink)
         let isBehind = !held.isEmpty && held[id] != nil
         var scale = WriteScale()
-        guard isBehind || weight(of: batch, on: &scale, at: node) >= Self.weightMin else { return false }
+        guard isBehind || weight(of: batch, on: &scale, at: router) >= Self.weightMin else { return false }
         var (reads, rest) = (RequestBatch(), batch.items[...])
         while let first = rest.first {
             let end = rest.dropFirst().firstIndex { !$0.joinsPrevious } ?? rest.endIndex
@@ -37,29 +37,29 @@ final class HeavyWrites {
                 for item in run.items { sink.complete(item.tag, .failed(MemoryGate.overloaded)) }
             }
         }
-        if !reads.items.isEmpty { node.routeAdmitted(reads, to: sink) }
-        if !isBehind { proceed(sink, paid: nil, gate, at: node) }
+        if !reads.items.isEmpty { router.routeAdmitted(reads, to: sink) }
+        if !isBehind { proceed(sink, paid: nil, gate, at: router) }
         return true
     }
 
     /// Routes a client's writes until one must wait; `paid` is for the first.
-    private func proceed(_ sink: any ReplySink, paid: ReplyCharge?, _ gate: MemoryGate, at node: Node) {
+    private func proceed(_ sink: any ReplySink, paid: ReplyCharge?, _ gate: MemoryGate, at router: Router) {
         let id = ObjectIdentifier(sink)
         var (scale, paid) = (WriteScale(), paid)
         while let run = held[id]?.first {
             let before = scale.certainBytes
-            let weight = weight(of: run, on: &scale, at: node)
+            let weight = weight(of: run, on: &scale, at: router)
             let (certain, tag) = (scale.certainBytes - before, run.items[0].tag)
-            let fits = certain <= node.settings.touchedBytesMax
+            let fits = certain <= router.settings.touchedBytesMax
             if fits, weight > 0 {
                 let bytes = max(
                     certain,
-                    min(weight, max(Limits.valueBytesMax, node.settings.group.atomicLimits.bytesMax))
+                    min(weight, max(Limits.valueBytesMax, router.settings.group.atomicLimits.bytesMax))
                 )
                 let claim = MemoryQueue.Claim(kind: .write, bytes: bytes, sink: sink, tag: tag)
                 guard let charge = paid ?? gate.grant(claim) else {
-                    return gate.wait(claim) { [unowned self, unowned gate, weak node] charge in
-                        if let node { proceed(sink, paid: charge, gate, at: node) }
+                    return gate.wait(claim) { [unowned self, unowned gate, weak router] charge in
+                        if let router { proceed(sink, paid: charge, gate, at: router) }
                     }
                 }
                 sink.keep(charge, for: tag)
@@ -68,11 +68,11 @@ final class HeavyWrites {
             held[id]?.removeFirst()
             gate.release(bytes: run.bytes.count)
             if fits {
-                node.routeAdmitted(run, to: sink)
+                router.routeAdmitted(run, to: sink)
             } else {
                 scale = WriteScale()
                 let text =
-                    "the request touches \(certain) bytes of values, but memory.limit allows \(node.settings.touchedBytesMax);"
+                    "the request touches \(certain) bytes of values, but memory.limit allows \(router.settings.touchedBytesMax);"
                     + " split the request, or raise that setting"
                 for item in run.items { sink.complete(item.tag, .failed(ServiceError(.tooLarge, text))) }
             }
@@ -80,13 +80,15 @@ final class HeavyWrites {
         held[id] = nil
     }
 
-    private func hasLongElements(_ slot: Slot, at node: Node) -> Bool {
-        if !recent.isEmpty, recent.bytes(in: slot, now: node.clock.monotonicNanoseconds) > 0 { return true }
-        let shard = node.shardMap.shard(of: slot)
-        return node.groups.shardMachine(of: node.shardMap.owner(of: shard).group)?.hasLongElements(in: shard) ?? true
+    private func hasLongElements(_ slot: Slot, at router: Router) -> Bool {
+        if !recent.isEmpty, recent.bytes(in: slot, now: router.clock.monotonicNanoseconds) > 0 { return true }
+        let shard = router.cluster.shardMap.shard(of: slot)
+        return router.groups.shardMachine(of: router.cluster.shardMap.owner(of: shard).group)?.hasLongElements(
+            in: shard
+        ) ?? true
     }
 
-    private func weight(of batch: RequestBatch, on scale: inout WriteScale, at node: Node) -> Int {
+    private func weight(of batch: RequestBatch, on scale: inout WriteScale, at router: Router) -> Int {
         batch.bytes.withUnsafeBytes { bytes in
             var weight = 0
             // EXPIRE is frequent and has a short reply, so it is enough that the leader divides its entries.
@@ -95,20 +97,24 @@ final class HeavyWrites {
                 var written = request.count
                 defer {
                     if written >= RecentLongWrites.bytesMin {
-                        recent.note(bytes: written, in: item.slot, now: node.clock.monotonicNanoseconds)
+                        recent.note(bytes: written, in: item.slot, now: router.clock.monotonicNanoseconds)
                     }
                 }
                 guard
-                    WriteScale.mayWeigh(request, item.operation, hasLongElements: hasLongElements(item.slot, at: node))
+                    WriteScale.mayWeigh(
+                        request,
+                        item.operation,
+                        hasLongElements: hasLongElements(item.slot, at: router)
+                    )
                 else { continue }
                 let certain = scale.certainBytes
                 weight += scale.add(request) { key in
                     let slot = Slot(key: key)
-                    let shard = node.shardMap.shard(of: slot)
-                    let machine = node.groups.shardMachine(of: node.shardMap.owner(of: shard).group)
+                    let shard = router.cluster.shardMap.shard(of: slot)
+                    let machine = router.groups.shardMachine(of: router.cluster.shardMap.owner(of: shard).group)
                     let stored = machine?.storedValue(of: key, in: shard) ?? .assumed(Self.remoteValueBytes)
                     guard !recent.isEmpty else { return stored }
-                    return stored.after(writeOf: recent.bytes(in: slot, now: node.clock.monotonicNanoseconds))
+                    return stored.after(writeOf: recent.bytes(in: slot, now: router.clock.monotonicNanoseconds))
                 }
                 written = min(max(written, scale.certainBytes - certain), Limits.valueBytesMax)
             }

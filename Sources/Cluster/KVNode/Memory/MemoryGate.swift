@@ -98,13 +98,13 @@ final class MemoryGate: @unchecked Sendable {
         _ item: RequestBatch.Item,
         _ origin: Origin,
         mustQueue: Bool = false,
-        at node: Node
+        at router: Router
     ) -> Bool {
         // A later part was paid for before it was asked for, and may not be available twice.
         if item.operation == .readOn || origin.sink is PaidRead { return true }
         let (sink, tag) = Self.client(origin.sink, origin.tag)
         guard !mustQueue, let charge = grant(MemoryQueue.Claim(kind: .read, bytes: bytes, sink: sink, tag: tag)) else {
-            read(Array(request), item, replyBytes: bytes, for: origin.sink, origin.tag, at: node)
+            read(Array(request), item, replyBytes: bytes, for: origin.sink, origin.tag, at: router)
             return false
         }
         sink.keep(charge, for: tag)
@@ -118,22 +118,22 @@ final class MemoryGate: @unchecked Sendable {
         replyBytes: Int,
         for waiter: any ReplySink,
         _ tag: UInt64,
-        at node: Node
+        at router: Router
     ) {
         let sink = (waiter as? PaidRead)?.end() ?? waiter
         guard hold(bytes: request.count) else { return sink.complete(tag, .failed(Self.overloaded)) }
         let client = Self.client(sink, tag)
         let claim = MemoryQueue.Claim(kind: .read, bytes: replyBytes, sink: client.sink, tag: client.tag)
-        wait(claim) { [unowned self, weak node] charge in
+        wait(claim) { [unowned self, weak router] charge in
             release(bytes: request.count)
             let paid = PaidRead(sink, charge, self)
-            guard let node, client.sink.demand(for: client.tag, bytes: 0) != .gone else {
+            guard let router, client.sink.demand(for: client.tag, bytes: 0) != .gone else {
                 return paid.complete(tag, .failed(ServiceError(.unavailable, "the connection has closed")))
             }
-            let deadline = clock.monotonicNanoseconds + node.settings.group.requestTimeoutNanoseconds
-            let origin = Origin(sink: paid, tag: tag, deadline: deadline, arrival: node.remote.takeArrivals(1))
-            request.withUnsafeBytes { node.route($0, item: item, origin: origin) }
-            node.turnEnd.ask()
+            let deadline = clock.monotonicNanoseconds + router.settings.group.requestTimeoutNanoseconds
+            let origin = Origin(sink: paid, tag: tag, deadline: deadline, arrival: router.takeArrivals(1))
+            request.withUnsafeBytes { router.route($0, item: item, origin: origin) }
+            router.turnEnd.ask()
         }
     }
 

@@ -1,43 +1,84 @@
 import KVBase
-import KVReplication
 import KVRequests
+import KVService
+import KVTransport
+import Logging
 
-/// Carries messages through a third node if two members cannot connect. docs/formats/peer-call.md, topic 51
+/// Carries the messages of pub/sub and CLIENT TRACKING to peers, through a third node if necessary.
 ///
-/// Home scheduler only.
-struct MessageRelay {
-    private let node: Node
-    private var links: MessageLinks { node.messageLinks }
+/// See docs/formats/peer-call.md, topics 50 and 51.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class MessageRelay: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let log: Logger
+    private let messages: MessageHub
+    private let messageLinks: MessageLinks
+    private let cluster: ClusterView
+    private let calls: PeerCalls
 
-    init(_ node: Node) { self.node = node }
+    init(
+        _ context: NodeContext,
+        _ messages: MessageHub,
+        _ messageLinks: MessageLinks,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls
+    ) {
+        settings = context.settings
+        log = context.log
+        self.messages = messages
+        self.messageLinks = messageLinks
+        self.cluster = cluster
+        self.calls = calls
+    }
+
+    var messageHub: MessageHub? { messages }
+
+    /// Follows a peer's connection, which has just opened or closed.
+    func updateMessageLink(to node: NodeID) {
+        let understands = { (hello: PeerHello) in hello.featureLevel >= FeatureLevel.applications }
+        if cluster.connected[node].map(understands) == true {
+            messageLinks.connect(node)
+        } else {
+            messageLinks.disconnect(node)
+        }
+        messages.noteOlderPeers(exist: !cluster.connected.values.allSatisfy(understands))
+    }
+
+    func sendMessages() { messageLinks.flush { send($0, to: $1, completion: $2) } }
+
+    /// Invalidates the caches of tracking clients, because an entry that no leader applied has caused no event.
+    func noteLeadersForTracking(of groups: [GroupID]) {
+        if groups.contains(where: { $0 != .controller }) { messages.invalidateAll() }
+    }
 
     /// Sends a batch by the route of its link.
-    func send(_ batch: [UInt8], to target: NodeID, completion: @escaping CallCompletion) {
-        guard let relay = links.relay(to: target) else {
-            return node.call(target, .messages, batch, completion: completion)
+    private func send(_ batch: [UInt8], to target: NodeID, completion: @escaping CallCompletion) {
+        guard let relay = messageLinks.relay(to: target) else {
+            return calls.call(target, .messages, batch, completion: completion)
         }
-        node.call(relay, .relayedMessages, header(to: target) + batch, completion: completion)
+        calls.call(relay, .relayedMessages, header(to: target) + batch, completion: completion)
     }
 
     /// Checks the relayed links, and looks for a route to each member without a link if clients listen here.
     ///
     /// A link opens only once the member has answered, so a dead member changes nothing.
     func maintain() {
-        links.checkRelayedLinks(send)
-        guard node.settings.relaysMessages, node.messages.statistics.subscriptions.values.contains(where: { $0 > 0 })
+        messageLinks.checkRelayedLinks(send)
+        guard settings.relaysMessages, messages.statistics.subscriptions.values.contains(where: { $0 > 0 })
         else { return }
-        let missing = node.members.keys.filter(lacksLink)
+        let missing = cluster.members.keys.filter(lacksLink)
         guard !missing.isEmpty,
-            let relay = links.nextRelay(among: node.connected.keys.filter(links.isLinked).ordered())
+            let relay = messageLinks.nextRelay(among: cluster.connected.keys.filter(messageLinks.isLinked).ordered())
         else { return }
         for member in missing.ordered() {
-            node.call(relay, .relayedMessages, header(to: member)) { [node] result in
-                guard case .success = result, MessageRelay(node).lacksLink(member) else { return }
-                node.log.notice(
+            calls.call(relay, .relayedMessages, header(to: member)) { [self] result in
+                guard case .success = result, lacksLink(member) else { return }
+                log.notice(
                     "a member is not connected, so messages are relayed",
                     metadata: ["peer": "\(member)", "relay": "\(relay)"]
                 )
-                node.messageLinks.connect(member, through: relay)
+                messageLinks.connect(member, through: relay)
             }
         }
     }
@@ -48,22 +89,22 @@ struct MessageRelay {
             var reader = ByteReader(bytes)
             return (NodeID(try reader.readVarint()), NodeID(try reader.readVarint()), reader.offset)
         }
-        if target == node.settings.node, origin != target {
-            links.receive(Array(payload[start...]), from: origin, through: sender, reply: reply)
+        if target == settings.node, origin != target {
+            messageLinks.receive(Array(payload[start...]), from: origin, through: sender, reply: reply)
         } else if origin == sender {
-            node.call(target, .relayedMessages, payload, completion: reply)
+            calls.call(target, .relayedMessages, payload, completion: reply)
         } else {
             throw ServiceError(.badRequest, "messages from node \(origin) cannot pass through a second relay")
         }
     }
 
     private func lacksLink(_ member: NodeID) -> Bool {
-        member != node.settings.node && !node.isConnected(member) && !links.isLinked(to: member)
+        member != settings.node && !cluster.isConnected(member) && !messageLinks.isLinked(to: member)
     }
 
     private func header(to target: NodeID) -> [UInt8] {
         var bytes: [UInt8] = []
-        bytes.append(varint: node.settings.node.rawValue)
+        bytes.append(varint: settings.node.rawValue)
         bytes.append(varint: target.rawValue)
         return bytes
     }

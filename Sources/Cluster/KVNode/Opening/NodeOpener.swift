@@ -43,7 +43,7 @@ struct NodeOpener {
             )
         }
         let reserve = try openReserve(directory)
-        try Node.correctIdentity(settings, fileSystem, log)
+        try DataDirectory.correctIdentity(settings, fileSystem, log)
         let identity = try IdentityStore.open(
             directory,
             cluster: settings.join?.cluster ?? settings.clusterID,

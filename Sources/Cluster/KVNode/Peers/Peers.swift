@@ -3,7 +3,7 @@ import KVReplication
 import KVTransport
 
 /// What handshakes have told this node about other nodes: which are connected, which refuse it, and which it refuses.
-struct Peers {
+final class Peers {
     /// The least time between two handovers of group 0 that refusals cause.
     private static let handoverPauseNanoseconds: UInt64 = 10_000_000_000
     /// How long a member has to connect while a recovered copy of it calls from another address.
@@ -26,19 +26,19 @@ struct Peers {
     /// The transport closes a silent connection after `idleNanoseconds`.
     init(idleNanoseconds: UInt64) { duplicates = DuplicateProcesses(idleNanoseconds: idleNanoseconds) }
 
-    mutating func noteConnected(_ hello: PeerHello) {
+    func noteConnected(_ hello: PeerHello) {
         connected[hello.node] = hello
         seenLevels[hello.node] = hello.featureLevel
         refusals[hello.node] = nil
     }
 
     /// Returns whether the node was connected.
-    mutating func noteDisconnected(_ node: NodeID) -> Bool { connected.removeValue(forKey: node) != nil }
+    func noteDisconnected(_ node: NodeID) -> Bool { connected.removeValue(forKey: node) != nil }
 
-    mutating func noteRefusal(by node: NodeID, reason: String) { refusals[node] = reason }
+    func noteRefusal(by node: NodeID, reason: String) { refusals[node] = reason }
 
     /// A host calls under a member's id, but with another data directory.
-    mutating func noteOtherIncarnation(_ hello: PeerHello, now: UInt64) {
+    func noteOtherIncarnation(_ hello: PeerHello, now: UInt64) {
         strangers.asksToJoin(hello.node, hello.incarnation, now: now)
     }
 
@@ -46,7 +46,7 @@ struct Peers {
     ///
     /// It has if a successor answers at a member's address. A call proves less, since it may come from a practice copy, or from anybody. A call
     /// counts only if it shows the incarnation of a member that this process has never seen running.
-    mutating func noteRelated(
+    func noteRelated(
         _ hello: PeerHello,
         _ lineage: Lineage,
         dialedAs member: NodeID?,
@@ -61,14 +61,14 @@ struct Peers {
     }
 
     /// Returns whether a refusal may cause a handover of group 0 now, and if so starts the next pause.
-    mutating func claimHandover(now: UInt64) -> Bool {
+    func claimHandover(now: UInt64) -> Bool {
         if let lastHandover, now <= lastHandover + Self.handoverPauseNanoseconds { return false }
         lastHandover = now
         return true
     }
 
     /// Records the decision about a hello and returns the answer of node `own`.
-    mutating func answer(_ hello: PeerHello, _ admission: Admission, as own: NodeIdentity, now: UInt64) -> PeerVerdict {
+    func answer(_ hello: PeerHello, _ admission: Admission, as own: NodeIdentity, now: UInt64) -> PeerVerdict {
         guard case .refused(let refusal) = admission else { return verdict(onProcess: hello, now: now) }
         let reason = refusal.reason(hello, own)
         switch refusal {
@@ -81,7 +81,7 @@ struct Peers {
     }
 
     /// Distinguishes a node that was restarted from one that runs twice.
-    private mutating func verdict(onProcess hello: PeerHello, now: UInt64) -> PeerVerdict {
+    private func verdict(onProcess hello: PeerHello, now: UInt64) -> PeerVerdict {
         let original = connected[hello.node]
         switch duplicates.judge(hello, connected: original, now: now) {
         case .alone: return .admitted

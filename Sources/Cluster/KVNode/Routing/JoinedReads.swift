@@ -13,7 +13,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
     /// The pause before reads are divided again, if two nodes disagree about the owner of a shard.
     private static let retryNanoseconds: UInt64 = 5_000_000
 
-    private weak var node: Node?
+    private weak var router: Router?
     /// Holds the bytes of `reads`.
     private let batch: RequestBatch
     private let reads: ArraySlice<RequestBatch.Item>
@@ -27,23 +27,23 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
         of batch: RequestBatch,
         to sink: any ReplySink,
         deadline: UInt64,
-        at node: Node
+        at router: Router
     ) {
         var reads = Array(run)
-        if node.connected.values.contains(where: { $0.featureLevel < supportedLevelMin })
-            || node.settings.plantedBugs.contains(.readsKeysApart)
+        if router.cluster.connected.values.contains(where: { $0.featureLevel < supportedLevelMin })
+            || router.settings.plantedBugs.contains(.readsKeysApart)
         {
             for index in reads.indices { reads[index].joinsPrevious = false }
-        } else if node.controller.state.hasFurtherGroups {
-            reads.joinByGroup { node.shardMap.owner(of: node.shardMap.shard(of: $0)).group }
+        } else if router.controller.state.hasFurtherGroups {
+            reads.joinByGroup { router.cluster.shardMap.owner(of: router.cluster.shardMap.shard(of: $0)).group }
         }
         var rest = reads[...]
         while let first = rest.first {
             let end = rest.dropFirst().firstIndex { !$0.joinsPrevious } ?? rest.endIndex
             if end == rest.startIndex + 1 {
-                send(first, of: batch, to: sink, deadline: deadline, at: node)
+                send(first, of: batch, to: sink, deadline: deadline, at: router)
             } else {
-                JoinedReads(rest[..<end], batch, sink, deadline, node).begin(at: node)
+                JoinedReads(rest[..<end], batch, sink, deadline, router).begin(at: router)
             }
             rest = rest[end...]
         }
@@ -54,11 +54,11 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
         of batch: RequestBatch,
         to sink: any ReplySink,
         deadline: UInt64,
-        at node: Node
+        at router: Router
     ) {
-        let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: node.remote.takeArrivals(1))
-        batch.withRequest(item) { node.route($0, item: item, origin: origin) }
-        node.turnEnd.ask()
+        let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: router.takeArrivals(1))
+        batch.withRequest(item) { router.route($0, item: item, origin: origin) }
+        router.turnEnd.ask()
     }
 
     private init(
@@ -66,15 +66,15 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
         _ batch: RequestBatch,
         _ sink: any ReplySink,
         _ deadline: UInt64,
-        _ node: Node
+        _ router: Router
     ) {
         (self.reads, unanswered, self.batch, self.sink, self.deadline) = (reads, reads, batch, sink, deadline)
-        self.node = node
+        self.router = router
     }
 
-    private func begin(at node: Node) {
+    private func begin(at router: Router) {
         let view = batch.groupView(of: reads)
-        Self.send(view.items[0], of: view, to: self, deadline: deadline, at: node)
+        Self.send(view.items[0], of: view, to: self, deadline: deadline, at: router)
     }
 
     /// The sink and the tag of the next reply.
@@ -87,28 +87,28 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
             if let read = unanswered.popFirst() { sink.complete(read.tag, answer) }
         }
         guard let next = unanswered.first else { return }
-        guard decoded != nil, unanswered.count < before, reply.integer != 0, let node else {
+        guard decoded != nil, unanswered.count < before, reply.integer != 0, let router else {
             return fail(ServiceError(.internalError, "the answer to a read of several keys is incomplete"))
         }
         var request = RequestBatch()
         request.readOn(reply.integer, next.slot, tag: 0, consistency: next.consistency)
-        if let memory = node.memory {
+        if let memory = router.memory {
             let bytes = max(reply.value?.count ?? 0, Limits.valueBytesDefault)
-            memory.read(request.bytes, request.items[0], replyBytes: bytes, for: self, 0, at: node)
+            memory.read(request.bytes, request.items[0], replyBytes: bytes, for: self, 0, at: router)
             return memory.lookSoon()
         }
-        let deadline = node.clock.monotonicNanoseconds + node.settings.group.requestTimeoutNanoseconds
-        Self.send(request.items[0], of: request, to: self, deadline: deadline, at: node)
+        let deadline = router.clock.monotonicNanoseconds + router.settings.group.requestTimeoutNanoseconds
+        Self.send(request.items[0], of: request, to: self, deadline: deadline, at: router)
     }
 
     private func divideAgain() {
         let moved = ServiceError(.moving, "a shard has moved to another group during the read; try again")
-        guard let node, node.clock.monotonicNanoseconds < deadline, unanswered.count == reads.count else {
+        guard let router, router.clock.monotonicNanoseconds < deadline, unanswered.count == reads.count else {
             return fail(moved)
         }
-        _ = node.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
-            guard let node = self.node else { return fail(moved) }
-            Self.route(reads, of: batch, to: sink, deadline: deadline, at: node)
+        _ = router.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
+            guard let router = self.router else { return fail(moved) }
+            Self.route(reads, of: batch, to: sink, deadline: deadline, at: router)
         }
     }
 

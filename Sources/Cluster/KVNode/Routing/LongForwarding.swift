@@ -18,35 +18,36 @@ struct LongForwarding: Sendable {
     )
     private static let busy = ServiceError(.overloaded, "too many long requests are on their way; try again")
 
-    private let node: Node
+    private let router: Router
 
-    init(_ node: Node) { self.node = node }
+    init(_ router: Router) { self.router = router }
 
     /// The longest request; it leaves room for the keys that the requests of a transaction repeat.
-    private var bytesMax: Int { 2 * max(node.settings.group.atomicLimits.bytesMax, Limits.batchBytesMax) }
+    private var bytesMax: Int { 2 * max(router.settings.group.atomicLimits.bytesMax, Limits.batchBytesMax) }
 
     // MARK: Requests
 
     /// Has a leader fetch and serve a request; other requests of the same client can overtake it.
     func send(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, to leader: NodeID) {
-        guard node.connected[leader]?.featureLevel ?? 0 >= UInt32(FeatureLevel.largeWrites) else {
+        guard router.cluster.connected[leader]?.featureLevel ?? 0 >= UInt32(FeatureLevel.largeWrites) else {
             let text = "the request is too long for node \(leader), which runs an older version; upgrade it"
             return origin.fail(ServiceError(.tooLarge, text))
         }
-        guard node.remote.longMessages.keptBytes < bytesMax else { return origin.fail(Self.busy) }
+        guard router.longMessages.keptBytes < bytesMax else { return origin.fail(Self.busy) }
         var (batch, payload) = (RequestBatch(), [UInt8]())
         batch.append(bytes, like: item, tag: 0, joinsPrevious: false)
         ProxyFormat.append(batch.items[0], of: batch, to: &payload)
         let message = keep(payload)
-        node.call(leader, .longRequest, message.encoded(offset: message.byteCount)) { [request = batch.bytes] result in
-            node.remote.longMessages.drop(message.number)
+        router.calls.call(leader, .longRequest, message.encoded(offset: message.byteCount)) {
+            [request = batch.bytes] result in
+            router.longMessages.drop(message.number)
             decode(result, for: item, origin) { reply in
                 if let long = Self.announced(in: reply) {
                     fetchReply(long, from: leader, to: request, item: item, origin: origin)
                 } else if reply.error?.code == .notLeader || reply.error?.code == .unavailable {
-                    request.withUnsafeBytes { node.wait($0, item: item, origin: origin) }
+                    request.withUnsafeBytes { router.parking.wait($0, item: item, origin: origin) }
                 } else if reply.error?.code == .moving {
-                    request.withUnsafeBytes { node.hold($0, item: item, origin: origin) }
+                    request.withUnsafeBytes { router.parking.hold($0, item: item, origin: origin) }
                 } else {
                     origin.complete(reply)
                 }
@@ -65,11 +66,13 @@ struct LongForwarding: Sendable {
                 owned.lend { reply(.success(Self.encoded(isLong ? announce($0) : copy $0))) }
             }
         }
-        guard byteCount <= bytesMax else { return sink.complete(0, .failed(node.settings.group.atomicLimits.tooLarge)) }
-        guard node.remote.longMessages.fetchedBytes < bytesMax else { return sink.complete(0, .failed(Self.busy)) }
-        node.remote.longMessages.fetchedBytes += byteCount
-        Fetch(LongMessages.Handle(number: number, byteCount: byteCount), from: sender, at: node) { result in
-            node.remote.longMessages.fetchedBytes -= byteCount
+        guard byteCount <= bytesMax else {
+            return sink.complete(0, .failed(router.settings.group.atomicLimits.tooLarge))
+        }
+        guard router.longMessages.fetchedBytes < bytesMax else { return sink.complete(0, .failed(Self.busy)) }
+        router.longMessages.fetchedBytes += byteCount
+        Fetch(LongMessages.Handle(number: number, byteCount: byteCount), from: sender, at: router) { result in
+            router.longMessages.fetchedBytes -= byteCount
             switch result {
             case .failure(let error): sink.complete(0, .failed(error))
             case .success(let payload): route(payload, for: sink)
@@ -85,10 +88,10 @@ struct LongForwarding: Sendable {
         }
         var item = batch.items[0]
         item.isForwarded = true
-        let deadline = node.clock.monotonicNanoseconds + node.settings.group.requestTimeoutNanoseconds
-        let origin = Origin(sink: sink, tag: 0, deadline: deadline, arrival: node.remote.takeArrivals(1))
-        batch.withRequest(item) { node.route($0, item: item, origin: origin) }
-        node.turnEnd.ask()
+        let deadline = router.clock.monotonicNanoseconds + router.settings.group.requestTimeoutNanoseconds
+        let origin = Origin(sink: sink, tag: 0, deadline: deadline, arrival: router.takeArrivals(1))
+        batch.withRequest(item) { router.route($0, item: item, origin: origin) }
+        router.turnEnd.ask()
     }
 
     // MARK: Replies
@@ -113,13 +116,13 @@ struct LongForwarding: Sendable {
         item: RequestBatch.Item,
         origin: Origin
     ) {
-        if !item.isWrite, let memory = node.memory {
+        if !item.isWrite, let memory = router.memory {
             let isAdmitted = request.withUnsafeBytes {
-                memory.admitsReply(of: message.byteCount, to: $0, item, origin, at: node)
+                memory.admitsReply(of: message.byteCount, to: $0, item, origin, at: router)
             }
             guard isAdmitted else { return }
         }
-        Fetch(message, from: leader, at: node) { result in
+        Fetch(message, from: leader, at: router) { result in
             decode(result, for: item, origin) { origin.complete($0) }
         }.askForNextPart()
     }
@@ -153,12 +156,12 @@ struct LongForwarding: Sendable {
     // MARK: Parts
 
     private func keep(_ bytes: [UInt8]) -> LongMessages.Handle {
-        let number = node.environment.randomness.next()
-        _ = node.home.schedule(afterNanoseconds: Self.keptNanosecondsMax) { [weak node] in
-            node?.remote.longMessages.drop(number)
+        let number = router.environment.randomness.next()
+        _ = router.home.schedule(afterNanoseconds: Self.keptNanosecondsMax) { [weak router] in
+            router?.longMessages.drop(number)
         }
         let keptBytesMax = 2 * bytesMax
-        return node.remote.longMessages.keep(bytes, as: number, bytesMax: keptBytesMax)
+        return router.longMessages.keep(bytes, as: number, bytesMax: keptBytesMax)
     }
 
     /// The parts of one message that have arrived so far.
@@ -167,18 +170,22 @@ struct LongForwarding: Sendable {
     private final class Fetch: @unchecked Sendable {
         private let message: LongMessages.Handle
         private let source: NodeID
-        private let node: Node
+        private let router: Router
         private let completion: CallCompletion
         private var bytes: [UInt8] = []
 
-        init(_ message: LongMessages.Handle, from source: NodeID, at node: Node, _ completion: @escaping CallCompletion)
-        {
-            (self.message, self.source, self.node, self.completion) = (message, source, node, completion)
+        init(
+            _ message: LongMessages.Handle,
+            from source: NodeID,
+            at router: Router,
+            _ completion: @escaping CallCompletion
+        ) {
+            (self.message, self.source, self.router, self.completion) = (message, source, router, completion)
             bytes.reserveCapacity(min(message.byteCount, Limits.atomicBytesMax))
         }
 
         func askForNextPart() {
-            node.call(source, .messagePart, message.encoded(offset: bytes.count)) { [self] result in
+            router.calls.call(source, .messagePart, message.encoded(offset: bytes.count)) { [self] result in
                 guard case .success(let part) = result else { return completion(result) }
                 bytes += part
                 if part.isEmpty || bytes.count >= message.byteCount { return completion(.success(bytes)) }

@@ -4,7 +4,7 @@ import KVRequests
 /// Requests and replies that are too long for one message, kept until another node has fetched their parts.
 ///
 /// docs/formats/peer-call.md
-struct LongMessages {
+final class LongMessages {
     /// Names a kept message.
     struct Handle: Sendable {
         let number: UInt64
@@ -36,16 +36,16 @@ struct LongMessages {
     var keptBytes: Int { kept.reduce(0) { $0 + $1.bytes.count } }
 
     /// Older messages give way above `bytesMax`.
-    mutating func keep(_ bytes: [UInt8], as number: UInt64, bytesMax: Int) -> Handle {
+    func keep(_ bytes: [UInt8], as number: UInt64, bytesMax: Int) -> Handle {
         while !kept.isEmpty, keptBytes + bytes.count > bytesMax { kept.removeFirst() }
         kept.append((number, bytes))
         return Handle(number: number, byteCount: bytes.count)
     }
 
-    mutating func drop(_ number: UInt64) { kept.removeAll { $0.number == number } }
+    func drop(_ number: UInt64) { kept.removeAll { $0.number == number } }
 
     /// Answers a question for a part, and drops the message after its last part.
-    mutating func part(askedFor question: [UInt8]) throws -> [UInt8] {
+    func part(askedFor question: [UInt8]) throws -> [UInt8] {
         let (number, offset) = try Handle.decode(question)
         guard let bytes = kept.first(where: { $0.number == number })?.bytes, offset < bytes.count else {
             throw ServiceError(.timeout, "a long message was dropped before all its parts were fetched")

@@ -12,9 +12,9 @@ final class ScatteredQuery: @unchecked Sendable {
     /// A node that is still reading says so every second; after this much silence, the shards are asked for again.
     private static let silenceNanosecondsMax: UInt64 = 2_500_000_000
 
-    private let node: Node
+    private let scans: Scans
     private let query: ShardQuery
-    private let completion: Node.FindingsCompletion
+    private let completion: Scans.FindingsCompletion
     private let isShortened: Bool
     private var missing: Set<ShardID>
     private var parts: [ShardFindings] = []
@@ -23,9 +23,13 @@ final class ScatteredQuery: @unchecked Sendable {
     /// When retries end; set after the first round, which may take as long as the data requires.
     private var deadline: UInt64?
 
-    init(_ query: ShardQuery, at node: Node, isShortened: Bool = true, _ completion: @escaping Node.FindingsCompletion)
-    {
-        self.node = node
+    init(
+        _ query: ShardQuery,
+        at scans: Scans,
+        isShortened: Bool = true,
+        _ completion: @escaping Scans.FindingsCompletion
+    ) {
+        self.scans = scans
         self.query = query
         self.isShortened = isShortened
         self.completion = completion
@@ -34,7 +38,7 @@ final class ScatteredQuery: @unchecked Sendable {
 
     /// Asks for the shards that have not been read yet.
     func beginRound() {
-        if let retirement = node.retirement { return completion(.failure(retirement)) }
+        if let retirement = scans.lifecycle.retirement { return completion(.failure(retirement)) }
         var assigned: [NodeID: [ShardID]] = [:]
         for shard in missing.ordered() {
             if let source = source(of: shard) { assigned[source, default: []].append(shard) }
@@ -43,31 +47,31 @@ final class ScatteredQuery: @unchecked Sendable {
         openAnswers = assigned.count
         for (source, shards) in assigned.ordered(by: { $0.key < $1.key }) {
             ask(source, query.part(shards, isShortened: isShortened)) { [self] result in
-                node.onHome { [self] in note(result) }
+                scans.home.perform { [self] in note(result) }
             }
         }
     }
 
     /// The node to ask: this one if it can answer, and after a failure the leader, which is the most likely to succeed.
     private func source(of shard: ShardID) -> NodeID? {
-        let group = node.shardMap.owner(of: shard).group
-        let (leader, isRetry) = (node.reachableLeader(of: group), deadline != nil)
+        let group = scans.cluster.shardMap.owner(of: shard).group
+        let (leader, isRetry) = (scans.leaders.reachableLeader(of: group), deadline != nil)
         if let leader, isRetry { return leader }
         guard leader != nil || query.consistency == .stale else { return nil }
-        if node.groups[group].map(node.mayRead) == true { return node.settings.node }
-        return query.consistency == .stale ? node.staleSource(of: group, isRetry: isRetry) ?? leader : leader
+        if scans.groups[group].map(scans.cluster.mayRead) == true { return scans.settings.node }
+        return query.consistency == .stale ? scans.leaders.staleSource(of: group, isRetry: isRetry) ?? leader : leader
     }
 
-    private func ask(_ source: NodeID, _ part: ShardQuery, _ answered: @escaping Node.FindingsCompletion) {
-        guard source != node.settings.node else { return node.readAvailableShards(part, answered) }
+    private func ask(_ source: NodeID, _ part: ShardQuery, _ answered: @escaping Scans.FindingsCompletion) {
+        guard source != scans.settings.node else { return scans.readAvailableShards(part, answered) }
         let topic: PeerTopic = part.censusPrefix == nil ? .shardQuery : .census
-        node.call(source, topic, part.encoded, timeoutNanoseconds: Self.silenceNanosecondsMax) { [self] result in
+        scans.calls.call(source, topic, part.encoded, timeoutNanoseconds: Self.silenceNanosecondsMax) { [self] result in
             if case .failure(let error) = result, error.code == .badRequest, part.censusPrefix == [] {
                 // An earlier version knows no databases, but its total is the count of database 0.
                 let total = ShardQuery(scan: nil, consistency: part.consistency, shards: part.shards)
-                return node.onHome { [self] in ask(source, total, answered) }
+                return scans.home.perform { [self] in ask(source, total, answered) }
             }
-            node.environment.scanners.submit {
+            scans.environment.scanners.submit {
                 let findings: Result<ShardFindings, ServiceError> = result.flatMap { payload in
                     guard let findings = try? ShardFindings(decoding: payload),
                         Set(part.shards).isSuperset(of: findings.shards)
@@ -92,24 +96,27 @@ final class ScatteredQuery: @unchecked Sendable {
 
     private func endRound() {
         guard let shard = missing.min() else { return finish() }
-        let now = node.clock.monotonicNanoseconds
-        let deadline = deadline ?? now + node.shardWaitNanoseconds
+        let now = scans.clock.monotonicNanoseconds
+        let deadline = deadline ?? now + scans.settings.shardWaitNanoseconds
         self.deadline = deadline
         guard now < deadline, failure?.code != .overloaded else {
-            let group = node.shardMap.owner(of: shard).group
-            let hasLeader = node.reachableLeader(of: group) != nil
-            return completion(.failure(hasLeader ? failure ?? node.movingError(shard) : node.noLeaderError(of: group)))
+            let group = scans.cluster.shardMap.owner(of: shard).group
+            let hasLeader = scans.leaders.reachableLeader(of: group) != nil
+            return completion(
+                .failure(hasLeader ? failure ?? .shardIsMoving(shard) : scans.leaders.noLeaderError(of: group))
+            )
         }
-        _ = node.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in beginRound() }
+        _ = scans.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in beginRound() }
     }
 
     private func finish() {
         if parts.count == 1 { return completion(.success(parts[0])) }
-        node.environment.scanners.submit { [self, parts] in
+        scans.environment.scanners.submit { [self, parts] in
             let (findings, isCutShort) = query.merge(parts)
             guard isCutShort, isShortened else { return completion(.success(findings)) }
             // The keys are not spread evenly, for example because they share a tag.
-            node.onHome { [self] in ScatteredQuery(query, at: node, isShortened: false, completion).beginRound() }
+            scans.home.perform { [self] in ScatteredQuery(query, at: scans, isShortened: false, completion).beginRound()
+            }
         }
     }
 }

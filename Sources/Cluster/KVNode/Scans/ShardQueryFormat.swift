@@ -88,7 +88,7 @@ extension ShardFindings {
         let hasMoreOffset = bytes.count
         bytes.append(page.hasMore ? 1 : 0)
         for row in page.rows {
-            guard bytes.count + row.pageBytes <= Node.callBytesMax else {
+            guard bytes.count + row.pageBytes <= PeerCalls.callBytesMax else {
                 bytes[hasMoreOffset] = 1
                 break
             }

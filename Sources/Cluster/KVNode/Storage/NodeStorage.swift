@@ -10,7 +10,7 @@ final class NodeStorage: @unchecked Sendable {
     let reporter: FlushReporter
     /// Whether opening the log truncated a torn write.
     let hasCutTornTail: Bool
-    var backups = OpenBackups()
+
     var deletedWork = DeletedWork()
     private let log: NodeLog
     private let locks: [any FileLock]

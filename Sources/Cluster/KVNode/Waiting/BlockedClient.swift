@@ -1,7 +1,5 @@
 import KVBase
-import KVEnvironment
-import KVReplication
-package import KVRequests
+import KVRequests
 import KVService
 
 /// One blocking command at its client's node: asks leaders until one serves it, and finds out what a lost leader did.
@@ -16,7 +14,7 @@ final class BlockedClient: @unchecked Sendable {
 
     private static let retryNanoseconds: UInt64 = 50_000_000
 
-    private let node: Node
+    private let waits: Waits
     let request: BlockingRequest
     /// Nil once the client has its answer.
     private var completion: Completion?
@@ -37,20 +35,20 @@ final class BlockedClient: @unchecked Sendable {
     /// Since when no leader has taken an order, in monotonic nanoseconds.
     private var failingSince: UInt64?
 
-    init(_ request: BlockingRequest, at node: Node, since: UInt64, _ completion: @escaping Completion) {
-        (self.request, self.node, self.since, self.completion, claim) = (
-            request, node, since, completion, request.claim
+    init(_ request: BlockingRequest, at waits: Waits, since: UInt64, _ completion: @escaping Completion) {
+        (self.request, self.waits, self.since, self.completion, claim) = (
+            request, waits, since, completion, request.claim
         )
-        let now = node.clock.monotonicNanoseconds
+        let now = waits.clock.monotonicNanoseconds
         arrivedAt = now
         deadline = request.timeoutMilliseconds.map { now + min($0, 1 << 42) * 1_000_000 } ?? .max
     }
 
-    private var now: UInt64 { node.clock.monotonicNanoseconds }
+    private var now: UInt64 { waits.clock.monotonicNanoseconds }
 
     func begin() {
         // Settling is a write of the new level, so it raises the level or says why it cannot.
-        if node.featureLevel < FeatureLevel.applications {
+        if waits.cluster.featureLevel < FeatureLevel.applications {
             settle(Array(request.sources.prefix(1)), since: now)
         } else {
             sweep()
@@ -71,21 +69,23 @@ final class BlockedClient: @unchecked Sendable {
         // The caller may be applying an entry, so the write that settles the claim comes later.
         step += 1
         recall()
-        node.home.execute { [self] in recover() }
+        waits.home.execute { [self] in recover() }
     }
 
     /// Fails if a key is in one of these groups; like any request, a new command first waits a little for a leader.
     func giveUp(ifWaitingFor lost: Set<GroupID>) {
-        guard completion != nil, now - arrivedAt >= node.settings.leaderWaitNanoseconds,
-            let group = request.sources.map({ node.group(of: $0.key) }).first(where: lost.contains)
+        guard completion != nil, now - arrivedAt >= waits.settings.leaderWaitNanoseconds,
+            let group = request.sources.map({ waits.cluster.group(of: $0.key) }).first(where: lost.contains)
         else { return }
-        dismiss(because: outcome(after: node.isCutOff ? .cutOff : node.noLeaderError(of: group)))
+        dismiss(because: outcome(after: waits.messages.isCutOff ? .cutOff : waits.leaders.noLeaderError(of: group)))
     }
 
     /// Stops waiting for a node that another has replaced as the leader; it may be paused or cut off.
     func leadersChanged() {
         guard
-            asked.contains(where: { $0.value.isOpen && (node.leader(of: $0.key) ?? $0.value.leader) != $0.value.leader }
+            asked.contains(where: {
+                $0.value.isOpen && (waits.leaders.leader(of: $0.key) ?? $0.value.leader) != $0.value.leader
+            }
             )
         else { return }
         // A former leader that is alive answers by itself, which saves the settling.
@@ -97,10 +97,10 @@ final class BlockedClient: @unchecked Sendable {
     /// Asks the groups in the order of the keys; with a single group, that order also waits there.
     private func sweep() {
         guard !isWithdrawn else { return finish(.success(nil)) }
-        if let retirement = node.retirement { return finish(.failure(retirement)) }
+        if let retirement = waits.lifecycle.retirement { return finish(.failure(retirement)) }
         var runs: [Part] = []
         for source in request.sources {
-            let group = node.group(of: source.key)
+            let group = waits.cluster.group(of: source.key)
             if runs.last?.group == group {
                 runs[runs.count - 1].sources.append(source)
             } else {
@@ -108,51 +108,53 @@ final class BlockedClient: @unchecked Sendable {
             }
         }
         guard runs.count > 1 else {
-            return take(from: runs[0], waits: true) { $0.now >= $0.deadline ? $0.finish(.success(nil)) : $0.sweep() }
+            return take(from: runs[0], mayHold: true) { $0.now >= $0.deadline ? $0.finish(.success(nil)) : $0.sweep() }
         }
         sweep(runs[...])
     }
 
     private func sweep(_ runs: ArraySlice<Part>) {
         guard let run = runs.first else { return awaitSignal() }
-        take(from: run, waits: false) { $0.sweep(runs.dropFirst()) }
+        take(from: run, mayHold: false) { $0.sweep(runs.dropFirst()) }
     }
 
     /// Waits at several groups, none of which may take an element by itself.
     private func awaitSignal() {
         guard !isWithdrawn, now < deadline else { return finish(.success(nil)) }
         step += 1
-        let parts = Dictionary(grouping: request.sources) { node.group(of: $0.key) }.ordered { $0.key < $1.key }
+        let parts = Dictionary(grouping: request.sources) { waits.cluster.group(of: $0.key) }.ordered {
+            $0.key < $1.key
+        }
         let step = step
         for (group, sources) in parts where self.step == step {
-            ask((group, sources), flags: .signals, waits: true) { client, isSignal in
+            ask((group, sources), flags: .signals, mayHold: true) { client, isSignal in
                 guard isSignal else { return client.awaitSignal() }
-                client.take(from: (group, sources), waits: false) { $0.awaitSignal() }
+                client.take(from: (group, sources), mayHold: false) { $0.awaitSignal() }
             }
         }
         hasWaited = true
     }
 
-    private func take(from part: Part, waits: Bool, otherwise: @escaping @Sendable (BlockedClient) -> Void) {
+    private func take(from part: Part, mayHold: Bool, otherwise: @escaping @Sendable (BlockedClient) -> Void) {
         guard !isWithdrawn else { return finish(.success(nil)) }
         step += 1
-        ask(part, flags: [], waits: waits) { client, _ in otherwise(client) }
-        if waits { hasWaited = true }
+        ask(part, flags: [], mayHold: mayHold) { client, _ in otherwise(client) }
+        if mayHold { hasWaited = true }
     }
 
     /// Sends an order; `next` continues if the leader has taken nothing.
     private func ask(
         _ part: Part,
         flags: WaitOrder.Flags,
-        waits: Bool,
+        mayHold: Bool,
         _ next: @escaping @Sendable (BlockedClient, _ isSignal: Bool) -> Void
     ) {
-        guard let leader = node.reachableLeader(of: part.group) else {
-            return retry(node.noLeaderError(of: part.group))
+        guard let leader = waits.leaders.reachableLeader(of: part.group) else {
+            return retry(waits.leaders.noLeaderError(of: part.group))
         }
         guard claim.sequence + 1 < request.claim.sequence + ClaimStamp.attemptsMax else { return finish(.success(nil)) }
         claim.sequence += 1
-        let left = waits ? (deadline - min(deadline, now)) / 1_000_000 + 1 : 0
+        let left = mayHold ? (deadline - min(deadline, now)) / 1_000_000 + 1 : 0
         let hold = min(left, WaitOrder.holdMillisecondsMax)
         var order = WaitOrder(
             group: part.group,
@@ -167,9 +169,9 @@ final class BlockedClient: @unchecked Sendable {
         if request.endsWithProbeError { order.flags.insert(.endsWithProbeError) }
         asked[part.group] = (leader, true)
         atRisk = flags.contains(.signals) ? [] : part.sources.filter(\.consumes)
-        let patience = hold * 1_000_000 + 2 * node.settings.group.requestTimeoutNanoseconds
+        let patience = hold * 1_000_000 + 2 * waits.settings.group.requestTimeoutNanoseconds
         let keepsPlace = !order.flags.isDisjoint(with: [.signals, .isRenewed])
-        node.call(leader, .wait, order.encoded, timeoutNanoseconds: patience) {
+        waits.calls.call(leader, .wait, order.encoded, timeoutNanoseconds: patience) {
             [self, step, group = part.group] result in
             guard step == self.step else { return }
             guard case .success(let payload) = result, let answer = try? WaitAnswer(decoding: payload) else {
@@ -195,7 +197,7 @@ final class BlockedClient: @unchecked Sendable {
         step += 1
         let began = failingSince ?? now
         failingSince = began
-        guard now < deadline || now - began < node.settings.leaderWaitNanoseconds else {
+        guard now < deadline || now - began < waits.settings.leaderWaitNanoseconds else {
             return finish(.failure(error))
         }
         later { $0.sweep() }
@@ -210,7 +212,7 @@ final class BlockedClient: @unchecked Sendable {
             step += 1
             later { $0.sweep() }
         } else {
-            settle(node.settings.plantedBugs.contains(.retryPopsSecondKey) ? [atRisk[0]] : atRisk, since: now)
+            settle(waits.settings.plantedBugs.contains(.retryPopsSecondKey) ? [atRisk[0]] : atRisk, since: now)
         }
     }
 
@@ -218,13 +220,14 @@ final class BlockedClient: @unchecked Sendable {
     private func settle(_ sources: [BlockingRequest.Source], since began: UInt64) {
         step += 1
         var (batch, shards) = (RequestBatch(), Set<ShardID>())
-        for slot in sources.map({ Slot(key: $0.key) }) where shards.insert(node.shardMap.shard(of: slot)).inserted {
+        for slot in sources.map({ Slot(key: $0.key) })
+        where shards.insert(waits.cluster.shardMap.shard(of: slot)).inserted {
             batch.settle(claim, as: Reply(.absent), in: slot, tag: UInt64(batch.items.count))
         }
         let sink = GatheringSink(count: batch.items.count) { [self, step] results in
-            node.onHome { [self] in if step == self.step { settled(results, sources, since: began) } }
+            waits.home.perform { [self] in if step == self.step { settled(results, sources, since: began) } }
         }
-        node.submit(batch, to: sink)
+        waits.router.submit(batch, to: sink)
     }
 
     private func settled(
@@ -244,10 +247,12 @@ final class BlockedClient: @unchecked Sendable {
             return sweep()
         }
         guard !atRisk.isEmpty else { return finish(.failure(failure)) }
-        guard failure.isPassing, !isTooLate(since: began), node.retirement == nil else {
+        guard failure.isPassing, !isTooLate(since: began), waits.lifecycle.retirement == nil else {
             return abandon(because: failure)
         }
-        if isWithdrawn, now - began >= node.settings.leaderWaitNanoseconds { answer(.failure(outcome(after: failure))) }
+        if isWithdrawn, now - began >= waits.settings.leaderWaitNanoseconds {
+            answer(.failure(outcome(after: failure)))
+        }
         later { $0.settle(sources, since: began) }
     }
 
@@ -262,17 +267,17 @@ final class BlockedClient: @unchecked Sendable {
     private func putBack(_ batch: RequestBatch, since began: UInt64) {
         let sink = GatheringSink(count: 1) { [self] results in
             guard case .failure(let error) = results[0] else { return }
-            node.onHome { [self] in
-                if error.isPassing, !isTooLate(since: began), node.retirement == nil {
+            waits.home.perform { [self] in
+                if error.isPassing, !isTooLate(since: began), waits.lifecycle.retirement == nil {
                     return later { $0.putBack(batch, since: began) }
                 }
-                node.log.warning(
+                waits.log.warning(
                     "cannot put back an element that was popped for a blocked client; it may be lost",
                     metadata: ["error": "\(error.message)"]
                 )
             }
         }
-        node.submit(batch, to: sink)
+        waits.router.submit(batch, to: sink)
     }
 
     /// Whether a shard may soon forget a claim or a token of that moment.
@@ -284,12 +289,12 @@ final class BlockedClient: @unchecked Sendable {
             var payload: [UInt8] = []
             payload.append(varint: UInt64(group.rawValue))
             claim.append(to: &payload)
-            node.tell(order.leader, .withdraw, payload)
+            waits.calls.tell(order.leader, .withdraw, payload)
         }
     }
 
     private func later(_ body: @escaping @Sendable (BlockedClient) -> Void) {
-        _ = node.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self, step] in
+        _ = waits.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self, step] in
             if step == self.step { body(self) }
         }
     }
@@ -308,42 +313,7 @@ final class BlockedClient: @unchecked Sendable {
 
     private func answer(_ result: Result<OwnedReply?, ServiceError>) {
         guard let completion = completion.take() else { return }
-        node.waits.clients[claim.client] = nil
+        waits.forgetClient(claim.client)
         completion(result)
     }
-}
-
-extension Node {
-    package func block(
-        _ request: BlockingRequest,
-        completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void
-    ) {
-        onHome { [self] in
-            guard (1...BlockingRequest.sourcesMax).contains(request.sources.count),
-                waits.clients[request.claim.client] == nil
-            else {
-                let text = "a client can wait for one command with 1 to \(BlockingRequest.sourcesMax) keys"
-                return completion(.failure(ServiceError(.badRequest, text)))
-            }
-            waits.latestSince = max(waits.latestSince + 1, host.clock.wallMilliseconds * 1_000)
-            let client = BlockedClient(request, at: self, since: waits.latestSince, completion)
-            waits.clients[request.claim.client] = client
-            client.begin()
-        }
-    }
-
-    package func withdraw(_ client: UInt64) { onHome { [self] in waits.clients[client]?.withdraw() } }
-
-    package func dismiss(_ claim: ClaimStamp, because error: ServiceError) {
-        let job: @Sendable () -> Void = { [self] in
-            if let client = waits.clients[claim.client], client.request.claim == claim {
-                client.dismiss(because: error)
-            }
-        }
-        // The command may still be on its way from another thread.
-        if home.isCurrent, waits.clients[claim.client] != nil { job() } else { home.execute(job) }
-    }
-
-    /// This node's blocked clients, in a repeatable order.
-    var blockedClients: [BlockedClient] { waits.clients.ordered { $0.key < $1.key }.map(\.value) }
 }

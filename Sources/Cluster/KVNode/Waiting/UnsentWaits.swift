@@ -37,27 +37,3 @@ struct UnsentWaits {
 
     mutating func forget(_ node: NodeID) { queues[node] = nil }
 }
-
-extension Node {
-    /// Hands the turn's messages to the transport, after those of blocked clients that it refused earlier.
-    func flushOutbox() {
-        if !waits.unsent.isEmpty { resendWaits() }
-        memory?.forwarded.resend(through: outbox)
-        outbox.flush { [self] node, message in
-            switch message {
-            case .requests(let requests): takeBack(requests)
-            case .replies(let replies): memory?.forwarded.keep(replies, for: node)
-            case .call(let call) where UnsentWaits.concerns(call) && canCall(node): waits.unsent.append(call, for: node)
-            default: break
-            }
-        }
-    }
-
-    private func resendWaits() {
-        for node in waits.unsent.nodes {
-            while let call = waits.unsent.first(for: node), outbox.sendNow(.call(call), to: node) {
-                waits.unsent.removeFirst(for: node)
-            }
-        }
-    }
-}

@@ -1,0 +1,304 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVService
+import Logging
+
+/// Checks administrators' requests to change the members or to stop this node.
+///
+/// The leader of group 0 logs an accepted change as the desired state, and `Reconciliation` carries it out.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class Administration: @unchecked Sendable {
+    /// The longest pause between two join requests of a host.
+    private static let callNanosecondsMax: UInt64 = 4_000_000_000
+    /// Long enough for an election and a few moves, and shorter than kvctl's timeout.
+    private static let shardMovesNanosecondsMax: UInt64 = 3_000_000_000
+
+    private let settings: NodeSettings
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let log: Logger
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let controllerClient: ControllerClient
+    private let reports: Reports
+    private let quorumCheck: QuorumCheck
+    private let memberList: MemberList
+    private let placementRunner: PlacementRunner
+
+    var onStopRequested: (@Sendable () -> Void)?
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ controllerClient: ControllerClient,
+        _ reports: Reports,
+        _ quorumCheck: QuorumCheck,
+        _ memberList: MemberList,
+        _ placementRunner: PlacementRunner
+    ) {
+        settings = context.settings
+        home = context.home
+        clock = context.clock
+        log = context.log
+        self.controller = controller
+        self.groups = groups
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.controllerClient = controllerClient
+        self.reports = reports
+        self.quorumCheck = quorumCheck
+        self.memberList = memberList
+        self.placementRunner = placementRunner
+    }
+
+    func members(completion: @escaping @Sendable (Result<ClusterMembers, ServiceError>) -> Void) {
+        home.perform { [self] in
+            // A removed node's list is out of date.
+            if let retirement = lifecycle.retirement, lifecycle.isRemoved { return completion(.failure(retirement)) }
+            var list = memberList.currentMembers
+            if let noteOnDividing = placementRunner.noteOnDividing { list.notes.append(noteOnDividing) }
+            completion(.success(list))
+        }
+    }
+
+    func change(
+        _ change: MemberChange,
+        completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
+    ) {
+        home.perform { [self] in
+            guard case .replace(let node, let new, _, isKnownLost: false) = change, new == node, memberList.isAway(node)
+            else {
+                return checkAndCarryOut(change, completion)
+            }
+            // The host may have been started a moment ago, and calls again within a second. Only the leader notes
+            // such calls, so any other node would wait in vain and use up the caller's time.
+            lifecycle.wait(until: clock.monotonicNanoseconds + Self.callNanosecondsMax) { [self] in
+                memberList.hasNewIncarnation(node) || !memberList.isAway(node) || groups[.controller]?.isLeader != true
+            } then: { [self] in
+                checkAndCarryOut(change, completion)
+            }
+        }
+    }
+
+    private func checkAndCarryOut(
+        _ change: MemberChange,
+        _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
+    ) {
+        guard groups[.controller]?.isLeader == true else { return callRollAndCarryOut(change, completion) }
+        afterShardMoves(blocking: change) { [self] in
+            reports.refreshReports { [self] in callRollAndCarryOut(change, completion) }
+        }
+    }
+
+    /// Waits a bounded time for shard moves that would get a change refused, and keeps the driver from starting more.
+    private func afterShardMoves(blocking change: MemberChange, _ next: @escaping @Sendable () -> Void) {
+        let node: NodeID
+        switch change {
+        case .promote(let id), .replace(let id, _, _, _): node = id
+        case .add, .remove: return next()
+        }
+        guard controller.state.refusalWhileShardsMove(on: node) != nil else { return next() }
+        let deadline = clock.monotonicNanoseconds + Self.shardMovesNanosecondsMax
+        placementRunner.pauseDriver(until: deadline + Self.shardMovesNanosecondsMax)
+        lifecycle.wait(until: deadline) { [self] in
+            controller.state.refusalWhileShardsMove(on: node) == nil || groups[.controller]?.isLeader != true
+        } then: {
+            next()
+        }
+    }
+
+    private func callRollAndCarryOut(
+        _ change: MemberChange,
+        _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
+    ) {
+        quorumCheck.callRoll { [self] silent in
+            // A follower only names the leader.
+            guard groups[.controller]?.isLeader == true else { return true }
+            return controllerClient.controllerLoss(silent: silent) == nil
+                && (isAlreadyDone(change) || refusal(of: change, silent: silent) == nil)
+        } then: { [self] silent in
+            controllerClient.whenControllerIsIdle { [self] in carryOut(change, silent: silent, completion) }
+        }
+    }
+
+    private func carryOut(
+        _ change: MemberChange,
+        silent: Set<NodeID>,
+        _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
+    ) {
+        let group: GroupReplica
+        do throws(ServiceError) { group = try controllerClient.controllerForOrders(silent: silent) } catch {
+            return completion(.failure(error))
+        }
+        if isAlreadyDone(change) { return completion(.success(false)) }
+        if let refusal = refusal(of: change, silent: silent) { return completion(.failure(refusal)) }
+        let command: ControllerCommand =
+            switch change {
+            case .add(let node, let address, let staysLearner):
+                .nodeAdded(node, isVoter: !staysLearner, addresses: ["peer": address])
+            case .promote(let node): .nodePromoted(node)
+            case .remove(let node): .nodeRemoved(node)
+            case .replace(let old, let new, let address, _):
+                .nodeReplaced(old, by: new, addresses: ["peer": address])
+            }
+        log.notice("changing the membership", metadata: ["change": "\(change)"])
+        controllerClient.order(command, group) { completion($0.map { .failure($0) } ?? .success(true)) }
+    }
+
+    func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void) {
+        home.perform { [self] in
+            guard let onStopRequested else {
+                return completion(ServiceError(.unavailable, "this process does not support remote stop requests"))
+            }
+            lifecycle.shutdown.stopRequested()
+            // No majority depends on a removed or superseded node.
+            guard !force, !lifecycle.isRemoved, !lifecycle.participation.isSuperseded else {
+                completion(nil)
+                return onStopRequested()
+            }
+            quorumCheck.callRoll { [self] silent in
+                quorumCheck.quorumLoss(without: settings.node, isRemoval: false, silent: silent) == nil
+            } then: { [self] silent in
+                if let reason = quorumCheck.quorumLoss(without: settings.node, isRemoval: false, silent: silent) {
+                    lifecycle.shutdown.stopRefused()
+                    return completion(
+                        ServiceError(.conflict, "\(reason); use --force (over HTTP, \"force\": true) to stop it anyway")
+                    )
+                }
+                completion(nil)
+                onStopRequested()
+            }
+        }
+    }
+
+    // MARK: Checks
+
+    /// Whether the change has already been made.
+    private func isAlreadyDone(_ change: MemberChange) -> Bool {
+        let nodes = controller.state.nodes
+        func isSteady(_ id: NodeID) -> Bool {
+            nodes[id].map { memberList.memberState(id, $0, memberList.replicas(of: id)) == .steady } ?? false
+        }
+        switch change {
+        case .add(let node, let address, let staysLearner):
+            guard let known = nodes[node], known.addresses["peer"] == address, known.isVoter == !staysLearner else {
+                return false
+            }
+            return isSteady(node) && refusalOfKnown(node, known, true) == nil
+        case .promote(let node): return nodes[node]?.isVoter == true && isSteady(node)
+        case .remove: return false
+        case .replace(let old, let new, let address, let isKnownLost):
+            if let present = nodes[new], present.replaces == old {
+                // The replacement of a node by itself may have lost its data again.
+                return new != old || present.incarnation == nil
+                    || !(memberList.isAway(new) && (isKnownLost || memberList.hasNewIncarnation(new)))
+            }
+            // If the command is repeated after it finished, the new incarnation is running.
+            if new == old, !isKnownLost, !memberList.isAway(old), !memberList.hasNewIncarnation(old) {
+                return nodes[old] != nil
+            }
+            return nodes[old] == nil && nodes[new]?.addresses["peer"] == address && nodes[new]?.isLeaving == false
+        }
+    }
+
+    /// Why an existing member cannot be added; nil if the request only repeats an earlier one.
+    private func refusalOfKnown(_ id: NodeID, _ known: ControllerState.Node, _ isSame: Bool) -> ServiceError? {
+        if memberList.hasNewIncarnation(id), !cluster.isAwaited(id) {
+            let text =
+                "node \(id) is already a member, and a host with another data directory asks to join as node \(id). If the node lost its data,"
+                + " run 'kvctl member replace \(id) \(id)'; otherwise give the host another node.id"
+            return ServiceError(.conflict, text)
+        }
+        return isSame ? nil : ServiceError(.conflict, "node \(id) is already a member: see 'kvctl member list'")
+    }
+
+    /// Why a change cannot be made now; `silent` peers count for no majority.
+    private func refusal(of change: MemberChange, silent: Set<NodeID>) -> ServiceError? {
+        let nodes = controller.state.nodes
+        switch change {
+        case .add(let node, let address, let staysLearner):
+            if let known = nodes[node], !known.isLeaving {
+                let isSame = known.addresses["peer"] == address && known.isVoter == !staysLearner
+                return refusalOfKnown(node, known, isSame)
+            }
+            return refusal(of: address, for: node)
+                ?? (cluster.isPlaced ? nil : memberList.refusalOfConcurrentChange(besides: nil))
+        case .promote(let node):
+            guard let known = nodes[node] else { return unknown(node) }
+            if known.isVoter { return nil }
+            // The leaders wait for a disconnected learner, but would promote a frozen one.
+            if silent.contains(node) {
+                return ServiceError(
+                    .conflict,
+                    "node \(node) does not answer, so it cannot become a voter; check it and try again"
+                )
+            }
+            return memberList.refusalOfConcurrentChange(besides: node)
+        case .remove(let node):
+            guard let known = nodes[node] else { return unknown(node) }
+            if known.isLeaving { return nil }
+            guard controller.state.voters.contains(where: { $0 != node }) else {
+                return ServiceError(
+                    .conflict,
+                    "node \(node) is the last voter and cannot be removed; add another voter first"
+                )
+            }
+            if let reason = quorumCheck.quorumLoss(without: node, isRemoval: true, silent: silent) {
+                return ServiceError(.conflict, reason)
+            }
+            if cluster.isPlaced, let reason = placementRunner.refusalOfEmptying(node) {
+                return ServiceError(.conflict, reason)
+            }
+            // A node without a vote may leave during any other change.
+            let votes = memberList.replicas(of: node).contains { $0.role == "voter" }
+            return votes ? memberList.refusalOfConcurrentChange(besides: node) : nil
+        case .replace(let old, let new, let address, let isKnownLost):
+            guard let known = nodes[old] else { return unknown(old) }
+            if known.isLeaving { return ServiceError(.conflict, "node \(old) is already leaving") }
+            if new != old, nodes[new] != nil { return ServiceError(.conflict, "node \(new) is already a member") }
+            if new == old, !isKnownLost, !memberList.isAway(old) {
+                let text =
+                    "node \(old) is running with its data, and another host asks to join under its id: give that host another node.id, or stop node \(old) first"
+                return ServiceError(.conflict, text)
+            }
+            if new == old, !isKnownLost, !memberList.hasNewIncarnation(old) {
+                let text =
+                    "node \(old) cannot be reached, and no host with a new data directory asks to replace it. Start that host with --join first. Use --force"
+                    + " only if the data is certainly lost: the old data directory will be refused permanently"
+                return ServiceError(.conflict, text)
+            }
+            if new == old, let reason = quorumCheck.quorumLoss(without: old, isRemoval: false, silent: silent) {
+                return ServiceError(.conflict, "replacing node \(old) would disconnect it immediately, and \(reason)")
+            }
+            return refusal(of: address, for: new, insteadOf: old) ?? memberList.refusalOfConcurrentChange(besides: old)
+        }
+    }
+
+    private func unknown(_ node: NodeID) -> ServiceError {
+        let ids = controller.state.nodes.keys.ordered().map(\.description).joined(separator: ", ")
+        return ServiceError(.notFound, "node \(node) is not a member; members are \(ids)")
+    }
+
+    private func refusal(of address: String, for node: NodeID, insteadOf old: NodeID? = nil) -> ServiceError? {
+        let port = address.lastIndex(of: ":").flatMap { Int(address[address.index(after: $0)...]) } ?? 0
+        guard (1...65_535).contains(port), address.utf8.count <= ControllerFormat.textBytesMax, !address.hasPrefix(":"),
+            address.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }), node.rawValue > 0
+        else {
+            return ServiceError(.badRequest, "'\(address)' is not a valid peer address; expected host:port")
+        }
+        let taken = controller.state.nodes.first {
+            $0.key != node && $0.key != old && $0.value.addresses["peer"] == address
+        }
+        return taken.map { ServiceError(.conflict, "\(address) is the address of node \($0.key)") }
+    }
+}

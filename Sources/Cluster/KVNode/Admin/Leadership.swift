@@ -1,0 +1,219 @@
+import KVAdminModel
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+import Logging
+
+/// Transfers leadership, on request or before the node stops.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class Leadership: @unchecked Sendable {
+    /// How long the groups that a node leads have to find another leader.
+    private static let handOverNanosecondsMax: UInt64 = 2_000_000_000
+
+    private let settings: NodeSettings
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let log: Logger
+    private let host: GroupHost
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let leaders: LeaderDirectory
+    private let reports: Reports
+    private let quorumCheck: QuorumCheck
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ leaders: LeaderDirectory,
+        _ reports: Reports,
+        _ quorumCheck: QuorumCheck
+    ) {
+        settings = context.settings
+        home = context.home
+        clock = context.clock
+        log = context.log
+        self.host = host
+        self.controller = controller
+        self.groups = groups
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.leaders = leaders
+        self.reports = reports
+        self.quorumCheck = quorumCheck
+    }
+
+    func transferLeadership(
+        of group: GroupID?,
+        to node: NodeID?,
+        completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
+    ) {
+        home.perform { [self] in
+            if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
+            if let group, groups[group] == nil, controller.state.groups[group] == nil {
+                return completion(.failure(ServiceError(.notFound, "there is no group \(group)")))
+            }
+            if let node, cluster.members[node] == nil {
+                return completion(.failure(ServiceError(.notFound, "node \(node) is not a member")))
+            }
+            let led: @Sendable () -> [GroupReplica] = { [self] in
+                let all = groups.sorted.filter { ($0.id == group || group == nil) && $0.isLeader }
+                guard cluster.isPlaced, let node else { return all }
+                // The target takes the groups in which it votes; if there are none, the refusal says so.
+                let shared = all.filter { cluster.voterNodes(in: $0).contains(node) }
+                return shared.isEmpty ? all : shared
+            }
+            if let group, led().isEmpty {
+                let text = "node \(settings.node) does not lead group \(group)"
+                return completion(.failure(ServiceError(.notLeader, text, leader: leaders.leader(of: group))))
+            }
+            // After each check of its quorum, a leader counts followers as inactive until they answer again.
+            let patience = 2 * UInt64(settings.group.electionTicks) * settings.group.tickNanoseconds
+            let call = RollCall()
+            lifecycle.wait(until: clock.monotonicNanoseconds + patience) { [self] in
+                let silent = quorumCheck.poll(call)
+                return led().allSatisfy { group in
+                    // The best successor gets time to answer before another is chosen.
+                    guard let target = node ?? cluster.successor(of: group) else { return false }
+                    return target == settings.node || (cluster.couldLead(target, group) && !silent.contains(target))
+                }
+            } then: { [self] in
+                begin(led().filter { _ in node != settings.node }, to: node, silent: quorumCheck.poll(call), completion)
+            }
+        }
+    }
+
+    private func begin(
+        _ led: [GroupReplica],
+        to node: NodeID?,
+        silent: Set<NodeID>,
+        _ completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
+    ) {
+        var asked: [(group: GroupID, target: NodeID)] = []
+        for group in led {
+            switch beginTransfer(of: group, to: node, silent: silent) {
+            case .failure(let error): return completion(.failure(error))
+            case .success(let target):
+                reports.noteLeaderChosenByHand(of: group.id)
+                asked.append((group.id, target))
+            }
+        }
+        finish(asked, completion)
+    }
+
+    private func beginTransfer(
+        of group: GroupReplica,
+        to node: NodeID?,
+        silent: Set<NodeID>
+    ) -> Result<NodeID, ServiceError> {
+        guard let target = node ?? group.successor(where: { cluster.couldLead($0, group) && !silent.contains($0) })
+        else {
+            let text = "group \(group.id) has no other voter that could lead it now"
+            return .failure(
+                ServiceError(
+                    .conflict,
+                    text + quorumCheck.shortfallText(of: cluster.voterNodes(in: group), in: group, silent: silent)
+                )
+            )
+        }
+        guard cluster.isConnected(target) else {
+            return .failure(ServiceError(.conflict, "node \(target) is not connected, so it cannot lead"))
+        }
+        guard !silent.contains(target) else {
+            return .failure(ServiceError(.conflict, "node \(target) does not answer, so it cannot lead"))
+        }
+        // A full node also falls behind, so the disk is the cause to name.
+        if node != nil, group.isDiskFull(on: target) {
+            let text = "the disk of node \(target) is full: as leader of group \(group.id) it would refuse writes"
+            return .failure(ServiceError(.conflict, text))
+        }
+        guard cluster.couldLead(target, group) else {
+            let text = "node \(target) cannot lead group \(group.id) before it has caught up"
+            return .failure(
+                ServiceError(.conflict, text + quorumCheck.shortfallText(of: [target], in: group, silent: silent))
+            )
+        }
+        do throws(ServiceError) {
+            try group.transferLeadership(to: target)
+            return .success(target)
+        } catch {
+            return .failure(error)
+        }
+    }
+
+    /// Waits a bounded time until other nodes lead.
+    private func finish(
+        _ asked: [(group: GroupID, target: NodeID)],
+        _ completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
+    ) {
+        let until = clock.monotonicNanoseconds + Self.handOverNanosecondsMax
+        lifecycle.wait(until: until) { [self] in
+            asked.allSatisfy { transfer in groups[transfer.group].map(isHandedOver) ?? true }
+        } then: { [self] in
+            let done = asked.map {
+                LeadershipTransfer(group: $0.group, target: $0.target, leader: leaders.leader(of: $0.group))
+            }
+            completion(.success(done))
+        }
+    }
+
+    func handOver(completion: @escaping @Sendable () -> Void) {
+        home.perform { [self] in
+            guard lifecycle.shutdown.advance(to: .handingOver) else { return completion() }
+            let until = clock.monotonicNanoseconds + Self.handOverNanosecondsMax
+            lifecycle.wait(until: until) { [self] in
+                for group in groups.sorted where group.isLeader && !group.isTransferring {
+                    // A successor that is behind would stall writes, so it catches up first while there is time.
+                    if let target = cluster.successor(of: group) { handOver(group, to: target) }
+                }
+                return groups.sorted.allSatisfy { isHandedOver($0) || $0.successor(where: cluster.isConnected) == nil }
+            } then: { [self] in
+                if !lifecycle.isRemoved, cluster.members.count > 1,
+                    let reason = quorumCheck.quorumLoss(without: settings.node, isRemoval: false, silent: [])
+                {
+                    log.warning(
+                        "stopping this node leaves no majority: writes will fail until more nodes are available",
+                        metadata: ["reason": "\(reason)"]
+                    )
+                }
+                completion()
+            }
+        }
+    }
+
+    private func isHandedOver(_ group: GroupReplica) -> Bool {
+        group.stopReason != nil || (!group.isLeader && group.leaderNode != nil)
+    }
+
+    /// Hands a group over, unless the target would stall writes or pass the group on.
+    func handOverIfFit(_ request: LeadershipRequest) {
+        let target = request.target
+        let isWanted =
+            request.viewIndex == 0
+            ? controller.state.voterNodes(of: request.group).contains(target)
+            : controller.appliedIndex < request.viewIndex || !cluster.reachesController
+                || groups[request.group]?.mayBeReplaced == true
+        guard isWanted, let group = groups[request.group], group.isLeader, !group.isTransferring,
+            cluster.voterNodes(in: group).contains(target), cluster.couldLead(target, group),
+            !group.isDiskFull(on: target), !host.wrongClocks.contains(target)
+        else { return }
+        handOver(group, to: target)
+    }
+
+    /// Hands a group's leadership to the voter on a node.
+    func handOver(_ group: GroupReplica, to node: NodeID) {
+        do throws(ServiceError) {
+            try group.transferLeadership(to: node)
+            log.info("handing leadership over", metadata: ["group": "\(group.id)", "to": "\(node)"])
+        } catch {
+            log.warning("cannot transfer leadership", metadata: ["group": "\(group.id)", "reason": "\(error.message)"])
+        }
+    }
+}

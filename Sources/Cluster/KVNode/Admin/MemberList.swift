@@ -1,0 +1,167 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVEnvironment
+import KVRaft
+import KVReplication
+import KVRequests
+
+/// Describes the members, their replicas and their unfinished changes.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class MemberList: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let identity: NodeIdentity
+    private let clock: any Clock
+    private let controller: ControllerStateMachine
+    private let peers: Peers
+    private let cluster: ClusterView
+    private let reports: Reports
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ peers: Peers,
+        _ cluster: ClusterView,
+        _ reports: Reports
+    ) {
+        settings = context.settings
+        identity = context.identity
+        clock = context.clock
+        self.controller = controller
+        self.peers = peers
+        self.cluster = cluster
+        self.reports = reports
+    }
+
+    var currentMembers: ClusterMembers {
+        let state = controller.state
+        guard state.cluster != nil else {
+            let first = cluster.members.ordered { $0.key < $1.key }.map { id, address in
+                ClusterMembers.Member(
+                    id: id,
+                    incarnation: nil,
+                    addresses: ["peer": address],
+                    isReachable: cluster.isReachable(id),
+                    isVoter: true,
+                    state: .steady,
+                    replicas: []
+                )
+            }
+            return ClusterMembers(cluster: identity.cluster, leader: cluster.controllerLeader, members: first)
+        }
+        let all = state.nodes.ordered { $0.key < $1.key }.map { id, node in
+            let replicas = replicas(of: id)
+            return ClusterMembers.Member(
+                id: id,
+                incarnation: node.incarnation,
+                addresses: node.addresses,
+                isReachable: cluster.isReachable(id),
+                isVoter: node.isVoter,
+                state: memberState(id, node, replicas),
+                replicas: replicas
+            )
+        }
+        return ClusterMembers(cluster: identity.cluster, leader: cluster.controllerLeader, members: all)
+    }
+
+    func memberState(
+        _ id: NodeID,
+        _ node: ControllerState.Node,
+        _ replicas: [ClusterMembers.Replica]
+    ) -> ClusterMembers.State {
+        if node.isLeaving { return .leaving }
+        if cluster.isAwaited(id) { return .awaited }
+        // A replacement is not finished until the old node has left.
+        if node.replaces != nil { return .catchingUp }
+        let isCatchingUp = replicas.contains { replica in
+            guard cluster.isPlaced else { return replica.role != (node.isVoter ? "voter" : "learner") }
+            // A replica that moves here is routine work of the driver, and not a change of the member.
+            let placement = controller.state.groups[replica.ids.group]?[replica.ids.replica]
+            return placement?.isArriving == true && placement?.replaces == nil
+        }
+        return isCatchingUp ? .catchingUp : .steady
+    }
+
+    func replicas(of id: NodeID) -> [ClusterMembers.Replica] {
+        controller.state.groups.flatMap { group, placements in
+            placements.compactMap { $1.node == id ? describe($0, $1, of: group) : nil }
+        }.ordered { $0.ids < $1.ids }
+    }
+
+    private func describe(
+        _ replica: ReplicaID,
+        _ placement: ControllerState.Placement,
+        of group: GroupID
+    ) -> ClusterMembers.Replica {
+        let hosted = cluster.informedReplica(of: group)
+        var (role, lag) = (role(of: replica, in: hosted?.configuration), UInt64?.none)
+        if let hosted, hosted.isLeader {
+            lag = hosted.progress.first { $0.replica == replica }.map {
+                hosted.lastIndex - min($0.match, hosted.lastIndex)
+            }
+        } else if cluster.isPlaced {
+            let reported = reports.report(of: group)?.replicas.first { $0.id == replica }
+            lag = reported?.lag
+            if !placement.isArriving, !placement.isLeaving {
+                role = placement.isVoter ? "voter" : "learner"
+            } else if hosted == nil {
+                role = reported.map { "\($0.role)" } ?? (placement.isLeaving ? "outgoing" : "planned")
+            }
+        }
+        return ClusterMembers.Replica(group: group, replica: replica, role: role, lag: lag)
+    }
+
+    private func role(of replica: ReplicaID, in configuration: Configuration?) -> String {
+        guard let configuration else { return "planned" }
+        if configuration.voters.contains(replica) { return "voter" }
+        if configuration.outgoing.contains(replica) { return "outgoing" }
+        return configuration.isLearner(replica) ? "learner" : "planned"
+    }
+
+    /// Whether the member's known incarnation is disconnected.
+    func isAway(_ id: NodeID) -> Bool {
+        guard id != settings.node else { return false }
+        return controller.state.nodes[id].map {
+            $0.incarnation == nil || cluster.connected[id]?.incarnation != $0.incarnation
+        }
+            ?? false
+    }
+
+    /// Whether a host with another data directory asks to join under a member's id.
+    func hasNewIncarnation(_ id: NodeID) -> Bool {
+        let known = controller.state.nodes[id]?.incarnation
+        return peers.strangers.hasOtherLife(of: id, than: known, now: clock.monotonicNanoseconds)
+    }
+
+    /// Whether a leaving member may be waiting for `node` to take its data, so that retiring `node` is the only way forward.
+    private func mayBlockDeparture(_ node: NodeID, of leaving: NodeID) -> Bool {
+        cluster.isPlaced && (isAway(node) || controller.state.nodes[node]?.replaces == leaving)
+    }
+
+    /// Refuses a change while a shard moves, or a member other than `node` changes.
+    ///
+    /// With placement on, group 0 itself keeps shard moves and replica changes apart, and the driver's work blocks nothing.
+    func refusalOfConcurrentChange(besides node: NodeID?) -> ServiceError? {
+        let state = controller.state
+        let hasSpareNode = state.voters.count > state.placement?.replicas ?? .max
+        if !cluster.isPlaced, let (shard, move) = state.currentMove {
+            let text =
+                "another change is under way: shard \(shard) is moving to group \(move.target); wait until it has finished"
+            return ServiceError(.conflict, text)
+        }
+        for listed in currentMembers.members where listed.id != node?.description && !listed.isSteady {
+            let member = (id: NodeID(reported: listed.id), state: ClusterMembers.State(rawValue: listed.state))
+            if member.state == .leaving, let node, mayBlockDeparture(node, of: member.id) { continue }
+            if hasSpareNode, member.state == .catchingUp, state.nodes[member.id]?.replaces == nil { continue }
+            let what =
+                switch member.state {
+                case .awaited: "node \(member.id) was added and has not joined: start it with --join, or remove it"
+                case .catchingUp: "node \(member.id) is catching up"
+                default: "node \(member.id) is leaving"
+                }
+            return ServiceError(.conflict, "another change is under way: \(what); only one change can run at a time")
+        }
+        return nil
+    }
+}

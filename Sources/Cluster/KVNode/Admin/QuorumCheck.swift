@@ -1,0 +1,122 @@
+import KVBase
+import KVEnvironment
+import KVPlacement
+import KVReplication
+
+/// Checks whether every group keeps its majority without a node.
+///
+/// Only nodes that answer now and have caught up count.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class QuorumCheck: @unchecked Sendable {
+    /// How long a check waits for answers, and for a new leader to learn how far its followers are.
+    private static let checkNanosecondsMax: UInt64 = 1_500_000_000
+
+    private let settings: NodeSettings
+    private let clock: any Clock
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let cursors: ScanCursors
+    private let reports: Reports
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ cursors: ScanCursors,
+        _ reports: Reports
+    ) {
+        settings = context.settings
+        clock = context.clock
+        self.controller = controller
+        self.groups = groups
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.cursors = cursors
+        self.reports = reports
+    }
+
+    /// Asks the connected peers that the roll call has not asked yet, and returns those that have not answered.
+    func poll(_ call: RollCall) -> Set<NodeID> {
+        if settings.plantedBugs.contains(.skipsRollCall) { return [] }
+        let silent = cluster.connected.keys.filter { !call.hasAnswer(from: $0) }
+        for node in silent.ordered() where call.beginAsking(node) {
+            cursors.ask(node, forCursor: RollCall.cursor, sink: call)
+        }
+        return Set(silent)
+    }
+
+    /// Gathers current facts for a quorum check, and passes the connected peers that did not answer to `completion`.
+    ///
+    /// The wait ends when the leaders have reported their followers' standings, and all peers have answered or the check `passes` without
+    /// the rest. It is bounded, also because leaders of older releases report no standings.
+    func callRoll(
+        until passes: @escaping @Sendable (_ silent: Set<NodeID>) -> Bool,
+        then completion: @escaping @Sendable (_ silent: Set<NodeID>) -> Void
+    ) {
+        let call = RollCall()
+        lifecycle.wait(until: clock.monotonicNanoseconds + Self.checkNanosecondsMax) { [self] in
+            let silent = poll(call)
+            return groups.sorted.allSatisfy { $0.stopReason != nil || $0.leaderNode == nil || $0.shortfalls != nil }
+                && (silent.isEmpty || passes(silent))
+        } then: { [self] in
+            completion(poll(call))
+        }
+    }
+
+    /// Why a group would have no majority without `node` and the `silent` peers; nil if every group keeps one.
+    func quorumLoss(without node: NodeID, isRemoval: Bool, silent: Set<NodeID>) -> String? {
+        let state = controller.state
+        for id in cluster.isPlaced ? state.groups.keys.ordered() : groups.sorted.map(\.id) {
+            let holders = state.voterNodes(of: id)
+            let hasSpare =
+                cluster.isPlaced && state.voters.contains { !holders.contains($0) && cluster.isReachable($0) }
+            let loss: GroupQuorum.Loss = isRemoval ? (hasSpare ? .moved : .removed) : .stopped
+            if let reason = quorum(of: id, silent: silent).refusal(of: loss, node) { return reason }
+        }
+        return nil
+    }
+
+    /// A group's voters according to the best source: the local replica, the leader's report, or group 0.
+    private func quorum(of id: GroupID, silent: Set<NodeID>) -> GroupQuorum {
+        let voters: [(NodeID, ReplicaStandings.Shortfall?)] =
+            if let group = cluster.informedReplica(of: id) {
+                cluster.voterNodes(in: group).map { ($0, group.shortfall(on: $0)) }
+            } else if let report = reports.report(of: id) {
+                report.replicas.filter { $0.role == .voter }.map {
+                    ($0.node, report.knowsStandings ? $0.shortfall : nil)
+                }
+            } else {
+                (controller.state.groups[id] ?? [:]).values.filter { $0.isVoter && !$0.isArriving }.map(\.node)
+                    .ordered()
+                    .map { ($0, nil) }
+            }
+        return GroupQuorum(group: id, voters: voters.map { ($0, fitness(of: $0, $1, silent: silent)) })
+    }
+
+    private func fitness(
+        of id: NodeID,
+        _ shortfall: ReplicaStandings.Shortfall?,
+        silent: Set<NodeID>
+    ) -> GroupQuorum.Fitness {
+        guard cluster.isReachable(id) else { return .unreachable }
+        if silent.contains(id) { return .lacking("does not answer") }
+        guard let shortfall else { return .fit }
+        return .lacking(shortfall.isSilent ? "does not answer the leader" : "lacks \(shortfall.text)")
+    }
+
+    /// Why the connected ones among these nodes could not take over, as the end of a sentence.
+    func shortfallText(of nodes: [NodeID], in group: GroupReplica, silent: Set<NodeID>) -> String {
+        GroupQuorum.lacks(of: nodes.map { ($0, fitness(of: $0, group.shortfall(on: $0), silent: silent)) })
+    }
+}
+
+extension GroupReport.Replica {
+    fileprivate var shortfall: ReplicaStandings.Shortfall? {
+        isCaughtUp ? nil : .init(replica: id, entries: lag, needsSnapshot: needsSnapshot, isSilent: isSilent)
+    }
+}

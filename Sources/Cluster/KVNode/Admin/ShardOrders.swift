@@ -1,0 +1,258 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVService
+import Logging
+
+/// Checks administrators' orders about groups and shards, and logs them in group 0 for `ShardMover`.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class ShardOrders: @unchecked Sendable {
+    /// The feature level from which on there can be more groups than the first two.
+    private static let levelOfGroups: UInt32 = 2
+    /// How often it is looked whether the members of a new cluster are written down, and how long it takes from one time to the next.
+    private static let introductionsMax = 50
+    private static let introductionNanoseconds: UInt64 = 100_000_000
+
+    private let home: any Scheduler
+    private let log: Logger
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let leaders: LeaderDirectory
+    private let controllerClient: ControllerClient
+    private let reports: Reports
+    private let memberList: MemberList
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ leaders: LeaderDirectory,
+        _ controllerClient: ControllerClient,
+        _ reports: Reports,
+        _ memberList: MemberList
+    ) {
+        home = context.home
+        log = context.log
+        self.controller = controller
+        self.groups = groups
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.leaders = leaders
+        self.controllerClient = controllerClient
+        self.reports = reports
+        self.memberList = memberList
+    }
+
+    func shards(completion: @escaping @Sendable (Result<ClusterShards, ServiceError>) -> Void) {
+        home.perform { [self] in
+            if let retirement = lifecycle.retirement, lifecycle.isRemoved { return completion(.failure(retirement)) }
+            let (map, state) = (cluster.shardMap, controller.state)
+            let shards = (0..<map.shardCount).map { number in
+                let shard = ShardID(UInt32(number))
+                let owner = map.owner(of: shard)
+                return ClusterShards.Shard(
+                    id: shard,
+                    slots: map.slots(of: shard),
+                    group: owner.group,
+                    epoch: owner.epoch,
+                    // A move lasts until it is settled, so the next order after a `--wait` is not refused.
+                    target: state.moves[shard]?.target ?? (state.unsettledShards.contains(shard) ? owner.group : nil)
+                )
+            }
+            let known = state.cluster == nil ? [GroupID(1)] : state.dataGroups
+            var answer = ClusterShards(leader: cluster.controllerLeader, groups: known, shards: shards)
+            if state.cluster != nil { answer.nextGroup = state.nextGroup.description }
+            completion(.success(answer))
+        }
+    }
+
+    func addGroup(
+        _ group: GroupID?,
+        completion: @escaping @Sendable (Result<GroupID, ServiceError>) -> Void
+    ) {
+        home.perform { [self] in addGroup(group, patience: Self.introductionsMax, completion) }
+    }
+
+    private func addGroup(
+        _ group: GroupID?,
+        patience: Int,
+        _ completion: @escaping @Sendable (Result<GroupID, ServiceError>) -> Void
+    ) {
+        // A cluster serves before its leader has written down who its members are, which takes it a moment.
+        let state = controller.state
+        let isNew =
+            state.cluster == nil || state.nodes.contains { $0.value.incarnation == nil && !cluster.isAwaited($0.key) }
+        // With placement on, the cluster's own commands would cause needless refusals.
+        let isBusy =
+            state.placement != nil && groups[.controller].map { $0.isLeader && $0.appliedIndex < $0.lastIndex } == true
+        guard !(isNew || isBusy) || patience == 0 || lifecycle.retirement != nil else {
+            _ = home.schedule(afterNanoseconds: Self.introductionNanoseconds) { [self] in
+                addGroup(group, patience: patience - 1, completion)
+            }
+            return
+        }
+        do throws(ServiceError) {
+            let control = try controllerClient.controllerForOrders()
+            if let group, group != .controller, state.groups[group] != nil { return completion(.success(group)) }
+            let id = state.nextGroup
+            if let group, group != id {
+                throw ServiceError(.conflict, "the next group is \(id), not \(group)")
+            }
+            if let reason = state.refusalOfGroup { throw ServiceError(.conflict, reason) }
+            if state.placement == nil, let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }
+            if state.featureLevel < Self.levelOfGroups {
+                // Ahead in the same log: nobody who does not know groups and moves meets what follows.
+                control.proposeControl(try cluster.rise(to: Self.levelOfGroups, for: "additional groups").encoded)
+            }
+            log.notice("adding a group", metadata: ["group": "\(id)"])
+            controllerClient.order(.groupAdded(id), control) { completion($0.map { .failure($0) } ?? .success(id)) }
+        } catch {
+            completion(.failure(error))
+        }
+    }
+
+    func place(
+        _ change: ShardChange,
+        isDryRun: Bool,
+        completion: @escaping @Sendable (Result<[ShardReassignment], ServiceError>) -> Void
+    ) {
+        whenReadyForShardOrder { [self] in
+            do throws(ServiceError) {
+                let control = try controllerClient.controllerForOrders()
+                let moves = try plan(change)
+                guard !isDryRun, !moves.isEmpty else { return completion(.success(moves)) }
+                if case .move(let shard, let group) = change, let under = controller.state.moves[shard],
+                    group != under.target
+                {
+                    return controllerClient.order(.moveGivenUp(shard, under.epoch), control) {
+                        completion($0.map { .failure($0) } ?? .success(moves))
+                    }
+                }
+                for group in Set(moves.map(\.target)) where leaders.leader(of: group) == nil {
+                    throw ServiceError(.noLeader, "group \(group) has no leader yet; try again")
+                }
+                for move in moves { try checkTimes(move) }
+                log.notice("moving shards", metadata: ["change": "\(change)", "moves": "\(moves.count)"])
+                let planned = moves.map { ControllerCommand.PlannedMove($0.shard, to: $0.target) }
+                controllerClient.order(.movesPlanned(planned), control) {
+                    completion($0.map { .failure($0) } ?? .success(moves))
+                }
+            } catch {
+                completion(.failure(error))
+            }
+        }
+    }
+
+    /// Runs `body` on the home scheduler, with fresh reports about the groups that this node lacks.
+    private func whenReadyForShardOrder(_ body: @escaping @Sendable () -> Void) {
+        home.perform { [self] in
+            guard controller.state.placement != nil else { return body() }
+            reports.refreshReports { [self] in controllerClient.whenControllerIsIdle(body) }
+        }
+    }
+
+    /// - Throws: if the groups of a move have logged different times: the later one would count for both, and keys of the other expire by it.
+    private func checkTimes(_ move: ShardReassignment) throws(ServiceError) {
+        func logTime(_ id: GroupID) -> UInt64? { groups[id]?.logTime ?? reports.report(of: id)?.logTime }
+        guard let source = logTime(move.source), let target = logTime(move.target) else { return }
+        let (ahead, behind) = source > target ? (move.source, move.target) : (move.target, move.source)
+        let difference = max(source, target) - min(source, target)
+        guard difference > SteadyTime.slewMillisecondsMax else { return }
+        throw ServiceError(
+            .conflict,
+            "group \(ahead) logged times \(difference / 1_000) s ahead of group \(behind), because a clock was wrong earlier: keys would expire too"
+                + " early. Shards cannot move between them until real time has caught up"
+        )
+    }
+
+    /// Which moves a change comes to.
+    private func plan(_ change: ShardChange) throws(ServiceError) -> [ShardReassignment] {
+        let state = controller.state
+        guard let map = state.shardMap else { throw ServiceError(.noLeader, "the cluster is not initialized yet") }
+        func check(_ group: GroupID) throws(ServiceError) {
+            guard state.dataGroups.contains(group) else {
+                let known = state.dataGroups.map(\.description).joined(separator: ", ")
+                throw ServiceError(.notFound, "there is no group \(group) for shards; groups are \(known)")
+            }
+        }
+        let aim = state.aimedMap ?? map
+        let owners = Set(aim.owners.map(\.group))
+        // Asked twice, it is the same change: what is left of it.
+        let underWay = state.moves.ordered { $0.key < $1.key }.map {
+            ShardReassignment($0.key, from: map.owner(of: $0.key).group, to: $0.value.target)
+        }
+        // Shards are spread within each set of groups on the same nodes.
+        let sets = state.groupsByNodes
+        let spreads: [(among: Set<GroupID>, over: Set<GroupID>)]
+        switch change {
+        case .move(let shard, let group):
+            guard shard.rawValue < map.shardCount else {
+                throw ServiceError(.notFound, "there is no shard \(shard); shards are 0 to \(map.shardCount - 1)")
+            }
+            try check(group)
+            let owner = map.owner(of: shard).group
+            if let under = state.moves[shard] {
+                if under.target == group { return [ShardReassignment(shard, from: owner, to: group)] }
+                guard owner == group else {
+                    let text =
+                        "shard \(shard) is moving to group \(under.target); to cancel the move, move it back to group \(owner)"
+                    throw ServiceError(.conflict, text)
+                }
+                return [ShardReassignment(shard, from: under.target, to: group)]
+            }
+            if owner == group { return [] }
+            return try checked([ShardReassignment(shard, from: owner, to: group)])
+        case .join(let group):
+            try check(group)
+            let colocatedGroups = sets.first { $0.contains(group) } ?? []
+            guard !colocatedGroups.isDisjoint(with: owners) else { throw lackOfColocation(group) }
+            spreads = [(colocatedGroups, colocatedGroups.intersection(owners).union([group]))]
+        case .leave(let group):
+            try check(group)
+            // It has given all: the others' shards stay where they are.
+            guard owners.contains(group) else { return underWay.filter { $0.source == group } }
+            guard owners.count > 1 else {
+                throw ServiceError(
+                    .conflict,
+                    "group \(group) is the last group that owns shards: let another group join first"
+                )
+            }
+            let colocatedGroups = sets.first { $0.contains(group) } ?? []
+            let heirs = colocatedGroups.intersection(owners).subtracting([group])
+            guard !heirs.isEmpty else { throw lackOfColocation(group) }
+            spreads = [(colocatedGroups, heirs)]
+        case .rebalance: spreads = sets.filter { !$0.isDisjoint(with: owners) }.map { ($0, $0.intersection(owners)) }
+        }
+        let steps = spreads.flatMap { ShardPlacement.steps(aim, over: $0.over, ignoring: owners.subtracting($0.among)) }
+        return steps.isEmpty
+            ? underWay : try checked(steps.map { ShardReassignment($0.shard, from: $0.source, to: $0.target) })
+    }
+
+    private func lackOfColocation(_ group: GroupID) -> ServiceError {
+        let nodes = controller.state.nodes(of: group).map(\.description).joined(separator: ", ")
+        return ServiceError(
+            .conflict,
+            "no other group with shards is on the nodes of group \(group) (\(nodes)), and shards move only between groups"
+                + " on the same nodes: use 'kvctl group move' first"
+        )
+    }
+
+    /// Returns the moves, unless another change is in their way.
+    private func checked(_ moves: [ShardReassignment]) throws(ServiceError) -> [ShardReassignment] {
+        guard controller.state.placement != nil else {
+            if let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }
+            return moves
+        }
+        let command = ControllerCommand.movesPlanned(moves.map { .init($0.shard, to: $0.target) })
+        if let reason = controller.state.refusal(of: command) { throw ServiceError(.conflict, reason) }
+        return moves
+    }
+}

@@ -1,0 +1,195 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVShard
+import KVStorage
+
+/// Reads changes from the local replicas, and chooses the node to ask for other groups.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class ChangeReader: @unchecked Sendable {
+    /// Takes the parts of the shards that this node can serve now, on any thread.
+    typealias ChangesReply = @Sendable (Result<[ShardChanges], ServiceError>) -> Void
+    private struct ServedShard {
+        let start: ChangeRead.Start
+        let group: GroupReplica
+        let history: ShardHistory
+    }
+    /// A read at the end of a local replica's history, which is answered when that replica applies an entry.
+    private struct HeldRead {
+        let group: GroupID
+        let timer: any ScheduledJob
+        let resume: () -> Void
+    }
+
+    let settings: NodeSettings
+    let environment: NodeEnvironment
+    let home: any Scheduler
+    let clock: any Clock
+    let lifecycle: Lifecycle
+    let cluster: ClusterView
+    let calls: PeerCalls
+    let leaders: LeaderDirectory
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+
+    /// Each peer has one held read per group, and briefly a second one after a shard has moved.
+    private var heldReads: [UInt64: HeldRead] = [:]
+    private var changeSources = ChangeSources()
+    private var lastID: UInt64 = 0
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ leaders: LeaderDirectory
+    ) {
+        settings = context.settings
+        environment = context.environment
+        home = context.home
+        clock = context.clock
+        self.controller = controller
+        self.groups = groups
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.calls = calls
+        self.leaders = leaders
+    }
+
+    func readChanges(_ read: ChangeRead, _ reply: @escaping ChangesReply) {
+        if let retirement = lifecycle.retirement { return reply(.failure(retirement)) }
+        let known = read.shards.filter { $0.rawValue < cluster.shardMap.shardCount }
+        let owners = Set(known.map { cluster.shardMap.owner(of: $0).group }).ordered().compactMap { groups[$0] }.filter(
+            cluster.mayRead
+        )
+        // A replica that seems to be behind must catch up before it can tell that a position is wrong, or the stream off.
+        let isBehind = served(read, by: owners).contains { !$0.history.isOn || $0.history.revision < $0.start.reached }
+        guard read.isLinearizable || isBehind else { return holdWhileQuiet(read, at: owners, reply) }
+        ParallelBarriers.wait(for: owners, nanoseconds: settings.leaderWaitNanoseconds, on: home) {
+            [self] passed, failure in
+            if let failure, passed.isEmpty { reply(.failure(failure)) } else { holdWhileQuiet(read, at: passed, reply) }
+        }
+    }
+
+    func historyChanged(_ group: GroupReplica) {
+        guard !heldReads.isEmpty else { return }
+        for id in heldReads.filter({ $0.value.group == group.id }).keys.ordered() { resumeHeldRead(id) }
+    }
+
+    private func resumeHeldRead(_ id: UInt64) {
+        guard let held = heldReads.removeValue(forKey: id) else { return }
+        held.timer.cancel()
+        held.resume()
+    }
+
+    /// A frozen tablet is left out, because its successor may have later changes.
+    private func served(_ read: ChangeRead, by replicas: [GroupReplica]) -> [ServedShard] {
+        read.starts.compactMap { start in
+            guard start.shard.rawValue < cluster.shardMap.shardCount,
+                let group = replicas.first(where: { $0.id == cluster.shardMap.owner(of: start.shard).group }),
+                cluster.mayRead(group),
+                let history = group.history(of: start.shard), !history.isFrozen
+            else { return nil }
+            return ServedShard(start: start, group: group, history: history)
+        }
+    }
+
+    /// Answers when there may be something to tell.
+    private func holdWhileQuiet(_ read: ChangeRead, at replicas: [GroupReplica], _ reply: @escaping ChangesReply) {
+        let quiet = served(read, by: replicas).count { $0.history.isOn && $0.history.revision == $0.start.after }
+        guard read.holdMilliseconds > 0, replicas.count == 1, quiet == read.starts.count else {
+            return readHistories(read, from: replicas, reply)
+        }
+        let id = makeID()
+        let timer = home.schedule(afterNanoseconds: read.holdMilliseconds * 1_000_000) { [weak self] in
+            self?.resumeHeldRead(id)
+        }
+        heldReads[id] = HeldRead(group: replicas[0].id, timer: timer) { [weak self] in
+            self?.readHistories(read, from: replicas, reply)
+        }
+    }
+
+    private func readHistories(_ read: ChangeRead, from replicas: [GroupReplica], _ reply: @escaping ChangesReply) {
+        let all = served(read, by: replicas)
+        // While the shards are still starting their histories, the caller asks again.
+        let shards = all.filter(\.history.isOn)
+        guard shards.count == all.count || controller.state.retention.isOn else { return reply(.failure(.changesOff)) }
+        let ends = shards.map {
+            ShardChanges(
+                shard: $0.start.shard,
+                floor: $0.history.oldest,
+                newest: $0.history.revision,
+                through: $0.start.after
+            )
+        }
+        let jobs = shards.enumerated().compactMap { index, shard -> HistoryJob? in
+            guard read.eventsMax > 0, shard.start.after < shard.history.revision,
+                let pinned = shard.group.pinHistory(of: shard.start.shard)
+            else { return nil }
+            return HistoryJob(
+                index: index,
+                pinned: pinned,
+                slots: ClosedRange(cluster.shardMap.slots(of: shard.start.shard))
+            )
+        }
+        guard !jobs.isEmpty else { return reply(.success(ends)) }
+        environment.scanners.submit {
+            var (parts, budget) = (ends, HistoryBudget(events: 0, bytes: read.bytesMax))
+            do {
+                for job in jobs { try job.run(read, into: &parts[job.index], budget: &budget) }
+                reply(.success(parts))
+            } catch {
+                reply(.failure(ServiceError(.corruption, "the changes of a tablet cannot be read: \(error)")))
+            }
+        }
+    }
+
+    /// This node comes first, then the leader, then the other replicas; one of those may still reach the leader.
+    func chooseSource(of group: GroupID) -> NodeID? {
+        let own = groups[group].map(cluster.mayRead) == true ? [settings.node] : []
+        let leader = leaders.reachableLeader(of: group).map { [$0] } ?? []
+        let others = cluster.routesByPlacement ? cluster.holders.others(of: group) : cluster.connected.keys.ordered()
+        let candidates = own + (leader + others).filter(calls.canCall)
+        return changeSources.choose(from: candidates, for: group, now: clock.monotonicNanoseconds)
+    }
+
+    func noteSource(_ source: NodeID, of group: GroupID, hasFailed: Bool) {
+        changeSources.note(source, of: group, hasFailed: hasFailed, now: clock.monotonicNanoseconds)
+    }
+
+    func resumeHeldReads() { for id in heldReads.keys.ordered() { resumeHeldRead(id) } }
+
+    /// A new number for a query, a round or a held read.
+    func makeID() -> UInt64 {
+        lastID += 1
+        return lastID
+    }
+}
+
+/// The reading of one shard's history, for a worker.
+private struct HistoryJob: Sendable {
+    /// The shard's place in the answer.
+    let index: Int
+    let pinned: PinnedHistory<Tablet>
+    let slots: ClosedRange<Int>
+
+    func run(_ read: ChangeRead, into part: inout ShardChanges, budget: inout HistoryBudget) throws {
+        budget.events = read.eventsMax
+        let found = try pinned.changes(
+            after: part.through,
+            matching: read.filter,
+            wantsValues: read.wantsValues,
+            slots: slots,
+            budget: &budget
+        )
+        switch found {
+        case .events(let events, let through, _): (part.events, part.through) = (events, through)
+        case .compacted: part.isCompacted = true
+        case .notApplied: break
+        }
+    }
+}

@@ -1,0 +1,199 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVService
+
+/// Answers clients' queries of the change stream.
+///
+/// While queries wait, the node follows every group with one held read. It reads each changed key once, and wakes only the
+/// queries that the key concerns.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class ChangeServer: @unchecked Sendable {
+    /// For the tails of all shards together.
+    private static let tailBytesMax = 8 << 20
+    /// Following goes on for this long without a query, to bridge the pauses of slow consumers.
+    private static let lingerNanoseconds: UInt64 = 15_000_000_000
+    /// A round is linearizable if the last such round is this old; a replica that is cut off then fails.
+    private static let confirmNanoseconds: UInt64 = 1_000_000_000
+    /// Gathers the changes of a busy group into fewer reads.
+    private static let roundPauseNanoseconds: UInt64 = 1_000_000
+
+    let identity: NodeIdentity
+    let home: any Scheduler
+    let clock: any Clock
+    let memory: MemoryGate?
+    let cluster: ClusterView
+    let changeReader: ChangeReader
+    private let settings: NodeSettings
+    private let lifecycle: Lifecycle
+
+    private let changeFeed = ChangeFeed()
+
+    init(
+        _ context: NodeContext,
+        _ memory: MemoryGate?,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ changeReader: ChangeReader
+    ) {
+        settings = context.settings
+        identity = context.identity
+        home = context.home
+        clock = context.clock
+        self.memory = memory
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.changeReader = changeReader
+    }
+
+    // MARK: Queries
+
+    @discardableResult
+    func changes(_ query: ChangeQuery, completion: @escaping ChangeService.ChangeCompletion) -> ChangeWait {
+        let open = OpenChangeQuery(query, at: self, feed: changeFeed, completion)
+        // Never inside the caller, which may be the completion of another query.
+        home.execute { [self] in
+            do throws(ServiceError) { try checkChangeQuery(query) } catch {
+                return completion(.failure(ChangeFailure(error)))
+            }
+            let id = changeReader.makeID()
+            changeFeed.queries[id] = open
+            open.begin(id: id)
+        }
+        return ChangeWait { [home, weak open] in home.execute { [open] in open?.endWait(byCaller: true) } }
+    }
+
+    private func checkChangeQuery(_ query: ChangeQuery) throws(ServiceError) {
+        if let retirement = lifecycle.retirement { throw retirement }
+        try query.check()
+        if case .after(let position) = query.start {
+            try position.check(isOf: identity.cluster, shardCount: cluster.shardMap.shardCount)
+        }
+        guard changeFeed.queries.count < ChangeLimits.queriesMax else {
+            let text =
+                "node \(settings.node) already serves \(ChangeLimits.queriesMax) watches; use another node, or fewer watches"
+            throw ServiceError(.overloaded, text)
+        }
+    }
+
+    /// The shards that can have a key that matches, ascending.
+    func shards(matching filter: ChangeFilter) -> [ShardID] {
+        guard filter.prefixes.isEmpty, !filter.keys.isEmpty else { return cluster.allShards }
+        return Set(filter.keys.map { cluster.shardMap.shard(of: Slot(key: $0)) }).ordered()
+    }
+
+    /// Answers all open queries and held reads, because the node stops or the stream is off.
+    func endWatches(with error: ServiceError) {
+        for query in changeFeed.sortedQueries { query.fail(ChangeFailure(error)) }
+        stopFollowing()
+        changeReader.resumeHeldReads()
+    }
+
+    var changeCounts: ChangeCounts { changeFeed.measured }
+
+    // MARK: Following the groups
+
+    /// Starts a round for each group that has none for its present shards, or stops following if nobody has asked lately.
+    func followChanges() {
+        let now = clock.monotonicNanoseconds
+        if changeFeed.queries.values.contains(where: \.mayWait) { changeFeed.wantedAt = now }
+        if let retirement = lifecycle.retirement { return endWatches(with: retirement) }
+        guard now - changeFeed.wantedAt < Self.lingerNanoseconds else { return stopFollowing() }
+        let owned = Dictionary(grouping: cluster.allShards) { cluster.shardMap.owner(of: $0).group }
+        changeFeed.rounds = changeFeed.rounds.filter { owned[$0.key] == $0.value.shards }
+        for (group, shards) in owned.ordered(by: { $0.key < $1.key }) where changeFeed.rounds[group] == nil {
+            let id = changeReader.makeID()
+            changeFeed.rounds[group] = ChangeFeed.Round(id: id, shards: shards)
+            let read = nextRead(of: shards, round: id, now: now)
+            ChangeFetch.run(read, at: changeReader) { [self] result in
+                guard changeFeed.rounds[group]?.id == id else { return }
+                endRound(read, begunAt: now, result)
+                _ = home.schedule(afterNanoseconds: Self.roundPauseNanoseconds) { [weak self] in
+                    guard let self, changeFeed.rounds[group]?.id == id else { return }
+                    changeFeed.rounds[group] = nil
+                    followChanges()
+                }
+            }
+        }
+    }
+
+    private func stopFollowing() { (changeFeed.rounds, changeFeed.tails) = ([:], [:]) }
+
+    private func nextRead(of shards: [ShardID], round: UInt64, now: UInt64) -> ChangeRead {
+        let tails = shards.compactMap { changeFeed.tails[$0] }
+        guard tails.count == shards.count else {
+            return ChangeRead(starts: shards.map { .init(shard: $0) }, isLinearizable: true)
+        }
+        let starts = zip(shards, tails).map { ChangeRead.Start(shard: $0, after: $1.head, reached: $1.head) }
+        return ChangeRead(
+            starts: starts.rotated(by: round),
+            eventsMax: ChangeLimits.pageEventsMax,
+            isLinearizable: tails.contains { now - $0.confirmedAt >= Self.confirmNanoseconds },
+            holdMilliseconds: ChangeRead.holdMillisecondsMax
+        )
+    }
+
+    private func endRound(_ read: ChangeRead, begunAt: UInt64, _ result: Result<[ShardID: ShardChanges], ServiceError>)
+    {
+        let found: [ShardID: ShardChanges]
+        do throws(ServiceError) { found = try result.get() } catch { return failRound(of: read.shards, error) }
+        let parts = read.shards.compactMap { found[$0] }
+        func continues(_ part: ShardChanges) -> Bool {
+            read.eventsMax > 0 && !part.isCompacted && changeFeed.tails[part.shard] != nil
+        }
+        // Queries take their positions from the tails as they wake, so they wake before the tails move.
+        let woken =
+            parts.allSatisfy(continues) ? wakeQueries(for: parts) : changeFeed.sortedQueries.filter { $0.wake() }
+        let share = Self.tailBytesMax / cluster.shardMap.shardCount
+        for part in parts {
+            if continues(part) {
+                changeFeed.tails[part.shard]?.append(part.events, through: part.through, bytesMax: share)
+                if read.isLinearizable { changeFeed.tails[part.shard]?.confirmedAt = begunAt }
+            } else {
+                changeFeed.tails[part.shard] = ChangeTail(
+                    at: part.newest,
+                    confirmedAt: read.isLinearizable ? begunAt : 0
+                )
+            }
+        }
+        for query in woken { query.proceed() }
+    }
+
+    private func wakeQueries(for parts: [ShardChanges]) -> [OpenChangeQuery] {
+        var woken: [OpenChangeQuery] = []
+        for part in parts {
+            for event in part.events where !changeFeed.waiting.isEmpty {
+                let ids =
+                    event.kind == .flush
+                    ? Array(changeFeed.queries.keys) : changeFeed.waiting.candidates(for: event.key)
+                for id in ids {
+                    if let query = changeFeed.queries[id], query.filter.matches(event), query.wake() {
+                        woken.append(query)
+                    }
+                }
+            }
+        }
+        return woken.ordered { $0.id < $1.id }
+    }
+
+    /// Fails the queries that wait for these shards.
+    private func failRound(of shards: [ShardID], _ error: ServiceError) {
+        // The next query that waits starts following again.
+        guard error.code != .changesOff else { return endWatches(with: error) }
+        let lost = Set(shards)
+        let failed = changeFeed.sortedQueries.filter { $0.shards.contains(where: lost.contains) && $0.wake() }
+        for shard in shards { changeFeed.tails[shard] = nil }
+        for query in failed { query.fail(ChangeFailure(error)) }
+    }
+}
+
+extension Array {
+    /// The same cycle from a start that looks random, so that no element is always last.
+    func rotated(by seed: UInt64) -> [Element] {
+        guard count > 1 else { return self }
+        let first = Int(((seed &* 0x9e37_79b9_7f4a_7c15) >> 32) % UInt64(count))
+        return Array(self[first...] + self[..<first])
+    }
+}

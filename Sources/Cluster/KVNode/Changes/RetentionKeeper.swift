@@ -1,0 +1,249 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVService
+import KVShard
+import Logging
+import Synchronization
+
+/// Sets, enforces and reports the retention of the change stream.
+///
+/// The retention of the change stream is stored in group 0. The leader of each data group makes its shards follow it.
+///
+/// SENDABLE: its state is touched on the home scheduler only, except for atomics and locks.
+final class RetentionKeeper: @unchecked Sendable {
+    private static let retentionRetryNanoseconds: UInt64 = 20_000_000
+    /// How long a node may take to report, and how long an order waits for replicas that lag.
+    private static let historyReportNanoseconds: UInt64 = 1_000_000_000
+
+    private let settings: NodeSettings
+    private let identity: NodeIdentity
+    private let environment: NodeEnvironment
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let log: Logger
+    private let host: GroupHost
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+    private let controllerClient: ControllerClient
+    private let changeServer: ChangeServer
+
+    /// Whether the change stream is on, for other threads.
+    private let isKeepingChanges = Atomic(false)
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ controllerClient: ControllerClient,
+        _ changeServer: ChangeServer
+    ) {
+        settings = context.settings
+        identity = context.identity
+        environment = context.environment
+        home = context.home
+        clock = context.clock
+        log = context.log
+        self.host = host
+        self.controller = controller
+        self.groups = groups
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.calls = calls
+        self.controllerClient = controllerClient
+        self.changeServer = changeServer
+    }
+
+    var keepsChanges: Bool { isKeepingChanges.load(ordering: .relaxed) }
+
+    /// The retention in this node's view of group 0; nil while the stream is off.
+    ///
+    /// Home scheduler only.
+    private var retention: ChangeRetention? {
+        let setting = controller.state.retention
+        return setting.isOn ? ChangeRetention(milliseconds: setting.milliseconds, bytes: setting.bytes) : nil
+    }
+
+    /// Called at the start, and after each change of group 0's state.
+    func noteRetention() {
+        isKeepingChanges.store(controller.state.retention.isOn, ordering: .relaxed)
+        host.reportsHistory = controller.state.retention.generation > 0
+    }
+
+    /// Has the leaders on this node turn their histories on or off, and with `trims`, trim them.
+    func pursueRetention(trims: Bool) {
+        let generation = controller.state.retention.generation
+        guard generation > 0 else { return }
+        let policy = HistoryPolicy(
+            generation: generation,
+            retention: retention,
+            shardCount: cluster.shardMap.shardCount
+        )
+        for group in groups.data {
+            group.follow(policy)
+            if trims { group.trimHistory(policy, on: environment.scanners) }
+        }
+    }
+
+    // MARK: Orders
+
+    func keepChanges(_ retention: ChangeRetention?, completion: @escaping ChangeService.ChangeStatusCompletion) {
+        let limits = retention.map { [$0.milliseconds, $0.bytes] }
+        guard limits?.allSatisfy((1...RetentionSetting.limitMax).contains) ?? true else {
+            let text =
+                "the time and the bytes of a retention must be from 1 to 2^60; to keep nothing, run 'kvctl changes off'"
+            return completion(.failure(ServiceError(.badRequest, text)))
+        }
+        var order: [UInt8] = []
+        for limit in limits ?? [0, 0] { order.append(varint: limit) }
+        home.perform { [self, order] in
+            sendRetention(
+                order,
+                until: clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds,
+                completion
+            )
+        }
+    }
+
+    private func sendRetention(
+        _ order: [UInt8],
+        until deadline: UInt64,
+        _ completion: @escaping ChangeService.ChangeStatusCompletion
+    ) {
+        if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
+        calls.call(cluster.controllerLeader ?? settings.node, .retention, order) { [self] answer in
+            do {
+                let generation = try ByteReader.decode(answer.get()) { reader throws(DecodingError) in
+                    try reader.readVarint()
+                }
+                awaitRetention(generation, since: clock.monotonicNanoseconds, completion)
+            } catch {
+                let failure = error as? ServiceError ?? ServiceError(.internalError, "an unreadable answer: \(error)")
+                guard failure.isRetryable, clock.monotonicNanoseconds < deadline, !lifecycle.isStopping else {
+                    return completion(.failure(failure))
+                }
+                retryRetention { [self] in sendRetention(order, until: deadline, completion) }
+            }
+        }
+    }
+
+    /// As leader of group 0, logs a retention, and answers with the generation that is then in force.
+    func orderRetention(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
+        let (milliseconds, bytes) = try ByteReader.decode(payload) { reader throws(DecodingError) in
+            (try reader.readVarint(), try reader.readVarint())
+        }
+        let control = try controllerClient.controllerForOrders()
+        let answer: @Sendable () -> Void = { [self] in
+            var generation: [UInt8] = []
+            generation.append(varint: controller.state.retention.generation)
+            reply(.success(generation))
+        }
+        // Turning off a stream that was never on must not raise the feature level.
+        guard milliseconds > 0 || controller.state.retention.generation > 0 else { return answer() }
+        if controller.state.featureLevel < FeatureLevel.changes {
+            control.proposeControl(try cluster.rise(to: UInt32(FeatureLevel.changes), for: "the change stream").encoded)
+        }
+        log.notice(
+            "setting the retention of changes",
+            metadata: ["milliseconds": "\(milliseconds)", "bytes": "\(bytes)"]
+        )
+        let time = host.clock.wallMilliseconds
+        controllerClient.order(.retentionSet(milliseconds: milliseconds, bytes: bytes, atMilliseconds: time), control) {
+            [self] error in
+            if let error { reply(.failure(error)) } else { home.perform(answer) }
+        }
+    }
+
+    /// Answers once every shard follows the setting of this generation; nodes and replicas that lag get a second.
+    private func awaitRetention(
+        _ generation: UInt64,
+        since: UInt64,
+        _ completion: @escaping ChangeService.ChangeStatusCompletion
+    ) {
+        guard generation > 0 else { return completion(.success(ChangeStatus())) }
+        collectHistories { [self] reports in
+            let waited = clock.monotonicNanoseconds - since
+            let shards = HistoryReport.furthest(of: reports, shardCount: cluster.shardMap.shardCount)
+            let isInForce =
+                controller.state.retention.generation >= generation
+                && shards.allSatisfy { $0?.generation ?? 0 >= generation }
+            let isEverywhere = reports.allSatisfy {
+                $0.generation >= generation && $0.shards.allSatisfy { $0.generation >= generation }
+            }
+            if isInForce, isEverywhere || waited >= Self.historyReportNanoseconds {
+                completion(changeStatus(from: reports))
+            } else if waited < settings.group.requestTimeoutNanoseconds, !lifecycle.isStopping {
+                retryRetention { [self] in awaitRetention(generation, since: since, completion) }
+            } else {
+                let text =
+                    "the retention is stored, but not every shard follows it yet; each will once its group has a leader:"
+                    + " see 'kvctl status'"
+                completion(.failure(ServiceError(.timeout, text)))
+            }
+        }
+    }
+
+    private func retryRetention(_ body: @escaping @Sendable () -> Void) {
+        _ = home.schedule(afterNanoseconds: Self.retentionRetryNanoseconds, body)
+    }
+
+    // MARK: Status
+
+    func changeStatus(completion: @escaping ChangeService.ChangeStatusCompletion) {
+        home.perform { [self] in
+            if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
+            guard retention != nil else { return completion(changeStatus(from: [])) }
+            collectHistories { [self] in completion(changeStatus(from: $0)) }
+        }
+    }
+
+    var historyReport: HistoryReport {
+        HistoryReport(
+            generation: controller.state.retention.generation,
+            shards: groups.data.flatMap(\.histories).map(HistoryReport.Shard.init)
+        )
+    }
+
+    private func changeStatus(from reports: [HistoryReport]) -> Result<ChangeStatus, ServiceError> {
+        var status = ChangeStatus(retention: retention?.report)
+        guard retention != nil else { return .success(status) }
+        let found = HistoryReport.furthest(of: reports, shardCount: cluster.shardMap.shardCount)
+        if let lacking = found.firstIndex(of: nil) {
+            let text = "no node that holds shard \(lacking) has reported its history; see 'kvctl status'"
+            return .failure(ServiceError(.unavailable, text))
+        }
+        let shards = found.compactMap { $0 }
+        status.watches = changeServer.changeCounts.openQueries
+        status.keptBytes = shards.reduce(0) { $0 &+ $1.keptBytes }
+        status.oldestTime = shards.map(\.oldestTime).filter { $0 > 0 }.min()
+        status.oldest = ChangePosition(cluster: identity.cluster, revisions: shards.map(\.oldest)).text
+        status.newest = ChangePosition(cluster: identity.cluster, revisions: shards.map(\.revision)).text
+        return .success(status)
+    }
+
+    /// Asks this node and its connected peers; those that do not answer in time are left out.
+    private func collectHistories(_ completion: @escaping @Sendable ([HistoryReport]) -> Void) {
+        let nodes =
+            [settings.node] + cluster.connected.filter { $0.value.featureLevel >= FeatureLevel.changes }.keys.ordered()
+        let answers = Mutex<[HistoryReport?]>([])
+        for node in nodes {
+            calls.call(node, .histories, [], timeoutNanoseconds: Self.historyReportNanoseconds) { answer in
+                let all = answers.withLock {
+                    $0.append(try? HistoryReport(decoding: answer.get()))
+                    return $0
+                }
+                if all.count == nodes.count { completion(all.compactMap { $0 }) }
+            }
+        }
+    }
+}

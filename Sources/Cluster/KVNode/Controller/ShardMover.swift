@@ -1,0 +1,266 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVStorage
+import Logging
+
+/// Carries out the shard moves that group 0 has planned.
+///
+/// - The source group's leader freezes the shard, resumes it if the move is aborted, and finally releases its data.
+/// - The target group's leader has its replicas adopt the shard.
+/// - Group 0 changes the owner or aborts the move.
+///
+/// Only times are remembered between steps, so any leader can resume a move. See docs/design/core.md, "Moving shards".
+///
+/// A verdict on a move counts only once group 0 has logged it.
+///
+/// While placement is off, the leader of group 0 judges by its own replicas. With placement on it may have none, so the
+/// source's leader judges the move and the target's leader reports it settled. The leader of group 0 then only aborts a
+/// move whose source stays silent.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class ShardMover: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let clock: any Clock
+    private let log: Logger
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let leaders: LeaderDirectory
+    private let controllerClient: ControllerClient
+    private let replicaKeeper: ReplicaKeeper
+
+    private(set) var moving: MovingShards
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ leaders: LeaderDirectory,
+        _ controllerClient: ControllerClient,
+        _ replicaKeeper: ReplicaKeeper
+    ) {
+        settings = context.settings
+        clock = context.clock
+        log = context.log
+        self.controller = controller
+        self.groups = groups
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.leaders = leaders
+        self.controllerClient = controllerClient
+        self.replicaKeeper = replicaKeeper
+        moving = MovingShards(frozenNanosecondsMax: settings.moveFreezeNanosecondsMax)
+    }
+
+    // MARK: Moves
+
+    /// Takes the next step of each move; called on every tick, and cheap if nothing moves.
+    func pursueMoves(isTimeToLook: Bool) {
+        if isTimeToLook {
+            replicaKeeper.syncGroups()
+            moving.expireAlarms(now: clock.monotonicNanoseconds)
+        }
+        guard groups.mayHaveMovingShards || isTimeToLook, lifecycle.isFormed, !lifecycle.isStopping else { return }
+        let state = controller.state
+        guard state.hasMoves, let map = state.shardMap else {
+            groups.mayHaveMovingShards = false
+            return
+        }
+        let isPlaced = state.placement != nil
+        let owned = Dictionary(grouping: (0..<map.shardCount).map { ShardID(UInt32($0)) }) { map.owner(of: $0).group }
+        let open = state.movingShards + state.unsettledShards
+        let awaitingAgreement = Set(open.map { map.owner(of: $0).group })
+        var isBusy = !open.isEmpty
+        for group in groups.sorted where group.id != .controller {
+            if pursueMoves(of: group, owning: owned[group.id] ?? [], map) { isBusy = true }
+            if isPlaced ? awaitingAgreement.contains(group.id) : isBusy { group.compareSoon() }
+        }
+        judgeMoves(state, map)
+        groups.mayHaveMovingShards = isBusy
+    }
+
+    /// Proposes at most one step if this node leads the group; returns whether the group has a step left.
+    private func pursueMoves(of group: GroupReplica, owning owned: [ShardID], _ map: ShardMap) -> Bool {
+        let state = controller.state
+        var mayPropose = group.hasAppliedItsTerm && !group.isTransferring && !group.hasControlInFlight
+        var hasStep = false
+        for shard in Set(owned).union(group.tablets.filter { !$0.isReleased }.map(\.shard)).ordered() {
+            let tablet = group.tablet(of: shard)
+            let holding = tablet.map {
+                ShardHolding(epoch: $0.presentEpoch, isFrozen: $0.isFrozen, isReleased: $0.isReleased)
+            }
+            guard let next = state.course(of: shard, in: group.id, holding: holding, isSafe: true) else { continue }
+            hasStep = true
+            if case .freeze(let epoch) = next, let tablet {
+                // Writes that wait for storage were accepted before the move, so they go first.
+                guard isFlushed(tablet, group, ahead: epoch), !group.isStorageBehind else { continue }
+                // The shard keeps serving while a new group elects its first leader.
+                if state.placement != nil, let move = state.moves[shard], !canReceiveShard(move.target) { continue }
+            }
+            if mayPropose, propose(next, shard, group, owner: map.owner(of: shard).group) { mayPropose = false }
+        }
+        return hasStep
+    }
+
+    /// Proposes the next step for a shard; returns whether it did.
+    private func propose(_ next: ShardCourse, _ shard: ShardID, _ group: GroupReplica, owner: GroupID) -> Bool {
+        switch next {
+        case .freeze(let epoch): group.propose(.freeze, shard: shard, epoch: epoch)
+        case .resume(let epoch, let since): group.propose(.resume(since: since), shard: shard, epoch: epoch)
+        case .adopt(let arrival):
+            let order = ShardOrder.adopt(
+                from: arrival.source,
+                revision: arrival.revision,
+                chainedHash: arrival.chainedHash
+            )
+            group.propose(order, shard: shard, epoch: arrival.epoch)
+        case .release(let epoch):
+            let state = controller.state
+            guard state.placement == nil ? isTaken(shard, by: owner) : state.isSettled(shard, epoch) else {
+                return false
+            }
+            group.propose(.release(to: owner), shard: shard, epoch: epoch)
+        }
+        log.info(
+            "proposed the next step of a shard move",
+            metadata: ["shard": "\(shard)", "group": "\(group.id)", "next": "\(next)"]
+        )
+        return true
+    }
+
+    /// Flushes a tablet once before its freeze; returns true when the flush has finished or taken too long.
+    private func isFlushed(_ hosted: HostedTablet, _ group: GroupReplica, ahead epoch: Epoch) -> Bool {
+        let step = moving.flushStep(
+            hosted.shard,
+            epoch,
+            applied: group.appliedIndex,
+            firstUnflushed: hosted.tablet.firstUnflushedIndex,
+            now: clock.monotonicNanoseconds
+        )
+        if step == .begin { hosted.tablet.flush() }
+        return step == .done
+    }
+
+    /// Whether a majority of the owner's replicas has taken a shard over.
+    private func isTaken(_ shard: ShardID, by owner: GroupID) -> Bool {
+        guard let group = groups[owner], let tablet = group.tablet(of: shard), !tablet.isReleased,
+            let arrival = controller.state.arrivals[shard], tablet.presentEpoch >= arrival.epoch
+        else { return false }
+        return group.isAgreed(shard)
+    }
+
+    func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource {
+        let isSettled = controller.state.isSettled(shard, epoch)
+        let pending: ShardSource = isSettled ? .late : .awaited
+        guard let former = groups[group] else {
+            return isSettled && isElsewhere(group) ? .gone("group \(group) has no replica on this node") : pending
+        }
+        guard let tablet = former.tablet(of: shard) else { return pending }
+        if settings.plantedBugs.contains(.skipsMoveCheck), !tablet.isReleased { return .ready(tablet) }
+        // A quarantined source gets a snapshot. A stopped one needs the node replaced, and other nodes lead meanwhile.
+        guard former.quarantine == nil, former.stopReason == nil, tablet.presentEpoch >= epoch else { return pending }
+        guard tablet.presentEpoch == epoch, tablet.isFrozen, !tablet.isReleased else {
+            return .gone("group \(group) has already released the shard on this node")
+        }
+        return .ready(tablet)
+    }
+
+    func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking {
+        // It may not be open here yet.
+        guard let next = groups[group] else { return isElsewhere(group) ? .settled : .awaited }
+        if next.isTakingOver { return .underWay }
+        if let tablet = next.tablet(of: shard), tablet.presentEpoch >= epoch { return .settled }
+        return next.stopReason == nil && next.quarantine == nil ? .awaited : .settled
+    }
+
+    /// Whether group 0 has removed a group, or has placed it on other nodes only.
+    private func isElsewhere(_ group: GroupID) -> Bool {
+        let state = controller.state
+        return state.placement != nil && group < state.nextGroup && state.replica(of: group, on: settings.node) == nil
+    }
+
+    // MARK: Verdicts
+
+    /// Judges the started moves, and reports the shards that have settled.
+    private func judgeMoves(_ state: ControllerState, _ map: ShardMap) {
+        for (shard, abortText) in moving.conclude(by: state, now: clock.monotonicNanoseconds) {
+            if let abortText {
+                log.warning("a shard move was aborted", metadata: ["shard": "\(shard)", "reason": "\(abortText)"])
+            } else {
+                log.notice("a shard has moved", metadata: ["shard": "\(shard)", "to": "\(map.owner(of: shard).group)"])
+            }
+        }
+        for shard in state.movingShards {
+            if let move = state.moves[shard] { judge(shard, move, from: map.owner(of: shard).group) }
+        }
+        for shard in state.unsettledShards.ordered() {
+            guard let epoch = state.arrivals[shard]?.epoch, let owner = groups[map.owner(of: shard).group],
+                owner.isLeader, hasSettled(shard, epoch, in: owner)
+            else { continue }
+            controllerClient.tellController(.shardSettled(shard, epoch))
+        }
+    }
+
+    /// Whether a group has a leader that can log the adoption of a shard.
+    private func canReceiveShard(_ group: GroupID) -> Bool {
+        leaders.leader(of: group).map(cluster.isReachable) == true
+    }
+
+    private func judge(_ shard: ShardID, _ move: ControllerState.Move, from owner: GroupID) {
+        guard let control = groups[.controller] else { return }
+        if controller.state.placement != nil {
+            let source = groups[owner].flatMap { $0.isLeader ? $0 : nil }
+            guard source != nil || control.isLeader else { return moving.stopWatching(shard) }
+            if let command = verdict(on: shard, move, from: owner, seenAt: source) {
+                controllerClient.tellController(command)
+            }
+        } else if !control.isLeader {
+            moving.stopWatching(shard)
+        } else if control.hasAppliedItsTerm, !control.hasControlInFlight, !control.isTransferring,
+            let command = verdict(on: shard, move, from: owner, seenAt: groups[owner])
+        {
+            control.proposeControl(command.encoded)
+        }
+    }
+
+    /// The command that ends a move; nil if the move needs more time.
+    private func verdict(
+        on shard: ShardID,
+        _ move: ControllerState.Move,
+        from owner: GroupID,
+        seenAt source: GroupReplica?
+    ) -> ControllerCommand? {
+        var progress = MovingShards.Progress.notFrozen
+        var mark = TabletMark()
+        if let source, let tablet = source.tablet(of: shard), tablet.isFrozen, tablet.presentEpoch == move.epoch {
+            mark = tablet.tablet.mark
+            progress = source.isAgreed(shard) && canReceiveShard(move.target) ? .ready : .frozen
+        }
+        let reason: String
+        switch moving.judge(shard, move.epoch, progress, now: clock.monotonicNanoseconds) {
+        case .wait: return nil
+        case .finish: return .shardMoved(shard, move.epoch, revision: mark.revision, chainedHash: mark.chainedHash)
+        case .abortFrozenTooLong:
+            reason =
+                "the replicas of group \(owner) have not agreed on the frozen data, or group \(move.target) has no leader"
+        case .abortNotFrozen: reason = "the shard was not frozen in time"
+        }
+        let text =
+            "the move of shard \(shard) to group \(move.target) was aborted: \(reason); the shard stays in its group"
+        moving.noteAbort(of: shard, text: text)
+        return .moveGivenUp(shard, move.epoch)
+    }
+
+    private func hasSettled(_ shard: ShardID, _ epoch: Epoch, in owner: GroupReplica) -> Bool {
+        if settings.plantedBugs.contains(.settlesTooEarly) { return true }
+        guard isTaken(shard, by: owner.id) else { return false }
+        let hasStragglers = owner.nodesBehind(on: shard).contains(where: cluster.isReachable)
+        return moving.maySettle(shard, epoch, hasStragglers: hasStragglers, now: clock.monotonicNanoseconds)
+    }
+}

@@ -1,0 +1,241 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import Logging
+
+/// Opens the replicas that group 0 places on this node, and deletes those that have left their groups.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class ReplicaKeeper: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let identity: NodeIdentity
+    private let environment: NodeEnvironment
+    private let home: any Scheduler
+    private let log: Logger
+    private let turnEnd: TurnEnd
+    private let host: GroupHost
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let health: HealthReports
+    private let storage: NodeStorage
+    private let snapshots: SnapshotCoordinator
+    private let lifecycle: Lifecycle
+
+    /// Receives the events of all replicas.
+    weak var observer: (any GroupObserver)?
+    /// Called after the local replica of a group has stopped for deletion.
+    var onGroupLeft: (GroupID) -> Void = { _ in }
+    /// The replicas that have stopped and whose files are being deleted.
+    private var deletions: [GroupID: ReplicaDeleter] = [:]
+    /// Groups that have a directory but no replica, because creating or deleting the replica was interrupted.
+    private var leftovers: Set<GroupID>
+    /// Groups whose new replica could not be created at the last attempt.
+    private var unopened: Set<GroupID> = []
+    /// Sees each replica as it stops for deletion; for tests.
+    var onReplicaDeleted: ((GroupID, ReplicaID) -> Void)?
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ health: HealthReports,
+        _ storage: NodeStorage,
+        _ snapshots: SnapshotCoordinator,
+        _ lifecycle: Lifecycle,
+        leftovers: Set<GroupID>
+    ) {
+        settings = context.settings
+        identity = context.identity
+        environment = context.environment
+        home = context.home
+        log = context.log
+        turnEnd = context.turnEnd
+        self.host = host
+        self.controller = controller
+        self.groups = groups
+        self.health = health
+        self.storage = storage
+        self.snapshots = snapshots
+        self.lifecycle = lifecycle
+        self.leftovers = leftovers
+    }
+
+    // MARK: Opening
+
+    /// Creates the replicas of opened groups.
+    func adopt(_ opened: [OpenedGroup]) {
+        guard let observer else { return }
+        for group in opened {
+            let replica = GroupReplica(
+                group.id,
+                replica: group.core.replica,
+                host: host,
+                settings: settings.group,
+                machine: group.machine,
+                core: group.core,
+                membership: group.membership,
+                store: group.store,
+                openTablet: group.openTablet,
+                observer: observer
+            )
+            groups.add(replica, machine: group.machine)
+            snapshots.host(replica)
+        }
+    }
+
+    /// Opens the replicas that group 0 places on this node, and deletes those that it no longer lists.
+    func syncGroups() {
+        let state = controller.state
+        let isPlaced = state.placement != nil
+        host.isPlacementOn = isPlaced
+        storage.shared.discardsReleased = isPlaced
+        guard isPlaced || state.groups.count > groups.count, lifecycle.isFormed, !lifecycle.isStopping,
+            !lifecycle.isRemoved
+        else { return }
+        let desired = DesiredReplicas(state: state, node: settings.node, incarnation: identity.incarnation)
+        if isPlaced {
+            // A state that may be wrong must not create or delete anything.
+            guard let control = groups[.controller], control.stopReason == nil, control.quarantine == nil else {
+                return
+            }
+            deleteReplicas(goneFrom: desired)
+        }
+        for (id, replica) in desired.replicas where deletions[id] == nil && groups.beginOpening(id) {
+            leftovers.remove(id)
+            unopened.remove(id)
+            let opener = NodeOpener(settings: settings, environment: environment, log: log)
+            let founders = state.founders[id] ?? [:]
+            // A repair must not wait behind compactions.
+            (isPlaced ? environment.errands : environment.background).submit { [self] in
+                let made = Result { () throws in try opener.makeStore(id, replica: replica, founders: founders) }
+                home.execute { [self] in open(id, made, opener) }
+            }
+        }
+    }
+
+    private func open(_ id: GroupID, _ made: Result<GroupStore, any Error>, _ opener: NodeOpener) {
+        groups.endOpening(id)
+        guard !lifecycle.isStopping else { return }
+        do {
+            let store = try made.get()
+            adopt([try opener.openAdded(id, store, host.log, storage.shared, storage.reporter)])
+            health.clear(.groupStopped, of: id)
+            if let reason = groups.logLoss { groups[id]?.loseLog(reason) }
+            log.notice("opened a new group", metadata: ["group": "\(id)"])
+            turnEnd.ask()
+        } catch {
+            // The next `syncGroups` tries again.
+            unopened.insert(id)
+            health.raise(.groupStopped, of: id, "group \(id) cannot be opened on this node: \(error)")
+            log.error("cannot open a new group", metadata: ["group": "\(id)", "error": "\(error)"])
+        }
+    }
+
+    // MARK: Deleting
+
+    /// Stops the replicas that group 0 no longer lists, and resumes interrupted deletions.
+    private func deleteReplicas(goneFrom desired: DesiredReplicas) {
+        guard !settings.plantedBugs.contains(.keepsWhatIsGone) else { return }
+        for group in groups.sorted where desired.isGone(group.replica, of: group.id) {
+            retire(group)
+            beginDeletion(of: group.id, group)
+        }
+        for id in leftovers.ordered() { beginDeletion(of: id, nil) }
+        // The alarm about a replica that cannot be created stays for as long as the replica is needed.
+        for id in unopened.ordered() where !desired.replicas.contains(where: { $0.group == id }) {
+            beginDeletion(of: id, nil)
+        }
+    }
+
+    private func retire(_ group: GroupReplica) {
+        let id = group.id
+        log.notice(
+            "deleting a replica that has left its group",
+            metadata: ["group": "\(id)", "replica": "\(group.replica)"]
+        )
+        groups.remove(id)
+        snapshots.forget(id)
+        for hosted in group.tablets { storage.deletedWork.add(hosted.tablet.statistics) }
+        group.stop("its replica has moved to another node, or the group was removed; try again")
+        // The replica's last writes must reach the log before the record that voids them.
+        host.submitWork()
+        health.clear(.groupStopped, of: id)
+        onReplicaDeleted?(id, group.replica)
+        onGroupLeft(id)
+        turnEnd.ask()
+    }
+
+    private func beginDeletion(of id: GroupID, _ replica: GroupReplica?) {
+        leftovers.remove(id)
+        unopened.remove(id)
+        // A leftover either never ran, or was marked after its view became durable.
+        let viewIndex = replica == nil ? 0 : controller.appliedIndex
+        deletions[id] = ReplicaDeleter(replica: replica, lease: replica?.directoryLease, viewIndex: viewIndex)
+        continueDeletion(of: id)
+    }
+
+    /// Retries failed steps and checks again for readers; called periodically.
+    func continueDeletions() {
+        for id in deletions.keys.ordered() { continueDeletion(of: id) }
+    }
+
+    private func continueDeletion(of id: GroupID) {
+        guard var deleter = deletions[id], let control = groups[.controller], !lifecycle.isStopping else { return }
+        guard !deleter.steps.isFinished else {
+            deletions[id] = nil
+            health.clear(.groupStopped, of: id)
+            log.info("deleted the files of a replica", metadata: ["group": "\(id)"])
+            // The group may have been placed here again.
+            return syncGroups()
+        }
+        let isViewDurable = control.durableTruncatedIndex >= deleter.viewIndex
+        if !isViewDurable { control.flush(through: deleter.viewIndex) }
+        let steps = deleter.steps.begin(isViewDurable: isViewDurable, isInUse: deleter.lease != nil)
+        let replica = deleter.replica.take()
+        deletions[id] = deleter
+        for step in steps { run(step, of: id, replica) }
+    }
+
+    private func run(_ step: ReplicaDeletion.Step, of id: GroupID, _ replica: GroupReplica?) {
+        let directory = GroupDirectory(environment.fileSystem, settings.directory(of: id))
+        let end: @Sendable (Result<Void, any Error>) -> Void = { [weak self] in self?.ended(step, of: id, $0) }
+        func submit(to workers: any WorkerPool, _ job: @escaping @Sendable () throws -> Void) {
+            workers.submit { [home] in
+                let result = Result(catching: job)
+                home.execute { end(result) }
+            }
+        }
+        switch step {
+        case .close: if let replica { replica.closeFiles { end(.success(())) } } else { end(.success(())) }
+        case .mark: submit(to: environment.errands) { try directory.markGone() }
+        case .forgetLog: host.log.forget(id) { end(.success(())) }
+        // Deleting large files is slow, and must not delay manifests or log segments.
+        case .removeData: submit(to: environment.background) { try directory.removeData() }
+        case .removeMark: submit(to: environment.errands) { try directory.removeMark() }
+        }
+    }
+
+    private func ended(_ step: ReplicaDeletion.Step, of id: GroupID, _ result: Result<Void, any Error>) {
+        switch result {
+        case .success:
+            deletions[id]?.steps.end(step, hasSucceeded: true)
+            continueDeletion(of: id)
+        case .failure(let error):
+            deletions[id]?.steps.end(step, hasSucceeded: false)
+            let text =
+                "the files of group \(id)'s former replica cannot be deleted: \(error). Check the disk; the node keeps trying"
+            health.raise(.groupStopped, of: id, text)
+        }
+    }
+}
+
+/// A deletion in progress, with the resources that it waits for.
+struct ReplicaDeleter {
+    var steps = ReplicaDeletion()
+    /// The stopped replica, until its files are being closed.
+    var replica: GroupReplica?
+    weak var lease: GroupDirectory.Lease?
+    /// An index of group 0 at which the replica is no longer listed.
+    let viewIndex: LogIndex
+}

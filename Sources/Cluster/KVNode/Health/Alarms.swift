@@ -1,0 +1,179 @@
+import KVAdminModel
+import KVEnvironment
+import KVReplication
+import Logging
+
+/// Derives the active alarms from the node's state.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class Alarms: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let log: Logger
+    private let host: GroupHost
+    private let groups: HostedGroups
+    private let peers: Peers
+    private let health: HealthReports
+    private let snapshots: SnapshotCoordinator
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let clockKeeper: ClockKeeper
+    private let shardMover: ShardMover
+    private let placementRunner: PlacementRunner
+    private let readinessWatch: ReadinessWatch
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ groups: HostedGroups,
+        _ peers: Peers,
+        _ health: HealthReports,
+        _ snapshots: SnapshotCoordinator,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ clockKeeper: ClockKeeper,
+        _ shardMover: ShardMover,
+        _ placementRunner: PlacementRunner,
+        _ readinessWatch: ReadinessWatch
+    ) {
+        settings = context.settings
+        home = context.home
+        clock = context.clock
+        log = context.log
+        self.host = host
+        self.groups = groups
+        self.peers = peers
+        self.health = health
+        self.snapshots = snapshots
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.clockKeeper = clockKeeper
+        self.shardMover = shardMover
+        self.placementRunner = placementRunner
+        self.readinessWatch = readinessWatch
+    }
+
+    func setHostAlarm(_ alarm: NodeAlarm, _ text: String?) {
+        home.perform { [self] in
+            switch health.setHostAlarm(alarm, text) {
+            case .unchanged: break
+            case .raised(let text):
+                log.warning("alarm raised", metadata: ["alarm": "\(alarm.rawValue)", "reason": "\(text)"])
+            case .cleared:
+                log.notice("alarm cleared", metadata: ["alarm": "\(alarm.rawValue)"])
+            }
+        }
+    }
+
+    func setHostDisks(_ disks: [NodeStatus.Disk]) {
+        home.perform { [self] in health.disks = disks }
+    }
+
+    /// What keeps this node from the members that it has not met.
+    private var unmet: String {
+        let missing = cluster.unmetFounders
+        // One reason is enough: they refuse it for the same.
+        if let refusing = missing.first(where: { peers.refusals[$0] != nil }), let reason = peers.refusals[refusing] {
+            return "node \(refusing) refuses it: \(reason)"
+        }
+        return "start or connect node \(missing.map(\.description).joined(separator: ", "))"
+    }
+
+    var standingAlarms: [(alarm: NodeAlarm, text: String)] {
+        var found = health.eventAlarms
+        if !lifecycle.isFormed {
+            found.append(
+                (.notFormed, "this node cannot serve until it has met every member: \(unmet)")
+            )
+        }
+        if lifecycle.isFormed, readinessWatch.isBehind, !lifecycle.isStopping, !lifecycle.participation.isRetired,
+            !groups.sorted.contains(where: cluster.isLeaderless)
+        {
+            found.append((.catchingUp, readinessWatch.behindText))
+        }
+        if host.log.isOutOfInodes {
+            let text = "the log's disk is out of inodes (see df -i), so this node accepts only deletes; "
+            found.append((.logDiskFull, text + "remove a few files of other programs, or enlarge the file system"))
+        } else if host.log.isDiskFull {
+            found.append(
+                (
+                    .logDiskFull,
+                    "the log's disk is full: this node refuses all writes except deletions. Delete keys or free up space"
+                )
+            )
+        }
+        if health.writeStall.isLasting {
+            let text =
+                "writes are waiting for flushes or compactions on this node: check its disk, raise"
+                + " storage.threads.background, or reduce the load"
+            found.append((.writesStalled, text))
+        }
+        for (target, reason) in snapshots.givenUp.ordered(by: { $0.key < $1.key }) {
+            let text = "the snapshot of group \(target.group) for node \(target.node) was abandoned: \(reason)"
+            found.append((.snapshotGivenUp, text))
+        }
+        for group in groups.sorted {
+            if lifecycle.isFormed, !lifecycle.isStopping, !lifecycle.participation.isRetired, group.stopReason == nil,
+                group.quarantine == nil,
+                cluster.isLeaderless(group)
+            {
+                let text =
+                    "group \(group.id) has no leader that this node knows, so writes fail here: a majority of its nodes must be running and"
+                    + " reach each other\(unreached(in: group))"
+                found.append((.leaderless, text))
+            }
+            if let reason = group.quarantine {
+                found.append((.replicaQuarantined, "group \(group.id) is being rebuilt on this node: \(reason)"))
+            }
+            if let seconds = group.commitStalledSeconds {
+                let text =
+                    "group \(group.id), which this node leads, has committed nothing for \(seconds) s although writes are waiting:"
+                    + " run 'kvctl member transfer-leader', and check the logs of this node and its followers"
+                found.append((.commitStalled, text))
+            }
+            for node in group.differingNodes {
+                let text =
+                    "group \(group.id) on node \(node) has data that differs from the majority's or this leader's: check that node's log and disk"
+                found.append((.replicaQuarantined, text))
+            }
+            for hosted in group.tablets {
+                guard let problem = hosted.tablet.problem else { continue }
+                found.append((.tabletFailing, "group \(group.id) shard \(hosted.shard): \(problem)"))
+            }
+            if let problem = group.adoptionProblem {
+                let text = "group \(group.id) cannot take over a shard and will retry: \(problem)"
+                found.append((.tabletFailing, text))
+            }
+        }
+        for text in shardMover.moving.alarmTexts { found.append((.moveGivenUp, text)) }
+        for text in clockKeeper.clockProblems { found.append((.clockBehind, text)) }
+        if !readinessWatch.aloneAmongOthers.isEmpty {
+            let names = readinessWatch.aloneAmongOthers.map { "\($0)" }.joined(separator: ", ")
+            let text =
+                "this node is a cluster by itself, but node \(names) of another cluster treats it as a member. If this node has the data that"
+                + " you want, for example after a restore, stop those nodes. If this host lost its data, stop it, move its data directory"
+                + " aside, start it with --join and run 'kvctl member replace \(settings.node) \(settings.node) HOST:PORT' in the other cluster"
+            found.append((.aloneAmongOthers, text))
+        }
+        if !lifecycle.participation.isSuperseded {
+            for text in peers.related.alarmTexts(now: clock.monotonicNanoseconds) {
+                found.append((.clusterDiverged, text))
+            }
+        }
+        for (node, original, copy) in peers.duplicates.copies(now: clock.monotonicNanoseconds) {
+            let text =
+                "node \(node) runs twice, at \(original) and at \(copy): a machine or its data directory was copied. The cluster uses"
+                + " the first process. Stop the second, or give it an empty data directory and its own node.id"
+            found.append((.nodeDuplicated, text))
+        }
+        return found + placementRunner.placing.alarms + health.hostAlarms
+    }
+
+    /// The group's nodes without a connection to this one, as the end of a sentence.
+    private func unreached(in group: GroupReplica) -> String {
+        let missing = group.configuration.replicas.compactMap { group.node(of: $0) }
+            .filter { $0 != settings.node && !cluster.isConnected($0) }
+        return missing.isEmpty ? "" : "; not connected: node " + missing.map { "\($0)" }.joined(separator: ", ")
+    }
+}

@@ -1,0 +1,159 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+
+/// Gathers the `NodeMeasurements` from which kvnode publishes its metrics.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class MetricsCollector: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let home: any Scheduler
+    private let host: GroupHost
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let storage: NodeStorage
+    private let snapshots: SnapshotCoordinator
+    private let groupLoops: GroupLoops?
+    private let parking: RequestParking
+    private let router: Router
+    private let changeServer: ChangeServer
+    private let shardMover: ShardMover
+    private let placementRunner: PlacementRunner
+    private let alarms: Alarms
+    private let statusReporter: StatusReporter
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ storage: NodeStorage,
+        _ snapshots: SnapshotCoordinator,
+        _ groupLoops: GroupLoops?,
+        _ parking: RequestParking,
+        _ router: Router,
+        _ changeServer: ChangeServer,
+        _ shardMover: ShardMover,
+        _ placementRunner: PlacementRunner,
+        _ alarms: Alarms,
+        _ statusReporter: StatusReporter
+    ) {
+        settings = context.settings
+        home = context.home
+        self.host = host
+        self.controller = controller
+        self.groups = groups
+        self.storage = storage
+        self.snapshots = snapshots
+        self.groupLoops = groupLoops
+        self.parking = parking
+        self.router = router
+        self.changeServer = changeServer
+        self.shardMover = shardMover
+        self.placementRunner = placementRunner
+        self.alarms = alarms
+        self.statusReporter = statusReporter
+    }
+
+    func measure(completion: @escaping @Sendable (NodeMeasurements) -> Void) {
+        home.perform { [self] in completion(measurements) }
+    }
+
+    var measurements: NodeMeasurements {
+        var found = NodeMeasurements(
+            status: statusReporter.currentStatus,
+            alarms: Set(alarms.standingAlarms.map(\.alarm)),
+            timings: host.timings,
+            log: host.log.timings,
+            logSegments: host.log.segmentCount,
+            snapshots: (snapshots.sentCount, snapshots.failedCount, snapshots.transferCount)
+        )
+        found.snapshotBytes = (snapshots.sentBytes, snapshots.receivedBytes, snapshots.reusedBytes, snapshots.keptBytes)
+        found.featureLevel = controller.state.featureLevel
+        found.moves = (controller.state.moves.count, shardMover.moving.finishedCount, shardMover.moving.givenUpCount)
+        found.placement = placementRunner.placing.numbers
+        found.changes = changeServer.changeCounts
+        found.loops = groupLoops?.counters ?? [GroupLoops.Counters()]
+        found.multiSlotRequests = router.multiSlotRequests.values.reduce(0, +)
+        found.queues.leader = parking.parkedCount(.leader)
+        found.queues.proxied = router.forwardedCount
+        found.queues.logBytes = host.log.queuedBytes
+        found.storage = storage.deletedWork.counters
+        for group in groups.sorted {
+            add(group, to: &found)
+            for hosted in group.tablets { add(hosted, of: group.id, to: &found) }
+        }
+        addShared(to: &found.storage)
+        return found
+    }
+
+    private func add(_ group: GroupReplica, to found: inout NodeMeasurements) {
+        found.groups.append(
+            NodeMeasurements.Group(
+                id: group.id,
+                elections: group.electionsBegun,
+                leaderChanges: group.leaderChanges,
+                damagedMessages: group.damagedEntriesReceived,
+                strayMessages: group.strayMessages,
+                leaseReads: group.leaseReads,
+                stalledNanoseconds: group.stalledTicks * settings.group.tickNanoseconds,
+                programs: group.programsRun,
+                writeParts: group.partsProposed,
+                orphans: group.orphansFound,
+                keyCounts: group.keyCounts,
+                history: group.historyNumbers,
+                loop: groupLoops?.loop(of: group.id) ?? 0
+            )
+        )
+        let queues = group.queues
+        found.queues.reads += queues.reads
+        found.queues.barriers += queues.barriers
+        found.queues.apply += queues.applyEntries
+        found.queues.proposalBytes += queues.proposalBytes
+    }
+
+    private func add(_ hosted: HostedTablet, of group: GroupID, to found: inout NodeMeasurements) {
+        let statistics = hosted.tablet.statistics
+        found.shards.append(
+            NodeMeasurements.Shard(
+                group: group,
+                shard: hosted.shard,
+                bytes: statistics.bytesPerLevel.reduce(0, +),
+                memtableBytes: UInt64(statistics.activeMemtableBytes)
+            )
+        )
+        found.storage.addCounters(statistics)
+        found.storage.compactionBacklogBytes += hosted.tablet.compactionBacklogBytes
+        found.storage.sealedMemtables += UInt64(statistics.sealedMemtables)
+        found.storage.pressure = max(found.storage.pressure, hosted.tablet.pressure)
+        found.storage.tablesPerLevel.add(statistics.tablesPerLevel.map { UInt64($0) })
+        found.storage.bytesPerLevel.add(statistics.bytesPerLevel)
+    }
+
+    private func addShared(to storage: inout NodeMeasurements.Storage) {
+        let shared = self.storage.shared
+        storage.memtableBytes = UInt64(max(0, shared.memtableBytes))
+        storage.memtableBytesMax = UInt64(max(0, shared.memtableBytesMax))
+        let lookups = shared.blockCache.lookups
+        storage.cacheHits = lookups.hits
+        storage.cacheMisses = lookups.misses
+        storage.inlineReads = shared.blockCache.inlineReads
+        storage.expiredKeys = host.expiredKeys
+        storage.expiryDelayMilliseconds = groups.sorted.map(\.expiryDelayMilliseconds).max() ?? 0
+        storage.unindexedTables = groups.sorted.flatMap(\.tablets).reduce(0) { $0 + $1.tablet.unindexedTableCount }
+        storage.indexBytes = UInt64(shared.tableCache.bytes)
+        storage.cacheBytes = UInt64(max(0, shared.blockCache.bytes))
+        storage.cacheBytesMax = UInt64(max(0, shared.blockCache.bytesMax))
+        storage.checkedBytes = self.storage.checkedBytes
+        storage.filterNegatives = shared.blockCache.filterNegatives
+        storage.filterFalsePositives = shared.blockCache.filterFalsePositives
+    }
+}
+
+extension [UInt64] {
+    /// Adds number by number; grows where `other` is longer.
+    fileprivate mutating func add(_ other: [UInt64]) {
+        if count < other.count { append(contentsOf: repeatElement(0, count: other.count - count)) }
+        for index in other.indices { self[index] += other[index] }
+    }
+}

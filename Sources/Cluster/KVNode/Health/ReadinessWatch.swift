@@ -1,0 +1,127 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import Logging
+
+/// Decides whether this node is ready, which means that it has applied its groups' committed entries.
+///
+/// A node stops being ready if its process was paused, a group had no leader for a second, or a leader reports it
+/// as behind. Its knowledge may then be old, so it passes a barrier in every group before it is ready again.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class ReadinessWatch: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let clock: any Clock
+    private let log: Logger
+    private let host: GroupHost
+    private let groups: HostedGroups
+    private let peers: Peers
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+
+    private var readiness = Readiness()
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ groups: HostedGroups,
+        _ peers: Peers,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView
+    ) {
+        settings = context.settings
+        clock = context.clock
+        log = context.log
+        self.host = host
+        self.groups = groups
+        self.peers = peers
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+    }
+
+    var isReady: Bool {
+        lifecycle.isFormed && !isBehind && !lifecycle.isStopping && aloneAmongOthers.isEmpty
+            && completeGroups.allSatisfy { $0.stopReason == nil && $0.quarantine == nil && !cluster.isLeaderless($0) }
+    }
+
+    /// The replicas that count for readiness; other nodes serve the keys of a replica that is arriving or leaving.
+    private var completeGroups: [GroupReplica] { groups.sorted.filter(countsForReadiness) }
+
+    /// A group without a majority is left out, or load balancers would drop nodes that can serve all other groups.
+    ///
+    /// Group 0 always counts, so a node that is cut off itself is not ready.
+    private func countsForReadiness(_ group: GroupReplica) -> Bool {
+        guard readiness.isLongLeaderless, cluster.isScattered, group.id != .controller, cluster.isLeaderless(group)
+        else {
+            return cluster.isComplete(group)
+        }
+        let voters = cluster.voterNodes(in: group)
+        return voters.count(where: cluster.isReachable) * 2 > voters.count
+    }
+
+    /// Whether this node lacks what its groups have committed, or cannot know yet.
+    var isBehind: Bool {
+        !readiness.hasCaughtUp || hasStoodStill || !ownShortfalls.isEmpty
+    }
+
+    /// Whether the tick that is due is so late that others may have gone on without this node.
+    var hasStoodStill: Bool {
+        clock.monotonicNanoseconds > host.pace.due + settings.group.silenceNanoseconds
+    }
+
+    /// Looks whether this node is still level with its groups' leaders; where not, whether it is again.
+    func followReadiness(_ now: UInt64) {
+        let isCutOff = readiness.note(isLeaderless: groups.sorted.contains(where: cluster.isLeaderless), at: now)
+        if readiness.hasCaughtUp {
+            if isCutOff, completeGroups.contains(where: cluster.isLeaderless) {
+                loseTouch("a group had no leader for a while")
+            } else if let (group, shortfall) = ownShortfalls.first {
+                loseTouch("it lacks \(shortfall.text) of group \(group.id)")
+            }
+        }
+        if readiness.isToAsk { catchUp() }
+    }
+
+    /// What this node has may be old: it is not ready before it has asked.
+    func loseTouch(_ reason: String) {
+        guard readiness.loseTouch(), !lifecycle.isStopping, !lifecycle.participation.isRetired else { return }
+        log.notice("not ready until this node has caught up", metadata: ["reason": "\(reason)"])
+    }
+
+    /// Finds out whether what was written while the node was away is applied here; asks again where that takes longer than a request may.
+    private func catchUp() {
+        let served = completeGroups.filter { cluster.isServing($0.id) }
+        guard !lifecycle.isStopping, served.allSatisfy({ $0.isLeader || $0.leaderNode != nil }) else { return }
+        let question = readiness.ask()
+        groups.barrier(served) { [self] error in readiness.answer(question, isLevel: error == nil) }
+    }
+
+    /// What this node lacks, as its groups' leaders say.
+    private var ownShortfalls: [(group: GroupReplica, shortfall: ReplicaStandings.Shortfall)] {
+        groups.sorted.compactMap { group in group.ownShortfall.flatMap { countsForReadiness(group) ? (group, $0) : nil }
+        }
+    }
+
+    /// What this node lacks, for people.
+    var behindText: String {
+        let lacks = ownShortfalls.map { "group \($0.group.id) lacks \($0.shortfall.text)" }
+        let indexes = groups.sorted.map { "group \($0.id) is at \($0.appliedIndex)" }.joined(separator: ", ")
+        let text = "this node is applying the writes that it missed, and will be ready afterwards: \(indexes)"
+        return lacks.isEmpty ? text : text + "; \(lacks.joined(separator: ", "))"
+    }
+
+    var hasCaughtUp: Bool { readiness.hasCaughtUp }
+
+    /// Nodes of another cluster that take this one for a member, where it has no others of its own.
+    var aloneAmongOthers: [NodeID] {
+        cluster.members.count == 1 ? peers.strangers.foreignNodes(now: clock.monotonicNanoseconds) : []
+    }
+}
+
+extension ReplicaStandings.Shortfall {
+    /// Completes the sentence "the replica lacks …".
+    var text: String {
+        let count = entries == 1 ? "1 entry" : "\(entries) entries"
+        return needsSnapshot ? "\(count) and needs a snapshot" : count
+    }
+}

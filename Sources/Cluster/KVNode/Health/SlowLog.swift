@@ -1,0 +1,63 @@
+import KVEnvironment
+import KVReplication
+import KVRequests
+import Logging
+
+/// Collects slow requests, and logs them periodically, off the request path.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class SlowLog: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let home: any Scheduler
+    private let log: Logger
+    private let host: GroupHost
+    private let health: HealthReports
+
+    init(_ context: NodeContext, _ host: GroupHost, _ health: HealthReports) {
+        settings = context.settings
+        home = context.home
+        log = context.log
+        self.host = host
+        self.health = health
+    }
+
+    func noteSlow(_ request: ServedRequest) {
+        guard settings.timesRequests else { return }
+        // Deferred, because a leader answers first and then makes the record that this one completes.
+        home.execute { [self] in host.timings.slow.add(request, at: host.clock.wallMilliseconds) }
+    }
+
+    /// Logs what became slow since the last look.
+    func logSlowRequests() {
+        let fresh = host.timings.slow.after(health.lastSlowID)
+        let (picked, omittedCount) = health.pickSlowest(of: fresh)
+        for (index, request) in picked.enumerated() {
+            var metadata = request.metadata
+            if index == picked.count - 1, omittedCount > 0 { metadata["more"] = "\(omittedCount)" }
+            log.notice("slow request", metadata: metadata)
+        }
+    }
+
+    func slowRequests(completion: @escaping @Sendable ([SlowRequestRecord]) -> Void) {
+        home.perform { [self] in completion(host.timings.slow.newestFirst) }
+    }
+}
+
+extension SlowRequestRecord {
+    fileprivate var metadata: Logger.Metadata {
+        var metadata: Logger.Metadata = [
+            "slow": "\(id)", "operation": "\(operationText)", "key": "\(keyText)",
+            "requests": "\(requests)", "total_ms": "\(milliseconds(nanoseconds))",
+        ]
+        if let served { (metadata["command"], metadata["user"]) = ("\(served.command)", "\(served.user)") }
+        guard operation != nil else { return metadata }
+        (metadata["group"], metadata["shard"], metadata["index"]) = ("\(group)", "\(shard)", "\(index)")
+        for (name, nanoseconds) in stages.named { metadata["\(name)_ms"] = "\(milliseconds(nanoseconds))" }
+        return metadata
+    }
+
+    private func milliseconds(_ nanoseconds: UInt64) -> String {
+        let tenths = (nanoseconds + 50_000) / 100_000
+        return "\(tenths / 10).\(tenths % 10)"
+    }
+}

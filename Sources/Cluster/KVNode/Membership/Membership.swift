@@ -1,0 +1,254 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+import KVTransport
+import Logging
+
+/// Keeps this node connected to the members, and decides when it starts and stops taking part.
+///
+/// A node stops serving when it learns that `kvctl recover` has replaced its cluster. A file in its data directory keeps it stopped after a
+/// restart. Nothing else on the disk changes, so the operator can choose this side by deleting the file.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class Membership: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let identity: NodeIdentity
+    private let environment: NodeEnvironment
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let log: Logger
+    private let turnEnd: TurnEnd
+    private let outbox: Outbox
+    private let controller: ControllerStateMachine
+    private let identityStore: IdentityStore
+    private let groups: HostedGroups
+    private let peers: Peers
+    private let health: HealthReports
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+    private let parking: RequestParking
+
+    init(
+        _ context: NodeContext,
+        _ outbox: Outbox,
+        _ controller: ControllerStateMachine,
+        _ identityStore: IdentityStore,
+        _ groups: HostedGroups,
+        _ peers: Peers,
+        _ health: HealthReports,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ parking: RequestParking
+    ) {
+        settings = context.settings
+        identity = context.identity
+        environment = context.environment
+        home = context.home
+        clock = context.clock
+        log = context.log
+        turnEnd = context.turnEnd
+        self.outbox = outbox
+        self.controller = controller
+        self.identityStore = identityStore
+        self.groups = groups
+        self.peers = peers
+        self.health = health
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.calls = calls
+        self.parking = parking
+    }
+
+    // MARK: Connections
+
+    /// Keeps connections to exactly the members and the introduced voters.
+    func syncPeers() {
+        let state = controller.state
+        guard let transport = outbox.transport, state.cluster != nil, !lifecycle.isRemoved, !lifecycle.isStopping else {
+            return
+        }
+        if state.isRemoved(settings.node, identity.incarnation) {
+            return becomeRemoved("recorded in group 0")
+        }
+        if identity.isJoined, !identityStore.identity.isFormed, !lifecycle.participation.isForming { noteJoined() }
+        let introduced = introducedVoters
+        for (id, node) in state.nodes.ordered(by: { $0.key < $1.key })
+        where id != settings.node && introduced[id] == nil {
+            // Another life than group 0 knows now: it must introduce itself again.
+            if let hello = cluster.connected[id], let incarnation = node.incarnation, incarnation != hello.incarnation {
+                transport.removePeer(id)
+            }
+            if let address = node.addresses["peer"], !address.isEmpty { transport.setPeer(id, address: address) }
+        }
+        for peer in transport.peers where state.nodes[peer] == nil && introduced[peer] == nil {
+            transport.removePeer(peer)
+        }
+        introduceVoters()
+    }
+
+    /// Group 0's state is here, so that from now on the node finds the others without being told.
+    private func noteJoined() {
+        lifecycle.participation.beginForming()
+        log.notice("joined", metadata: ["cluster": "\(identity.cluster)"])
+        identityStore.markFormed { [self] error in
+            lifecycle.participation.endForming(isStored: error == nil)
+            if let error { log.error("cannot record that the node joined", metadata: ["error": "\(error)"]) }
+        }
+    }
+
+    /// The cluster removed this node: it says so, takes no part any more, and remembers that.
+    private func becomeRemoved(_ reason: String) {
+        guard !lifecycle.isRemoved, !lifecycle.isStopping else { return }
+        lifecycle.participation.markRemoved()
+        let text =
+            "node \(settings.node) was removed from the cluster (\(reason)); stop it and move its data directory aside"
+        health.raise(.removed, text)
+        log.critical("\(text)")
+        identityStore.markRemoved { [log] error in
+            if let error { log.error("cannot record that the node was removed", metadata: ["error": "\(error)"]) }
+        }
+        for group in groups.sorted { group.stop("the node was removed from the cluster") }
+        if let retirement = lifecycle.retirement { parking.failAll(.leader, with: retirement) }
+    }
+
+    /// Stops taking part, because two processes that share one vote could elect two leaders.
+    func peerSaysDuplicate(_ node: NodeID, reason: String) {
+        guard !lifecycle.isCopy, !lifecycle.isRemoved, !lifecycle.isStopping else { return }
+        lifecycle.participation.markCopy()
+        let text = "node \(node) says: \(reason)"
+        health.raise(.nodeDuplicated, "this process has stopped serving: \(text)")
+        log.critical("this process has stopped serving: \(text)")
+        for group in groups.sorted { group.stop("this process is a copy of node \(settings.node)") }
+        if let retirement = lifecycle.retirement { parking.failAll(.leader, with: retirement) }
+    }
+
+    func peerSaysRemoved(_ node: NodeID, reason: String) {
+        becomeRemoved("node \(node) says: \(reason)")
+    }
+
+    /// Starts to take part once every founding member has met this node and stored its incarnation.
+    ///
+    /// From then on all members recognize a host that lost its data, so it can never vote as if it had its log.
+    /// See docs/design/core.md, "Identity and membership".
+    func formIfComplete() {
+        guard !lifecycle.isFormed else { return }
+        let missing = cluster.unmetFounders
+        guard missing.isEmpty || settings.plantedBugs.contains(.wipedVoter) else {
+            log.info("waiting to meet every member for the first time", metadata: ["missing": "\(missing)"])
+            return
+        }
+        guard !lifecycle.participation.isForming else { return }
+        lifecycle.participation.beginForming()
+        identityStore.markFormed { error in
+            self.lifecycle.participation.endForming(isStored: error == nil)
+            if let error {
+                self.log.error(
+                    "cannot record that the cluster has formed; check the disk and restart the node",
+                    metadata: ["error": "\(error)"]
+                )
+                return
+            }
+            self.log.info("met every member: taking part")
+            self.turnEnd.ask()
+        }
+    }
+
+    // MARK: Introductions
+
+    /// The voters that a member with a newer view has named; empty once this node has caught up with that view.
+    var introducedVoters: [NodeID: Introduction.Voter] {
+        peers.receivedIntroduction.viewIndex > controller.appliedIndex ? peers.receivedIntroduction.voters : [:]
+    }
+
+    /// Names the voters to all peers if they have changed, and otherwise only to a newly connected `peer`.
+    func introduceVoters(to peer: NodeID? = nil) {
+        guard cluster.isPlaced else { return }
+        let introduction = Introduction(controller.state, viewIndex: controller.appliedIndex)
+        let isNews = introduction.voters != peers.sentIntroduction.voters
+        peers.sentIntroduction = introduction
+        for node in cluster.connected.keys.ordered() where isNews || node == peer {
+            calls.tell(node, .introduction, introduction.encoded)
+        }
+    }
+
+    /// Connects to the introduced voters, unless this node knows better.
+    func meet(_ introduction: Introduction) {
+        guard introduction.viewIndex > max(controller.appliedIndex, peers.receivedIntroduction.viewIndex),
+            lifecycle.retirement == nil
+        else { return }
+        peers.receivedIntroduction = introduction
+        for (id, voter) in introduction.voters.ordered(by: { $0.key < $1.key }) where id != settings.node {
+            outbox.transport?.setPeer(id, address: voter.address)
+        }
+    }
+
+    // MARK: Recovered clusters
+
+    func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?) {
+        let own = identityStore.identity
+        // A blank node has no history that could diverge.
+        guard lifecycle.isFormed, !hello.isBlank, !lifecycle.isStopping, !lifecycle.isRemoved, !lifecycle.isCopy,
+            let lineage = Lineage.of(hello, own, controller.state),
+            peers.noteRelated(hello, lineage, dialedAs: member, own: own, now: clock.monotonicNanoseconds),
+            // A host that is only being added never had a replica here, so it proves nothing about this cluster.
+            cluster.members[member ?? hello.node] != nil, !cluster.isAwaited(member ?? hello.node)
+        else { return }
+        let evidence = "\(hello.nodeAndAddress) runs in the recovered cluster \(hello.cluster)"
+        if !lifecycle.participation.isSuperseded { becomeSuperseded(evidence) }
+        guard lifecycle.participation.claimMarker() else { return }
+        environment.errands.submit { [self] in
+            do {
+                try environment.fileSystem.replace(settings.supersededPath, with: Array((evidence + "\n").utf8))
+            } catch {
+                log.error("cannot record that this node is superseded; will retry", metadata: ["error": "\(error)"])
+                home.execute { self.lifecycle.participation.releaseMarker() }
+            }
+        }
+    }
+
+    /// Keeps a node stopped that was superseded before this start.
+    func resumeSuperseded() {
+        guard environment.fileSystem.exists(settings.supersededPath) else { return }
+        becomeSuperseded("\(settings.supersededPath) names the recovered cluster")
+    }
+
+    private func becomeSuperseded(_ evidence: String) {
+        lifecycle.participation.markSuperseded()
+        let text =
+            "this node serves no requests, because 'kvctl recover' replaced its cluster: \(evidence). To continue with the recovered"
+            + " cluster, stop this node and move its data directory aside; the host can --join with an empty one. To continue with the"
+            + " old cluster, stop the recovered one, then delete the file \(settings.supersededPath) on each old host and restart its node"
+        health.raise(.superseded, text)
+        log.critical("\(text)")
+        // Group 0 still applies its log: it holds the users, who must log in to read the alarm.
+        for group in groups.sorted where group.id != .controller {
+            group.stop("a recovered cluster superseded this one")
+        }
+        if let retirement = lifecycle.retirement { parking.failAll(.leader, with: retirement) }
+    }
+}
+
+extension PeerHello {
+    /// The addresses by which group 0 is to know this node; nil where they are nothing that it could store.
+    func announcedAddresses(known: [String: String]) -> [String: String]? {
+        var announced = addresses
+        announced["peer"] = addresses["peer"] ?? known["peer"]
+        let isPlain = announced.allSatisfy {
+            max($0.key.utf8.count, $0.value.utf8.count) <= ControllerFormat.textBytesMax
+        }
+        return isPlain && announced.count <= ControllerFormat.addressesMax ? announced : nil
+    }
+
+    /// The command with which this node is announced to group 0.
+    func announcement(known: [String: String]) -> ControllerCommand? {
+        announcedAddresses(known: known).map { .nodeAnnounced(node, incarnation, addresses: $0) }
+    }
+}
+
+extension NodeSettings {
+    /// The file that marks a superseded node; its text is for people only.
+    var supersededPath: String { dataDirectory + "/SUPERSEDED" }
+}

@@ -1,0 +1,220 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVRaft
+import KVReplication
+import Logging
+
+/// Carries out the steps that `GroupReconciler` decides, and reports finished changes to group 0.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class Reconciliation: @unchecked Sendable {
+    /// How many entries a learner may be behind when it is promoted.
+    private static let lagMax: UInt64 = 256
+    /// How far a leader's view of group 0 may lag before a follower takes over a group that needs the view.
+    private static let viewLagNanosecondsMax: UInt64 = 5_000_000_000
+
+    private let settings: NodeSettings
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let log: Logger
+    private let host: GroupHost
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+    private let controllerClient: ControllerClient
+    private let handshakes: Handshakes
+    private let leadership: Leadership
+
+    private var seals = Seals()
+    private var notedView: (index: LogIndex, until: UInt64) = (0, 0)
+    private var isCheckingDepartures = false
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ controllerClient: ControllerClient,
+        _ handshakes: Handshakes,
+        _ leadership: Leadership
+    ) {
+        settings = context.settings
+        home = context.home
+        clock = context.clock
+        log = context.log
+        self.host = host
+        self.controller = controller
+        self.groups = groups
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.calls = calls
+        self.controllerClient = controllerClient
+        self.handshakes = handshakes
+        self.leadership = leadership
+    }
+
+    /// Takes the next step in each group that this node leads; called periodically.
+    func pursueMembership() {
+        guard controller.state.cluster != nil, lifecycle.isFormed, !lifecycle.isStopping else { return }
+        // Without a working replica of group 0, this node does not know the desired state.
+        if let control = groups[.controller], control.stopReason != nil || control.quarantine != nil { return }
+        if let group = groups[.controller], group.isLeader, !group.hasControlInFlight, !group.isTransferring {
+            if let command = announcement() ?? risenLevel() {
+                group.proposeControl(command.encoded)
+            } else if !isCheckingDepartures {
+                reportDepartures()
+            }
+        }
+        for group in groups.sorted where group.mayChangeConfiguration { reconcile(group) }
+        seals.keep { groups[$0]?.isLeader == true }
+        if cluster.isPlaced { relieveStaleLeaders() }
+    }
+
+    /// Offers to lead the groups that need group 0 now, because a leader that is cut off from it would block them.
+    private func relieveStaleLeaders() {
+        let now = clock.monotonicNanoseconds
+        guard let index = takeOverdueView(current: controller.appliedIndex, now: now), cluster.reachesController else {
+            return
+        }
+        for group in groups.data where needsController(group) && !group.mayBeReplaced {
+            guard !group.isLeader, group.configuration.isVoter(group.replica), let leader = group.leaderNode else {
+                continue
+            }
+            calls.tell(
+                leader,
+                .leadership,
+                LeadershipRequest(group: group.id, target: settings.node, viewIndex: index).encoded
+            )
+        }
+    }
+
+    /// Whether a group's leader needs a current view to move replicas or shards, or a view lease to serve.
+    private func needsController(_ group: GroupReplica) -> Bool {
+        controller.state.isChanging(group.id) || groups.mayHaveMovingShards
+            || (host.viewLease.isRequired && group.shortfalls?.contains(where: \.isSilent) == true)
+    }
+
+    /// With placement on, takes the next steps without waiting for the periodic check.
+    func pursueMembershipSoon() {
+        guard cluster.isPlaced else { return }
+        home.execute { [weak self] in self?.pursueMembership() }
+    }
+
+    private func reconcile(_ group: GroupReplica) {
+        guard let reconciler = GroupReconciler(group.id, group.configuration, controller.state), !reconciler.isSettled
+        else { return }
+        // After `group recover`, a leader from before the recovery must not recruit the new replicas.
+        guard !controller.state.isGone(group.replica, of: group.id) else { return }
+        let isFenced = group.membershipStamp?.fences(controller.appliedIndex) == true
+        guard !isFenced || settings.plantedBugs.contains(.pursuesOldAim) else { return }
+        let step = reconciler.step(standing(ofLed: group)) { excluded in
+            group.successor { cluster.couldLead($0, group) && $0 != settings.node && !excluded.contains($0) }
+        }
+        switch step {
+        case .addLearner(let replica, let node):
+            guard change(group, [.init(.addLearner, replica)], newcomers: [replica: node]) else { return }
+            log.info("adding a learner", metadata: ["group": "\(group.id)", "node": "\(node)"])
+        case .change(let items):
+            guard change(group, items) else { return }
+            let text = items.map { "\($0.step) \($0.replica)" }.joined(separator: ", ")
+            log.notice("changing the configuration", metadata: ["group": "\(group.id)", "change": "\(text)"])
+        case .handOver(let node): leadership.handOver(group, to: node)
+        case nil: if cluster.isPlaced, let fact = reconciler.fact { sealAndReport(fact, of: group) }
+        }
+    }
+
+    private func standing(ofLed group: GroupReplica) -> GroupReconciler.Standing {
+        let caughtUp = group.progress.filter { $0.state == .replicate && $0.match + Self.lagMax >= group.lastIndex }
+        let lacking = group.shortfalls?.map(\.replica)
+        let fit = group.replicaNodes.filter { replica, node in
+            // No operator's roll call precedes the driver's moves, so each replica must have answered this leader.
+            if cluster.isPlaced { return cluster.isReachable(node) && lacking?.contains(replica) == false }
+            return group.configuration.isLearner(replica)
+                ? cluster.isReachable(node) : cluster.couldTakeOver(node, group)
+        }
+        return .init(leader: group.replica, caughtUp: Set(caughtUp.map(\.replica)), fit: Set(fit.keys))
+    }
+
+    private func change(
+        _ group: GroupReplica,
+        _ items: [ConfigurationChange.Item],
+        newcomers: [ReplicaID: NodeID] = [:]
+    ) -> Bool {
+        if settings.plantedBugs.contains(.dropsReplicaEarly), cluster.isPlaced {
+            let removed = items.filter { $0.step == .remove }.map { ControllerCommand.Replica(group.id, $0.replica) }
+            controllerClient.tellController(
+                .replicasConfirmed(ready: [], gone: removed, reversals: controller.state.reversals)
+            )
+        }
+        let stamp = cluster.isPlaced ? GroupMembership.Stamp(viewIndex: controller.appliedIndex) : nil
+        return group.change(items, .init(newcomers: newcomers, stamp: stamp))
+    }
+
+    private func sealAndReport(_ fact: ControllerCommand, of group: GroupReplica) {
+        let viewIndex = controller.appliedIndex
+        if seals.proves(fact, of: group.id, by: group.membershipStamp, viewIndex: viewIndex) {
+            controllerClient.tellController(fact)
+        } else {
+            group.seal(viewIndex: viewIndex)
+        }
+    }
+
+    // MARK: Departures while placement is off
+
+    /// As leader of group 0, records the replicas that have left, judging by its own replicas of their groups.
+    ///
+    /// Each of those replicas passes a barrier first, because a stale one could miss that a replica has become a voter.
+    private func reportDepartures() {
+        let seen = departures
+        guard !seen.isEmpty else { return }
+        isCheckingDepartures = true
+        groups.barrier(groups.sorted.filter { group in seen.contains { $0.group == group.id } }) { [self] error in
+            isCheckingDepartures = false
+            let left = departures.filter(seen.contains)
+            guard error == nil, !left.isEmpty, let group = groups[.controller], !group.hasControlInFlight else {
+                return
+            }
+            group.proposeControl(ControllerCommand.replicasGone(left).encoded)
+        }
+    }
+
+    private var departures: [ControllerCommand.Replica] {
+        guard !cluster.isPlaced else { return [] }
+        return groups.sorted.flatMap { GroupReconciler($0.id, $0.configuration, controller.state)?.departed ?? [] }
+    }
+
+    /// Once per period, returns the index that this node had a period ago, which every leader should have by now.
+    private func takeOverdueView(current: LogIndex, now: UInt64) -> LogIndex? {
+        guard now >= notedView.until else { return nil }
+        defer { notedView = (current, now + Self.viewLagNanosecondsMax) }
+        return notedView.index > 0 ? notedView.index : nil
+    }
+
+    // MARK: As leader of group 0
+
+    /// The command that records a member's new incarnation or addresses; nil if group 0 is up to date.
+    private func announcement() -> ControllerCommand? {
+        for said in [handshakes.hello] + cluster.connected.values.ordered(by: { $0.node < $1.node }) {
+            guard let known = controller.state.nodes[said.node], !cluster.isAwaited(said.node),
+                let addresses = said.announcedAddresses(known: known.addresses)
+            else { continue }
+            let isNews =
+                known.incarnation == nil || (known.incarnation == said.incarnation && addresses != known.addresses)
+            if isNews { return .nodeAnnounced(said.node, said.incarnation, addresses: addresses) }
+        }
+        return nil
+    }
+
+    /// The order to raise the feature level, if all members are connected and support more.
+    private func risenLevel() -> ControllerCommand? {
+        var levels = cluster.connected.mapValues(\.featureLevel)
+        levels[settings.node] = settings.featureLevel
+        return controller.state.rise(supported: levels, atMost: settings.usualFeatureLevel)
+    }
+}

@@ -1,0 +1,39 @@
+import KVReplication
+import KVRequests
+
+extension Router {
+    /// A group sends only one large value in a turn; after this long, the others leave its queue and take turns.
+    private static let queueNanosecondsMax: UInt64 = 100_000_000
+
+    var replyBudget: ReplyBudget? { memory?.budget }
+
+    func reserve(
+        _ bytes: Int,
+        for sink: any ReplySink,
+        tag: UInt64,
+        _ start: @escaping @Sendable (ReplyCharge?) -> Void
+    ) {
+        home.perform { [self] in
+            guard let memory else { return start(nil) }
+            memory.reserve(MemoryQueue.Claim(kind: .write, bytes: bytes, sink: sink, tag: tag)) { start($0) }
+        }
+    }
+
+    func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool {
+        guard let memory else { return true }
+        let isLate =
+            request.item.operation == .get && bytes > MemoryQueue.modestBytesMax
+            && clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds > origin.deadline
+                &+ Self.queueNanosecondsMax
+        guard let proxy = origin.sink as? IncomingProxy else {
+            return memory.admitsReply(of: bytes, to: request.bytes, request.item, origin, mustQueue: isLate, at: self)
+        }
+        // The sender has reserved memory for no more than this, and would drop the rest.
+        let isWanted = proxy.sentBytes < MemoryQueue.readingBytesMax
+        let queued = outbox.transport?.queuedBytes(to: proxy.from) ?? 0
+        if isWanted, memory.forwarded.admits(bytes, to: proxy.from, queuedBytes: queued) { return true }
+        if request.item.operation == .readOn { return true }
+        origin.complete(ForwardedReplies.refusal(bytes: bytes))
+        return false
+    }
+}

@@ -1,0 +1,50 @@
+import KVBase
+
+// Passes changes of group 0's state and of the leaders to the components.
+
+extension Node {
+    func controllerChanged() {
+        cluster.noteFeatureLevel()
+        retentionKeeper.noteRetention()
+        // This may close connections, which must not happen while entries are being applied.
+        home.execute { [weak self] in
+            self?.membership.syncPeers()
+            self?.replicaKeeper.syncGroups()
+            self?.router.retryGate()
+            self?.retentionKeeper.pursueRetention(trims: false)
+        }
+        reconciliation.pursueMembershipSoon()
+        takeovers.noteRecoveries()
+        groups.mayHaveMovingShards = true
+        placementsChanged()
+    }
+
+    /// Updates everything that routing derives from group 0's state.
+    func placementsChanged() {
+        let former = cluster.shardMap
+        cluster.followPlacements()
+        leaders.announceLeaders()
+        if cluster.shardMap != former { waitServer.dismissMisplacedWaiters() }
+        guard cluster.routesByPlacement, cluster.shardMap != former else { return }
+        for (old, new) in zip(former.owners, cluster.shardMap.owners) where old.group != new.group {
+            router.expectRefusals(from: old.group)
+        }
+        router.retryWaiting()
+    }
+
+    func noteClaims(_ claims: LeaderClaims, of node: NodeID) {
+        let changed = leaders.replaceClaims(of: node, with: claims)
+        if !changed.isEmpty { leadersChanged(of: changed) }
+    }
+
+    /// Sends waiting requests to the new leaders of these groups.
+    func leadersChanged(of changed: [GroupID]) {
+        // A client whose write has just succeeded must not be refused as a subscriber.
+        if contactWatch.isCutOff { contactWatch.followContact(clock.monotonicNanoseconds) }
+        messageRelay.noteLeadersForTracking(of: changed)
+        router.noteNewLeaders(of: changed)
+        waits.leadersChanged()
+        router.releaseFollowing()
+        router.retryWaiting()
+    }
+}

@@ -1,0 +1,133 @@
+import KVEnvironment
+import KVLog
+import KVReplication
+import KVStorage
+package import KVTransport
+package import Logging
+
+extension Node {
+    /// Opens or creates a data directory, and assembles the node.
+    ///
+    /// Blocks, so call it before the home scheduler serves requests.
+    /// - Throws: `NodeError` with the cause and the remedy; it is safe to try again.
+    package static func open(_ settings: NodeSettings, environment: NodeEnvironment, log: Logger) throws -> Node {
+        let opener = NodeOpener(settings: settings, environment: environment, log: log)
+        do {
+            return Node(settings: settings, environment: environment, log: log, parts: try opener.open())
+        } catch let error as NodeError {
+            throw error
+        } catch {
+            let failure = "node \(settings.node) cannot open \(settings.dataDirectory)"
+            throw NodeError("\(failure): \(error)\(advice(settings, error))")
+        }
+    }
+
+    /// The remedy for a directory that cannot be opened; empty if the error already names one.
+    private static func advice(_ settings: NodeSettings, _ error: any Error) -> String {
+        if let remedy = NodeError.remedy(forFileErrorIn: error) { return ". \(remedy)" }
+        let tool: String
+        switch error {
+        case LogError.damaged:
+            let log = settings.logDirectory.map { " --log-dir \($0)" } ?? ""
+            tool = "'walreplay verify \(settings.dataDirectory)\(log)' shows what is lost"
+        case StorageError.corruption: tool = "'sstdump verify \(settings.dataDirectory)' shows what is lost"
+        default: return ""
+        }
+        return
+            ". \(tool). If the other nodes are running, give this host a new data directory and run 'kvctl member replace'. Restore a single node from a"
+            + " backup, or from the output of the same tool's 'salvage' command"
+    }
+
+    /// What a data directory could go on with; nothing is changed that a start would not change.
+    ///
+    /// Blocks like `open`; the process ends after it.
+    /// - Throws: `NodeError`.
+    package static func inspectForRecovery(
+        _ settings: NodeSettings,
+        environment: NodeEnvironment,
+        log: Logger
+    ) throws -> RecoveryReport {
+        try open(settings, environment: environment, log: log).offlineRecovery.recoveryReport()
+    }
+
+    /// Moves this node to a new cluster, in which the lost nodes cannot take part.
+    ///
+    /// Without a ticket, the node becomes the only voter of group 0. If it holds all shards, it becomes the only voter
+    /// of every group. Entries that never reached its log are lost, and uncommitted entries take effect. With a ticket,
+    /// the node keeps its data groups and takes group 0 from the node that was recovered first.
+    ///
+    /// `completion` is called on the home scheduler when everything is durable. The identity changes last, so an
+    /// interrupted recovery can be repeated. The process ends afterwards and is started as usual.
+    /// - Throws: `NodeError` if the directory cannot be opened, or its data is known to be wrong.
+    package static func recover(
+        _ settings: NodeSettings,
+        following ticket: RecoveryTicket? = nil,
+        environment: NodeEnvironment,
+        log: Logger,
+        completion: @escaping @Sendable (Result<RecoveryTicket, any Error>) -> Void
+    ) throws {
+        let node = try open(settings, environment: environment, log: log)
+        // The replicas refer to the node weakly, so it must outlive the recovery.
+        try node.offlineRecovery.run(following: ticket) { result in withExtendedLifetime(node) { completion(result) } }
+    }
+
+    private var offlineRecovery: OfflineRecovery { OfflineRecovery(context, host, controller, identityStore, groups) }
+
+    /// Starts ticking and talking to peers.
+    ///
+    /// Call it once, on the home scheduler.
+    package func start(_ transport: any PeerTransport) {
+        outbox.attach(transport)
+        turnEnd.onEnd { [weak self] in self?.endTurn() }
+        messageLinks.onDue = { [weak self] in self?.turnEnd.ask() }
+        messageLinks.leadsKeys = { [weak self] in
+            self?.groups.sorted.contains { $0.id != .controller && $0.isLeader } ?? false
+        }
+        controller.onChange = { [weak self] in self?.controllerChanged() }
+        controller.onAccessChange = { [weak self] in self?.users.accessChanged() }
+        users.accessChanged()
+        storage.reporter.notify = { [weak self] id in self?.groups[id]?.noteFlushes() }
+        host.log.setEvents(
+            NodeLogEvents(
+                failed: { [weak self] error in self?.logFailed(error) },
+                spaceChanged: { [weak self] reason in self?.logSpaceChanged(reason) },
+                dropped: { [weak self] in self?.logDropped() }
+            )
+        )
+        for group in groups.sorted { group.resumeQuarantine() }
+        membership.resumeSuperseded()
+        takeovers.startWatchingRecoveries()
+        placementsChanged()
+        membership.syncPeers()
+        replicaKeeper.syncGroups()
+        snapshots.onGivenUp = { [weak self] target, reason in
+            self?.log.error(
+                "gave up sending a snapshot",
+                metadata: ["group": "\(target.group)", "node": "\(target.node)", "reason": "\(reason)"]
+            )
+        }
+        membership.formIfComplete()
+        scheduleTick()
+        turnEnd.ask()
+    }
+
+    private func logFailed(_ error: LogError) {
+        let reason = "its log cannot be written (\(error)); check the disk and restart the node"
+        for group in groups.sorted { group.stop(reason) }
+    }
+
+    private func logSpaceChanged(_ reason: FileError?) {
+        if let reason {
+            log.error(
+                "no room for the log: writes are refused until disk space is freed",
+                metadata: ["reason": "\(reason)"]
+            )
+        } else {
+            log.notice("there is room for the log again: writes are accepted")
+        }
+    }
+
+    private func logDropped() {
+        for group in groups.sorted { group.logDropped() }
+    }
+}

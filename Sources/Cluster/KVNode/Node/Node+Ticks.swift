@@ -1,0 +1,137 @@
+import KVReplication
+
+extension Node {
+    /// How often the node woke up for ticks; for tests.
+    package var tickWakes: UInt64 { ticks.wakeCount }
+
+    func scheduleTick() {
+        let now = clock.monotonicNanoseconds
+        let isIdle = ticks.takeIsIdle()
+        host.pace.plan(isIdle ? ticksUntilDue : 1, of: settings.group.tickNanoseconds, from: now)
+        scheduleTick(from: now)
+    }
+
+    private func scheduleTick(from now: UInt64) {
+        let due = host.pace.due
+        ticks.timer = home.schedule(afterNanoseconds: due > now ? due - now : 0) { [weak self] in
+            guard let self, self.lifecycle.shutdown.phase != .closing else { return }
+            if self.readinessWatch.hasStoodStill { self.readinessWatch.loseTouch("this process was paused") }
+            self.tick(self.host.pace.take())
+            self.scheduleTick()
+        }
+    }
+
+    /// Shortens an idle node's sleep if new work needs a tick.
+    private func tickSoonerIfDue() {
+        guard host.pace.planned > 1, lifecycle.shutdown.phase != .closing else { return }
+        let now = clock.monotonicNanoseconds
+        guard host.pace.draw(to: ticksUntilDue, at: now) else { return }
+        ticks.timer?.cancel()
+        scheduleTick(from: now)
+    }
+
+    /// How many ticks after the last one the next work is due.
+    private var ticksUntilDue: Int {
+        guard lifecycle.isFormed, readinessWatch.hasCaughtUp, router.isIdle,
+            snapshots.transferCount == 0,
+            !groups.mayHaveMovingShards
+        else { return 1 }
+        return groups.sorted.reduce(Int.max) { min($0, $1.ticksUntilDue) }
+    }
+
+    private func tick(_ count: Int) {
+        let now = clock.monotonicNanoseconds
+        let span = ticks.wake(ticks: count)
+        leaders.rotateStaleSources()
+        if lifecycle.isFormed {
+            if groups.sorted.contains(where: { $0.isHeartbeatDue(with: count) }) {
+                for group in groups.sorted { group.joinHeartbeat(with: count) }
+            }
+            for group in groups.sorted { group.tick(count) }
+            health.writeStall.observe(
+                isStalled: groups.sorted.contains { $0.isStorageBehind && $0.stopReason == nil },
+                at: now
+            )
+            takeovers.tickRecoveries(now: now)
+            readinessWatch.followReadiness(now)
+        }
+        if span.isDue(every: contactWatch.isCutOff ? 5 : 20) { contactWatch.followContact(now) }
+        router.expireRequests(at: now)
+        snapshots.tick(now: now)
+        if span.isDue(every: 20) {
+            clockKeeper.compareClocks()
+            slowLog.logSlowRequests()
+            messageRelay.maintain()
+            backups.expireBackups()
+            replicaKeeper.continueDeletions()
+            host.logBytesInMemoryPerGroup = settings.logBytesInMemory / max(1, groups.count - 1)
+            if host.isPlacementOn { storage.reclaim(groups) }
+            storage.maintain(groups, now: clock.monotonicNanoseconds)
+            let isGoingOn = !span.isDue(every: 100)
+            for group in groups.sorted { group.collectOrphans(on: environment.background, isGoingOn: isGoingOn) }
+            retentionKeeper.pursueRetention(trims: !isGoingOn)
+        }
+        if span.isDue(every: .init(max(1, GroupReplica.sweepIntervalNanoseconds / settings.group.tickNanoseconds))) {
+            for group in groups.sorted { group.sweepExpired() }
+        }
+        founder.initializeController()
+        shardMover.pursueMoves(isTimeToLook: span.isDue(every: 100))
+        users.makeFirstAdministrator()
+        // An idle node checks less often; a change in progress keeps the groups from idling.
+        if span.isDue(every: count > 1 ? 20 : 5) { reconciliation.pursueMembership() }
+        if span.isDue(every: 100) { leaders.announceLeaders(isRepeat: true) }
+        if span.isDue(every: 100) { groupLoops?.rebalance(groups.sorted) }
+        if span.isDue(every: 5) { placementRunner.drivePlacement(now: now) }
+        router.retryWaiting()
+        router.retryHeld()
+        router.retryGate()
+        turnEnd.ask()
+    }
+
+    // MARK: Turns
+
+    /// How many blocks a loop takes from the system's cache in one turn: a few milliseconds of work.
+    private static let inlineReadsPerLoop = 256
+
+    /// Ends a turn: groups propose, messages leave, groups apply, answers leave.
+    ///
+    /// The disk and the peers get their work first, so that they run while this node applies.
+    func endTurn() {
+        ticks.turnEnded()
+        storage.shared.blockCache.allowInlineReads(Self.inlineReadsPerLoop * (groupLoops?.counters.count ?? 1))
+        if lifecycle.isFormed {
+            for group in groups.sorted { group.endTurn() }
+        }
+        router.sendForwarded()
+        dispatch()
+        if lifecycle.isFormed {
+            groupLoops?.work(for: groups.sorted)
+            for group in groups.sorted { group.apply() }
+        }
+        messageRelay.sendMessages()
+        proxyServer.sendReadyReplies()
+        dispatch()
+        tickSoonerIfDue()
+    }
+
+    /// Submits the queued log writes and messages.
+    private func dispatch() {
+        // The disk goes first, so that it works while the messages are encoded.
+        host.submitWork()
+        flushOutbox()
+    }
+
+    /// Hands the turn's messages to the transport, after those of blocked clients that it refused earlier.
+    private func flushOutbox() {
+        calls.resendWaits()
+        memory?.forwarded.resend(through: outbox)
+        outbox.flush { [self] node, message in
+            switch message {
+            case .requests(let requests): router.takeBack(requests)
+            case .replies(let replies): memory?.forwarded.keep(replies, for: node)
+            case .call(let call): calls.noteUnsent(call, to: node)
+            default: break
+            }
+        }
+    }
+}

@@ -1,0 +1,181 @@
+package import KVBase
+package import KVEnvironment
+package import KVReplication
+package import KVTransport
+import Logging
+
+/// Inspects and prepares a data directory before its node is opened, above all for joining a cluster.
+package enum DataDirectory {
+    /// How far the node of this data directory is with joining.
+    ///
+    /// One that was begun as one of a cluster's first nodes and never took part has not begun: so starts a host that lost its data before
+    /// somebody tells it whom to ask.
+    /// - Throws: `NodeError` where it is another node's or damaged.
+    package static func joinProgress(_ settings: NodeSettings, _ fileSystem: any FileSystem) throws -> JoinProgress {
+        let found: NodeIdentity?
+        do {
+            found = try IdentityStore.stored(in: settings.dataDirectory, fileSystem)
+        } catch {
+            throw NodeError("\(error)")
+        }
+        guard let found else { return .fresh }
+        if isBlank(found, settings, fileSystem), found.node != settings.node { return .fresh }
+        guard found.node == settings.node else {
+            throw NodeError(
+                "data directory \(settings.dataDirectory) belongs to node \(found.node), the configuration says node \(settings.node): correct"
+                    + " node.id or node.data_dir"
+            )
+        }
+        if found.isFormed { return .done }
+        return found.isJoined ? .begun(found) : .fresh
+    }
+
+    /// Whether a data directory is that of a member of a formed cluster.
+    /// - Throws: `NodeError` where it cannot be read.
+    package static func isFormed(_ settings: NodeSettings, _ fileSystem: any FileSystem) throws -> Bool {
+        do {
+            return try IdentityStore.stored(in: settings.dataDirectory, fileSystem)?.isFormed == true
+        } catch {
+            throw NodeError("\(error)")
+        }
+    }
+
+    /// Draws the incarnation with which a node joins this cluster, durably; the same where it began before.
+    ///
+    /// What it holds as a first node that never took part is removed: it has neither voted nor acknowledged anything.
+    /// - Throws: `NodeError` where the directory is in use, damaged, or began to join another cluster.
+    package static func beginJoin(
+        _ settings: NodeSettings,
+        cluster: ClusterID,
+        _ environment: NodeEnvironment
+    ) throws -> NodeIdentity {
+        let directory = settings.dataDirectory
+        let identity: NodeIdentity
+        do {
+            identity = try drawIdentity(settings, cluster: cluster, environment)
+        } catch {
+            throw NodeError("node \(settings.node) cannot start joining: \(error)")
+        }
+        guard identity.cluster == cluster else {
+            throw NodeError(
+                "data directory \(directory) began to join cluster \(identity.cluster), but the member that answered belongs to"
+                    + " \(cluster): correct --join, or move the directory aside"
+            )
+        }
+        return identity
+    }
+
+    private static func drawIdentity(
+        _ settings: NodeSettings,
+        cluster: ClusterID,
+        _ environment: NodeEnvironment
+    ) throws -> NodeIdentity {
+        let directory = settings.dataDirectory
+        try environment.fileSystem.createDurableDirectory(directory)
+        let lock = try environment.fileSystem.lock(directory + "/LOCK")
+        defer { lock.release() }
+        if let found = try IdentityStore.stored(in: directory, environment.fileSystem),
+            isBlank(found, settings, environment.fileSystem),
+            !found.isJoined || found.node != settings.node || found.cluster != cluster
+        {
+            try discard(directory, log: settings.logDirectory ?? directory + "/log", environment.fileSystem)
+        }
+        let store = try IdentityStore.open(
+            directory,
+            cluster: cluster,
+            node: settings.node,
+            isJoined: true,
+            fileSystem: environment.fileSystem,
+            workers: environment.errands,
+            home: environment.home,
+            randomness: environment.randomness
+        )
+        return store.identity
+    }
+
+    /// Whether a data directory holds nothing that anybody counts on: its node never took part in its cluster, or asked to join one and was
+    /// given no replica.
+    private static func isBlank(_ found: NodeIdentity, _ settings: NodeSettings, _ fileSystem: any FileSystem) -> Bool {
+        !found.isFormed && !found.isRemoved
+            && (!found.isJoined || !fileSystem.exists(settings.dataDirectory + "/groups"))
+    }
+
+    /// Why a node that is configured so would not start on its data directory, as a sentence; nil where it would, or where that cannot be told.
+    package static func directoryFault(_ settings: NodeSettings, _ fileSystem: any FileSystem) -> String? {
+        guard let found = try? IdentityStore.stored(in: settings.dataDirectory, fileSystem),
+            !isBlank(found, settings, fileSystem)
+        else { return nil }
+        return found.mismatch(
+            node: settings.node,
+            cluster: settings.clusterID,
+            nameDigest: NodeIdentity.digest(ofName: settings.clusterName)
+        ).map { "data directory \(settings.dataDirectory) \($0)" }
+    }
+
+    /// Has a directory that holds nothing follow the configuration, where that names another node or other first nodes than when it was made.
+    ///
+    /// It keeps its incarnation: whoever met it under that one meets the same again where the configuration is put back.
+    /// - Throws: what the file system says.
+    static func correctIdentity(
+        _ settings: NodeSettings,
+        _ fileSystem: any FileSystem,
+        _ log: Logger
+    ) throws {
+        let directory = settings.dataDirectory
+        guard settings.join == nil, let found = try IdentityStore.stored(in: directory, fileSystem),
+            !found.isJoined, isBlank(found, settings, fileSystem),
+            found.node != settings.node || found.cluster != settings.clusterID
+        else { return }
+        try empty(directory, log: settings.logDirectory ?? directory + "/log", fileSystem)
+        var corrected = NodeIdentity(cluster: settings.clusterID, node: settings.node, incarnation: found.incarnation)
+        corrected.nameDigest = NodeIdentity.digest(ofName: settings.clusterName)
+        try fileSystem.replace(directory + "/node.yaml", with: Array(corrected.text.utf8))
+        log.notice(
+            "the data directory was still empty and now follows the corrected configuration",
+            metadata: ["was": "node \(found.node) of cluster \(found.cluster)", "cluster": "\(corrected.cluster)"]
+        )
+    }
+
+    /// Empties a data directory; its identity goes last, so that nobody takes what a crash leaves for a damaged one.
+    private static func discard(_ directory: String, log: String, _ fileSystem: any FileSystem) throws(FileError) {
+        try empty(directory, log: log, fileSystem)
+        try fileSystem.remove(directory + "/node.yaml")
+        try fileSystem.synchronizeDirectory(directory)
+    }
+
+    /// Removes the log and the groups, and leaves the identity.
+    private static func empty(_ directory: String, log: String, _ fileSystem: any FileSystem) throws(FileError) {
+        if fileSystem.exists(log) {
+            for name in try fileSystem.list(log) where name != "LOCK" && name != "lost+found" {
+                try fileSystem.removeTree(log + "/" + name)
+            }
+            try fileSystem.synchronizeDirectory(log)
+        }
+        if log == directory + "/log" { try fileSystem.removeTree(log) }
+        try fileSystem.removeTree(directory + "/groups")
+        try fileSystem.synchronizeDirectory(directory)
+    }
+
+    /// What a node says of itself when it asks to join; `identity` is nil until it knows the cluster.
+    package static func joinHello(_ settings: NodeSettings, _ identity: NodeIdentity?) -> PeerHello {
+        PeerHello(
+            cluster: identity?.cluster ?? ClusterID(high: 0, low: 0),
+            node: settings.node,
+            incarnation: identity?.incarnation ?? Incarnation(0),
+            protocolRange: PeerProtocol.supported,
+            featureLevel: settings.featureLevel,
+            addresses: settings.addresses,
+            isBlank: true
+        )
+    }
+}
+
+/// How far a data directory's node is with joining.
+package enum JoinProgress: Sendable, Equatable {
+    /// It has not begun.
+    case fresh
+    /// It has drawn its incarnation.
+    case begun(NodeIdentity)
+    /// It is a member.
+    case done
+}

@@ -1,0 +1,190 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVTransport
+import Logging
+
+/// Answers the nodes that want to connect or to join; `Admission` has the rules.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class Handshakes: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let identity: NodeIdentity
+    private let clock: any Clock
+    private let log: Logger
+    private let controller: ControllerStateMachine
+    private let identityStore: IdentityStore
+    private let groups: HostedGroups
+    private let peers: Peers
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let membership: Membership
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ identityStore: IdentityStore,
+        _ groups: HostedGroups,
+        _ peers: Peers,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ membership: Membership
+    ) {
+        settings = context.settings
+        identity = context.identity
+        clock = context.clock
+        log = context.log
+        self.controller = controller
+        self.identityStore = identityStore
+        self.groups = groups
+        self.peers = peers
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.membership = membership
+    }
+
+    var hello: PeerHello {
+        var hello = PeerHello(
+            cluster: identity.cluster,
+            node: identity.node,
+            incarnation: identity.incarnation,
+            protocolRange: PeerProtocol.supported,
+            featureLevel: settings.featureLevel,
+            addresses: settings.addresses,
+            isBlank: !lifecycle.isFormed
+        )
+        hello.process = settings.process
+        return hello
+    }
+
+    func admit(_ hello: PeerHello, completion: @escaping @Sendable (PeerVerdict) -> Void) {
+        let verdict = verdict(on: hello)
+        // A node without a replica cannot vote, and group 0 records its incarnation before it gets one.
+        guard verdict == .admitted, !cluster.isAwaited(hello.node) else { return completion(verdict) }
+        if identityStore.identity.peers[hello.node] == hello.incarnation {
+            completion(.admitted)
+            return
+        }
+        // The incarnation must be durable before a vote or an acknowledgement of this peer counts.
+        identityStore.remember(hello.node, hello.incarnation) { error in
+            if let error {
+                completion(
+                    .refused("node \(self.settings.node) cannot store the incarnation of node \(hello.node): \(error)")
+                )
+            } else {
+                completion(.admitted)
+            }
+        }
+    }
+
+    private func verdict(on hello: PeerHello) -> PeerVerdict {
+        let facts = Admission.Facts(
+            identity: identityStore.identity,
+            participation: lifecycle.participation,
+            controller: controller.state,
+            isMember: cluster.members[hello.node] != nil,
+            isConnected: cluster.isConnected(hello.node),
+            introduced: membership.introducedVoters[hello.node]?.incarnation,
+            plantedBugs: settings.plantedBugs
+        )
+        return peers.answer(hello, .decide(hello, facts), as: identity, now: clock.monotonicNanoseconds)
+    }
+
+    /// Hands group 0 to the voter that has been a member longest.
+    ///
+    /// A member that was down when this incarnation joined does not know it. That member can catch up only from a leader that it knows.
+    /// With placement on, the other members introduce this node instead.
+    func peerRefuses(_ node: NodeID, reason: String) {
+        peers.noteRefusal(by: node, reason: reason)
+        guard !cluster.isPlaced, let control = groups[.controller], control.isLeader, !control.isTransferring,
+            let elder = control.eldestVoter(where: { $0 == settings.node || ($0 != node && cluster.isConnected($0)) }),
+            elder != settings.node, control.replicaNodes.values.contains(node),
+            peers.claimHandover(now: clock.monotonicNanoseconds)
+        else { return }
+        log.notice("handing over group 0, because a member does not know this node", metadata: ["peer": "\(node)"])
+        // This fails during a membership change; the peer's next refusal retries it.
+        try? control.transferLeadership(to: elder)
+    }
+
+    /// Answers a node that wants to join; the leader of group 0 writes down who it is, and so gives it its replicas.
+    func join(_ hello: PeerHello, completion: @escaping @Sendable (JoinAnswer) -> Void) {
+        completion(answer(to: hello))
+    }
+
+    private func answer(to hello: PeerHello) -> JoinAnswer {
+        let state = controller.state
+        var answer = JoinAnswer(
+            cluster: identity.cluster,
+            shardCount: cluster.shardMap.shardCount,
+            state: .unknown,
+            text: "",
+            members: state.nodes.ordered { $0.key < $1.key }.map {
+                .init(node: $0.key, address: $0.value.addresses["peer"] ?? "", incarnation: $0.value.incarnation)
+            }
+        )
+        guard !lifecycle.participation.isSuperseded else {
+            // A host ignores the cluster of an answer that has no members.
+            answer.members = []
+            answer.text =
+                "node \(settings.node) was superseded by a recovered cluster; give --join a member of that cluster"
+            return answer
+        }
+        guard state.cluster != nil else {
+            answer.text = "the cluster has not formed yet; start its founding nodes without --join"
+            return answer
+        }
+        guard hello.protocolRange.overlaps(PeerProtocol.supported) else {
+            answer.state = .refused
+            answer.text =
+                "node \(hello.node) speaks peer protocols \(hello.protocolRange), the cluster speaks \(PeerProtocol.supported):"
+                + " upgrade the older side"
+            return answer
+        }
+        guard hello.featureLevel >= state.featureLevel else {
+            answer.state = .refused
+            answer.text =
+                "node \(hello.node) supports feature level \(hello.featureLevel), the cluster uses \(state.featureLevel): run a"
+                + " newer version"
+            return answer
+        }
+        guard let known = state.nodes[hello.node] else {
+            answer.text = "node \(hello.node) has not been added yet: run 'kvctl member add \(hello.node) HOST:PORT'"
+            return answer
+        }
+        guard hello.incarnation.rawValue != 0 else {
+            answer.text = "node \(hello.node) has been added and can start joining"
+            return answer
+        }
+        guard !state.isRemoved(hello.node, hello.incarnation) else {
+            answer.state = .refused
+            answer.text = "node \(hello.node) (incarnation \(hello.incarnation)) was removed from the cluster"
+            return answer
+        }
+        if let replicas = state.replicas(of: hello.node, hello.incarnation) {
+            answer.state = .placed
+            // With placement on, only the node's own view of group 0 may create data replicas; this view may be older.
+            answer.replicas = replicas.filter { state.placement == nil || $0.key == .controller }
+            return answer
+        }
+        guard cluster.isAwaited(hello.node), !known.isLeaving else {
+            // Only who leads group 0 knows that no order changed this a moment ago.
+            guard groups[.controller]?.hasAppliedItsTerm == true else {
+                answer.text =
+                    "node \(settings.node) knows node \(hello.node) under another incarnation; waiting for the leader of group 0"
+                return answer
+            }
+            peers.noteOtherIncarnation(hello, now: clock.monotonicNanoseconds)
+            // No refusal: whoever starts the new host before giving the order finds it waiting.
+            answer.text =
+                "node \(hello.node) is already a member, with another data directory: choose another node.id, or run"
+                + " 'kvctl member replace \(hello.node) \(hello.node) HOST:PORT' if that directory is lost"
+            return answer
+        }
+        answer.text = "node \(hello.node) is about to get its replicas"
+        guard let group = groups[.controller], group.isLeader, !group.hasControlInFlight,
+            let command = hello.announcement(known: known.addresses)
+        else { return answer }
+        group.proposeControl(command.encoded)
+        return answer
+    }
+}

@@ -1,0 +1,255 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVEnvironment
+import KVPlacement
+import KVReplication
+import KVRequests
+import KVService
+import Logging
+
+/// Runs the placement driver at the leader of group 0, and answers administrators' requests about placement.
+///
+/// Each run and each request begins with a new round of reports.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class PlacementRunner: @unchecked Sendable {
+    /// The leader may have to wait for two rounds of reports.
+    private static let statusTimeoutNanoseconds: UInt64 = 2_500_000_000
+
+    private let settings: NodeSettings
+    private let environment: NodeEnvironment
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let log: Logger
+    private let host: GroupHost
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+    private let controllerClient: ControllerClient
+    private let reports: Reports
+    private let memberList: MemberList
+
+    private(set) var placing = PlacementWork()
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ controllerClient: ControllerClient,
+        _ reports: Reports,
+        _ memberList: MemberList
+    ) {
+        settings = context.settings
+        environment = context.environment
+        home = context.home
+        clock = context.clock
+        log = context.log
+        self.host = host
+        self.controller = controller
+        self.groups = groups
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.calls = calls
+        self.controllerClient = controllerClient
+        self.reports = reports
+        self.memberList = memberList
+    }
+
+    // MARK: The driver
+
+    func setPlacementSettings(_ new: PlacementSettings) {
+        home.perform { [self] in
+            reports.placementSettings = new
+            placing.pace.hurry()
+        }
+    }
+
+    /// The driver's inputs, with the latest reports.
+    private var situation: Situation {
+        let now = clock.monotonicNanoseconds
+        let observations = reports.observations(now: now)
+        var situation = Situation(
+            state: controller.state,
+            observations: observations,
+            settings: reports.placementSettings
+        )
+        situation.now = now
+        situation.wallMilliseconds = host.clock.wallMilliseconds
+        situation.clockToleranceMilliseconds = SteadyTime.slewMillisecondsMax
+        situation.wrongClocks = host.wrongClocks
+        situation.plantedBugs = settings.plantedBugs
+        return situation
+    }
+
+    /// Runs the driver if it is due; called every few ticks.
+    func drivePlacement(now: UInt64) {
+        reports.noteMultiSlotRequests(now: now)
+        guard cluster.isPlaced, let control = groups[.controller] else { return }
+        let term = control.isLeader ? control.term : nil
+        if term != placing.term {
+            placing.lead(in: term)
+            reports.forgetReports()
+        }
+        let trigger = DriverPace.Trigger(appliedIndex: control.appliedIndex, connectedCount: cluster.connected.count)
+        guard control.hasAppliedItsTerm, lifecycle.shutdown.phase == .running, placing.pace.begin(trigger, now: now)
+        else {
+            return
+        }
+        reports.collectReports { [self] in
+            controllerClient.whenControllerIsIdle { [self] in
+                guard placing.term == term else { return }
+                let began = clock.monotonicNanoseconds
+                let isAtRest = runDriver()
+                let now = clock.monotonicNanoseconds
+                placing.pace.finish(isAtRest: isAtRest, tookNanoseconds: now - began, now: now)
+            }
+        }
+    }
+
+    /// Takes the driver's next steps; returns whether it is at rest.
+    private func runDriver() -> Bool {
+        guard lifecycle.shutdown.phase == .running, let control = try? controllerClient.controllerForOrders(),
+            !control.isTransferring
+        else {
+            return false
+        }
+        let situation = situation
+        let decision = placing.driver.decide(situation)
+        placing.note(decision)
+        for command in decision.commands { control.proposeControl(command.encoded) }
+        for step in decision.steps {
+            log.info("began a placement step", metadata: ["group": "\(step.group)", "reason": "\(step.text)"])
+            if step.kind == .lead, let source = step.source, let target = step.target {
+                requestLeadership(of: step.group, for: target, from: source)
+            }
+        }
+        return decision.status.isAtRest
+    }
+
+    /// Lets an operator's order go first.
+    func pauseDriver(until time: UInt64) { placing.pace.pause(until: time) }
+
+    /// Asks a group's leader, which may be this node, to hand the group to `target`; there is no answer.
+    private func requestLeadership(of group: GroupID, for target: NodeID, from leader: NodeID) {
+        calls.tell(leader, .leadership, LeadershipRequest(group: group, target: target).encoded)
+    }
+
+    // MARK: Administration
+
+    /// The warning for `member add` if the cluster cannot grow without dividing a group that must stay whole.
+    var noteOnDividing: String? { situation.noteOnDividing }
+
+    /// Why the other nodes cannot take the data of a node that is to be removed; nil if they can.
+    func refusalOfEmptying(_ node: NodeID) -> String? { situation.refusalOfEmptying(node, isRemoval: true) }
+
+    func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void) {
+        home.perform { [self] in
+            if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
+            let leader = cluster.controllerLeader ?? settings.node
+            calls.call(leader, .placement, [], timeoutNanoseconds: Self.statusTimeoutNanoseconds) { [self] answer in
+                if let status = try? ClusterPlacement(decoding: answer.get()) { return completion(.success(status)) }
+                reports.collectReports { [self] in completion(.success(placementWithoutDriver)) }
+            }
+        }
+    }
+
+    /// As leader of group 0, tells another node the status of placement.
+    func describePlacement(reply: @escaping CallCompletion) {
+        reports.collectReports { [self] in
+            guard groups[.controller]?.hasAppliedItsTerm == true, controller.state.cluster != nil else {
+                return reply(.failure(ServiceError(.notLeader, "node \(settings.node) does not lead group 0")))
+            }
+            let status = placing.driver.status(situation)
+            if !status.isAtRest { placing.pace.hurry() }
+            reply(.success(withOlderNodes(status).encoded))
+        }
+    }
+
+    private var placementWithoutDriver: ClusterPlacement {
+        var status = withOlderNodes(situation.overview)
+        status.driver = nil
+        let text = "node \(settings.node) cannot ask the leader of group 0, which runs the driver; see 'kvctl status'"
+        if status.isEnabled { status.waiting = [ClusterPlacement.Wait(.replicas, isBlocked: false, text)] }
+        return status
+    }
+
+    /// Nodes of an older release send no reports, although they are reachable.
+    private func withOlderNodes(_ reported: ClusterPlacement) -> ClusterPlacement {
+        var status = reported
+        let ids = status.nodes.map { NodeID(reported: $0.id) }
+        for (index, id) in ids.enumerated() where cluster.isConnected(id) && !calls.canCall(id) {
+            status.nodes[index].isReachable = true
+        }
+        return status
+    }
+
+    func placementPlan(completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void) {
+        withFreshReports(completion) { [self] _ in forecast(situation, after: [], completion) }
+    }
+
+    func changePlacement(
+        _ change: PlacementChange,
+        isDryRun: Bool,
+        completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
+    ) {
+        withFreshReports(completion) { [self] control throws(ServiceError) in
+            let before = situation
+            let commands = try commands(for: change, in: before)
+            guard !isDryRun, let last = commands.last else { return forecast(before, after: commands, completion) }
+            log.notice("changing the placement", metadata: ["change": "\(change)"])
+            placing.driver.endRests()
+            // Group 0 is idle and the commands were checked together, so the outcome of the last one stands for all.
+            for command in commands.dropLast() { control.proposeControl(command.encoded) }
+            controllerClient.order(last, control) { [self] error in
+                if let error { return completion(.failure(error)) }
+                home.perform { [self] in forecast(before, after: commands, completion) }
+            }
+        }
+    }
+
+    private func commands(
+        for change: PlacementChange,
+        in present: Situation
+    ) throws(ServiceError) -> [ControllerCommand] {
+        guard case .turnOn = change, !cluster.isPlaced else { return try present.commands(for: change) }
+        if let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }
+        let rise = try cluster.rise(to: PlacementPolicy.featureLevel, for: "placement")
+        var raised = present
+        _ = raised.state.apply(rise)
+        return try [rise] + raised.commands(for: change)
+    }
+
+    /// Runs `body` if this node leads group 0, once new reports have arrived and no command is in progress.
+    private func withFreshReports(
+        _ completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void,
+        _ body: @escaping @Sendable (GroupReplica) throws(ServiceError) -> Void
+    ) {
+        let run: @Sendable () -> Void = { [self] in
+            do throws(ServiceError) { try body(controllerClient.controllerForOrders()) } catch {
+                completion(.failure(error))
+            }
+        }
+        home.perform { [self] in
+            guard groups[.controller]?.isLeader == true else { return run() }
+            reports.collectReports { [self] in controllerClient.whenControllerIsIdle(run) }
+        }
+    }
+
+    /// The forecast of a large cluster takes too long for the home scheduler.
+    private func forecast(
+        _ situation: Situation,
+        after commands: [ControllerCommand],
+        _ completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
+    ) {
+        environment.scanners.submit { [driver = placing.driver] in
+            completion(.success(driver.forecast(situation, after: commands)))
+        }
+    }
+}

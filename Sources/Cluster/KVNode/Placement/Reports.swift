@@ -1,0 +1,183 @@
+import KVBase
+import KVEnvironment
+import KVPlacement
+import KVReplication
+import KVService
+
+/// Makes this node's report, and collects the reports of all members.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class Reports: @unchecked Sendable {
+    private static let reportTimeoutNanoseconds: UInt64 = 1_000_000_000
+    /// The most disk space that is left out of the capacity, for the log and for compactions.
+    private static let spareDiskBytesMax: UInt64 = 1 << 30
+    private static let handedNanoseconds: UInt64 = 3_600_000_000_000
+
+    private let settings: NodeSettings
+    private let clock: any Clock
+    private let host: GroupHost
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let health: HealthReports
+    private let snapshots: SnapshotCoordinator
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+    private let router: Router
+
+    /// The `placement.*` settings, which can change while the node runs.
+    var placementSettings: PlacementSettings
+    private var rounds = ReportRounds()
+    /// When an operator last chose each group's leader.
+    private var handedAt: [GroupID: UInt64] = [:]
+    private var multiSlot: (count: UInt64, at: UInt64)?
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ health: HealthReports,
+        _ snapshots: SnapshotCoordinator,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ router: Router
+    ) {
+        settings = context.settings
+        clock = context.clock
+        self.host = host
+        self.controller = controller
+        self.groups = groups
+        self.health = health
+        self.snapshots = snapshots
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.calls = calls
+        self.router = router
+        placementSettings = settings.placement
+    }
+
+    /// The newest report about a group; nil if no leader has reported lately.
+    func report(of id: GroupID) -> GroupReport? {
+        if let group = groups[id], group.isLeader { return report(asLeaderOf: group) }
+        return rounds.observations(now: clock.monotonicNanoseconds).groups[id]
+    }
+
+    /// Collects new reports if placement is on, and then calls `completion`.
+    func refreshReports(then completion: @escaping @Sendable () -> Void) {
+        if cluster.isPlaced { collectReports(then: completion) } else { completion() }
+    }
+
+    /// Asks every member for its report, and calls `completion` when all have answered or timed out.
+    func collectReports(then completion: @escaping @Sendable () -> Void) {
+        // With that many callers, the last round is recent.
+        guard rounds.enqueue(completion) else { return completion() }
+        beginRoundOfReports()
+    }
+
+    private func beginRoundOfReports() {
+        let asked = Set(controller.state.nodes.keys).union([settings.node]).ordered()
+        guard rounds.begin(asking: asked) else { return }
+        for node in asked {
+            calls.call(node, .report, [], timeoutNanoseconds: Self.reportTimeoutNanoseconds) { [self] answer in
+                let report = try? NodeReport(decoding: answer.get())
+                guard let waiters = rounds.take(report, from: node, now: clock.monotonicNanoseconds) else {
+                    return
+                }
+                for waiter in waiters { waiter() }
+                beginRoundOfReports()
+            }
+        }
+    }
+
+    /// Tells the driver that an operator chose a group's leader, so that balancing leaves the group alone.
+    func noteLeaderChosenByHand(of group: GroupID) { noteHandover(of: group, now: clock.monotonicNanoseconds) }
+
+    // MARK: This node's report
+
+    /// The size of this node's tablets.
+    var usedBytes: UInt64 { groups.sorted.reduce(0) { shardBytes(of: $1).values.reduce($0, +) } }
+
+    func makeReport() -> NodeReport {
+        let now = clock.monotonicNanoseconds
+        noteMultiSlotRequests(now: now)
+        var report = NodeReport()
+        report.zone = settings.zone
+        report.usedBytes = usedBytes
+        report.capacityBytes = capacityBytes(holding: report.usedBytes)
+        report.isStopping = lifecycle.shutdown.phase != .running
+        report.isLogFull = host.log.isDiskFull
+        report.stoppedGroups = groups.sorted.filter { $0.stopReason != nil }.map(\.id)
+        report.multiSlotAgeSeconds = multiSlotAgeSeconds(now: now)
+        report.handedGroups = handedGroups(now: now)
+        report.groups = groups.sorted.filter(\.isLeader).map(self.report(asLeaderOf:))
+        return report
+    }
+
+    /// The files of other programs are left out, so a large disk that is mostly in use still takes a little data.
+    private func capacityBytes(holding used: UInt64) -> UInt64 {
+        let offered = placementSettings.capacityBytes
+        guard let disk = health.disks.first(where: { $0.place == "data" }), disk.sizeBytes > 0 else {
+            return offered
+        }
+        let spare = min(Self.spareDiskBytesMax, disk.sizeBytes / 20, disk.freeBytes)
+        return min(max(used + disk.freeBytes - spare, 1), offered == 0 ? .max : offered)
+    }
+
+    private func shardBytes(of group: GroupReplica) -> [ShardID: UInt64] {
+        var sizes: [ShardID: UInt64] = [:]
+        for hosted in group.tablets where group.id != .controller && !hosted.isReleased {
+            let statistics = hosted.tablet.statistics
+            sizes[hosted.shard] = statistics.bytesPerLevel.reduce(UInt64(statistics.activeMemtableBytes), +)
+        }
+        return sizes
+    }
+
+    private func report(asLeaderOf group: GroupReplica) -> GroupReport {
+        let (configuration, progress, shortfalls) = (group.configuration, group.progress, group.shortfalls)
+        var report = GroupReport(id: group.id, leader: settings.node, term: group.term)
+        report.logTime = group.logTime
+        report.knowsStandings = shortfalls != nil
+        report.shardBytes = shardBytes(of: group)
+        for id in configuration.replicas {
+            guard let node = group.node(of: id) else { continue }
+            let role: GroupReport.Role =
+                configuration.voters.contains(id) ? .voter : configuration.outgoing.contains(id) ? .outgoing : .learner
+            let shortfall = shortfalls?.first { $0.replica == id }
+            var replica = GroupReport.Replica(id: id, node: node, role: role)
+            replica.lag = group.lastIndex - min(progress.first { $0.replica == id }?.match ?? 0, group.lastIndex)
+            replica.isCaughtUp = id == group.replica || (shortfalls != nil && shortfall == nil)
+            replica.isSilent = shortfall?.isSilent ?? false
+            replica.needsSnapshot = shortfall?.needsSnapshot ?? false
+            if replica.needsSnapshot {
+                let delivery = snapshots.deliveries.first { $0.target.group == group.id && $0.target.node == node }
+                replica.arrivedBytes = delivery?.arrivedBytes ?? 0
+            }
+            report.replicas.append(replica)
+        }
+        return report
+    }
+
+    private func noteHandover(of group: GroupID, now: UInt64) {
+        handedAt = handedAt.filter { now - $0.value < Self.handedNanoseconds }
+        handedAt[group] = now
+    }
+
+    private func handedGroups(now: UInt64) -> [GroupID] {
+        handedAt.filter { now - $0.value < Self.handedNanoseconds }.keys.ordered()
+    }
+
+    /// Notes the time if the count has grown, which spares the request path a look at the clock.
+    func noteMultiSlotRequests(now: UInt64) {
+        let count = router.multiSlotRequests.values.reduce(0, +)
+        if count > multiSlot?.count ?? 0 { multiSlot = (count, now) }
+    }
+
+    private func multiSlotAgeSeconds(now: UInt64) -> UInt64? { multiSlot.map { (now - $0.at) / 1_000_000_000 } }
+
+    /// The members' latest reports, unless they are too old.
+    func observations(now: UInt64) -> Observations { rounds.observations(now: now) }
+
+    func forgetReports() { rounds.forget() }
+}

@@ -1,0 +1,156 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+import KVRequests
+
+/// `kvctl group recover`: the leader of group 0 asks the group's nodes for their replicas, and logs its choice.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class GroupRecoverer: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let home: any Scheduler
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+    private let controllerClient: ControllerClient
+    private let shardMover: ShardMover
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ controllerClient: ControllerClient,
+        _ shardMover: ShardMover
+    ) {
+        settings = context.settings
+        home = context.home
+        self.controller = controller
+        self.groups = groups
+        self.cluster = cluster
+        self.calls = calls
+        self.controllerClient = controllerClient
+        self.shardMover = shardMover
+    }
+
+    func recoverGroup(
+        _ group: GroupID,
+        isDryRun: Bool,
+        completion: @escaping @Sendable (Result<GroupRecovery, ServiceError>) -> Void
+    ) {
+        home.perform { [self] in
+            controllerClient.whenControllerIsIdle { [self] in
+                do throws(ServiceError) {
+                    let nodes = Set(try placementsToRecover(group).values.map(\.node)).ordered().filter(
+                        cluster.isReachable
+                    )
+                    askSurvivors(of: group, on: nodes[...], found: []) { [self] survivors in
+                        controllerClient.whenControllerIsIdle { [self] in
+                            orderRecovery(group, survivors, isDryRun, completion)
+                        }
+                    }
+                } catch { completion(.failure(error)) }
+            }
+        }
+    }
+
+    private func placementsToRecover(_ group: GroupID) throws(ServiceError) -> [ReplicaID: ControllerState.Placement] {
+        guard group != .controller, controller.state.placement != nil else {
+            let reason = group == .controller ? "it holds the cluster's metadata" : "placement is off"
+            throw ServiceError(
+                .conflict,
+                "group \(group) cannot be recovered while the nodes run, because \(reason): use 'kvctl recover'"
+            )
+        }
+        _ = try controllerClient.controllerForOrders()
+        guard let placements = controller.state.groups[group] else {
+            throw ServiceError(.notFound, "there is no group \(group); see 'kvctl group list'")
+        }
+        return placements
+    }
+
+    private func askSurvivors(
+        of group: GroupID,
+        on nodes: ArraySlice<NodeID>,
+        found: [SurvivingReplica],
+        _ completion: @escaping @Sendable (Result<[SurvivingReplica], ServiceError>) -> Void
+    ) {
+        guard let node = nodes.first else { return completion(.success(found)) }
+        var question: [UInt8] = []
+        question.append(varint: UInt64(group.rawValue))
+        calls.call(node, .survivingReplica, question) { [self] answer in
+            do {
+                let payload = try answer.get()
+                let more = payload.isEmpty ? [] : [try SurvivingReplica(decoding: payload)]
+                askSurvivors(of: group, on: nodes.dropFirst(), found: found + more, completion)
+            } catch {
+                // A node that is merely slow must not count as lost.
+                let text =
+                    "node \(node) is connected but did not describe its replica (\(error)); try again, or stop it"
+                completion(.failure(ServiceError(.unavailable, text)))
+            }
+        }
+    }
+
+    private func orderRecovery(
+        _ group: GroupID,
+        _ survivors: Result<[SurvivingReplica], ServiceError>,
+        _ isDryRun: Bool,
+        _ completion: @escaping @Sendable (Result<GroupRecovery, ServiceError>) -> Void
+    ) {
+        do throws(ServiceError) {
+            var others = try placementsToRecover(group)
+            let best = try SurvivingReplica.best(of: survivors.get().filter { others[$0.replica] != nil }, in: group)
+            let command = ControllerCommand.groupRecovered(group, survivor: best.replica)
+            if let reason = controller.state.refusal(of: command) { throw ServiceError(.conflict, reason) }
+            let recovery = GroupRecovery(
+                accepted: !isDryRun,
+                survivor: others.removeValue(forKey: best.replica)?.node ?? settings.node,
+                lastIndex: best.lastIndex,
+                lastTimeMs: best.lastMilliseconds,
+                discarded: others.values.map(\.node).ordered(),
+                shards: cluster.shardMap.shards(of: group)
+            )
+            guard !isDryRun else { return completion(.success(recovery)) }
+            controllerClient.order(command, try controllerClient.controllerForOrders()) {
+                completion($0.map { .failure($0) } ?? .success(recovery))
+            }
+        } catch { completion(.failure(error)) }
+    }
+
+    /// Answers the question of `askSurvivors`; the answer is empty if this node has no replica of the group.
+    func describeSurvivor(_ question: [UInt8]) throws(DecodingError) -> [UInt8] {
+        let id = try ByteReader.decode(question) { (reader) throws(DecodingError) in
+            GroupID(try reader.readVarint(as: UInt32.self))
+        }
+        guard let group = groups[id] else { return [] }
+        return SurvivingReplica(
+            replica: group.replica,
+            condition: condition(of: group),
+            lastTerm: group.lastTerm,
+            lastIndex: group.lastIndex,
+            lastMilliseconds: max(group.lastEntryTime, groups.shardMachine(of: id)?.loggedTime ?? 0),
+            configuration: group.configuration
+        ).encoded
+    }
+
+    private func condition(of group: GroupReplica) -> SurvivingReplica.Condition {
+        if group.stopReason != nil { return .stopped }
+        if group.isLeader { return .leading }
+        let hasAllShards = cluster.shardMap.shards(of: group.id).allSatisfy { shard in
+            let tablet = group.tablet(of: shard)
+            guard let arrival = controller.state.arrivals[shard], arrival.epoch > tablet?.presentEpoch ?? Epoch(0)
+            else {
+                return tablet?.isReleased == false
+            }
+            // The replica has yet to adopt the shard, which it can do only from this node's frozen copy.
+            if case .ready = shardMover.source(of: shard, arrival.epoch, in: arrival.source) { return true }
+            return false
+        }
+        return hasAllShards && group.quarantine == nil ? .usable : .incomplete
+    }
+}

@@ -1,0 +1,189 @@
+package import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+
+/// Moves the data directory of a stopped node to a new cluster, after a majority was lost permanently.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class OfflineRecovery: @unchecked Sendable {
+    typealias Completion = @Sendable (Result<RecoveryTicket, any Error>) -> Void
+
+    private let settings: NodeSettings
+    private let identity: NodeIdentity
+    private let environment: NodeEnvironment
+    private let home: any Scheduler
+    private let host: GroupHost
+    private let controller: ControllerStateMachine
+    private let identityStore: IdentityStore
+    private let groups: HostedGroups
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ controller: ControllerStateMachine,
+        _ identityStore: IdentityStore,
+        _ groups: HostedGroups
+    ) {
+        settings = context.settings
+        identity = context.identity
+        environment = context.environment
+        home = context.home
+        self.host = host
+        self.controller = controller
+        self.identityStore = identityStore
+        self.groups = groups
+    }
+
+    func run(following ticket: RecoveryTicket?, _ completion: @escaping Completion) throws {
+        guard let control = groups[.controller] else { throw NodeError("group 0 is missing") }
+        if let ticket { return try follow(ticket, control, completion) }
+        let isComplete = try absentGroups().isEmpty
+        let recovered = isComplete ? groups.sorted : [control]
+        for group in recovered {
+            guard let fault = group.rebuildReason else { continue }
+            throw NodeError(
+                "the state of group \(group.id) in \(settings.dataDirectory) cannot be trusted (\(fault)): recover from another node"
+            )
+        }
+        if !isComplete { try checkKnowsNoMore(than: control.lastIndex, control) }
+        environment.home.execute { self.standAlone(recovered[...], isComplete ? nil : control.lastIndex, completion) }
+    }
+
+    /// The groups that will own shards once the whole log of group 0 is applied, and of which this node has no data.
+    private func absentGroups() throws -> [GroupID] {
+        var state = controller.state
+        let first = max(controller.appliedIndex + 1, groups[.controller]?.firstIndex ?? 1)
+        try host.log.forEachEntry(.controller, from: first) { entry in
+            // Commands about users do not decode, and change no group.
+            let command = try? entry.payload.withUnsafeBytes { try ControllerCommand($0) }
+            if entry.kind == .commands, let command { _ = state.apply(command) }
+            return true
+        }
+        guard state.placement != nil, let map = state.shardMap else { return [] }
+        return Set(map.owners.map(\.group)).ordered().filter { id in
+            guard let group = groups[id] else { return true }
+            return group.configuration.voters.isEmpty || state.isGone(group.replica, of: id)
+        }
+    }
+
+    /// Refuses to continue from a log of group 0 that lacks decisions on which this node has already acted.
+    private func checkKnowsNoMore(than index: LogIndex, _ control: GroupReplica) throws(NodeError) {
+        let known = groups.data.compactMap(\.membershipStamp?.viewIndex).reduce(control.commitIndex, max)
+        guard known > index else { return }
+        throw NodeError(
+            "node \(settings.node) depends on entry \(known) of group 0, but the recovered log ends at \(index). Recover from the"
+                + " node with the longest log of group 0, or run 'kvctl snapshot save --stale' and restore that backup"
+        )
+    }
+
+    private func follow(_ ticket: RecoveryTicket, _ control: GroupReplica, _ completion: @escaping Completion) throws {
+        guard identity.cluster != ticket.cluster else { return home.execute { self.enter(ticket, completion) } }
+        guard ticket.cluster.isChild(of: identity.cluster), let index = ticket.controllerIndex else {
+            throw NodeError(
+                "cluster \(ticket.cluster) was not recovered from this node's cluster \(identity.cluster): check the value of --follow"
+            )
+        }
+        try checkKnowsNoMore(than: index, control)
+        home.execute { [self] in
+            control.forgetMembership { [self] error in
+                if let error { completion(.failure(error)) } else { enter(ticket, completion) }
+            }
+        }
+    }
+
+    private func standAlone(
+        _ left: ArraySlice<GroupReplica>,
+        _ controllerIndex: LogIndex?,
+        _ completion: @escaping Completion
+    ) {
+        guard let group = left.first else {
+            let cluster = identity.cluster.successor(random: environment.randomness.next())
+            return enter(RecoveryTicket(cluster: cluster, controllerIndex: controllerIndex), completion)
+        }
+        // Followers may have uncommitted entries, whose terms must not be used again.
+        group.standAlone(on: settings.node, skipsTerms: controllerIndex != nil) { [self] error in
+            if let error { return completion(.failure(error)) }
+            standAlone(left.dropFirst(), controllerIndex, completion)
+        }
+    }
+
+    private func enter(_ ticket: RecoveryTicket, _ completion: @escaping Completion) {
+        identityStore.changeCluster(to: ticket.cluster) { [self] error in
+            if let error { return completion(.failure(error)) }
+            completion(Result { try removeSupersededMarker() }.map { ticket })
+        }
+    }
+
+    private func removeSupersededMarker() throws {
+        guard environment.fileSystem.exists(settings.supersededPath) else { return }
+        try environment.fileSystem.remove(settings.supersededPath)
+        try environment.fileSystem.synchronizeDirectory(settings.dataDirectory)
+    }
+
+    func recoveryReport() throws -> RecoveryReport {
+        RecoveryReport(
+            cluster: identity.cluster,
+            groups: groups.sorted.map { group in
+                RecoveryReport.Group(
+                    id: group.id,
+                    lastIndex: group.lastIndex,
+                    lastTerm: group.lastTerm,
+                    commit: group.commitIndex,
+                    voters: group.configuration.voters.compactMap { group.node(of: $0) },
+                    fault: group.rebuildReason
+                )
+            },
+            absentGroups: try absentGroups()
+        )
+    }
+}
+
+/// What a data directory holds that a cluster is to go on with alone.
+package struct RecoveryReport: Sendable {
+    /// One group.
+    package struct Group: Sendable {
+        /// The group.
+        package let id: GroupID
+        /// The last entry of its log, and the term of its leader.
+        package let lastIndex: LogIndex
+        package let lastTerm: Term
+        /// Through where the directory knows that a majority held it.
+        package let commit: LogIndex
+        /// The nodes of its voters, as far as this directory knows.
+        package let voters: [NodeID]
+        /// Why its state is not to be believed; nil where nothing is known against it.
+        package let fault: String?
+    }
+
+    /// The cluster that was.
+    package let cluster: ClusterID
+    /// Each group.
+    package let groups: [Group]
+    /// The groups with shards that only other nodes hold.
+    package let absentGroups: [GroupID]
+}
+
+/// Names a recovered cluster, so that other surviving nodes can follow it with their data.
+package struct RecoveryTicket: Sendable, LosslessStringConvertible {
+    /// The new cluster.
+    package let cluster: ClusterID
+    /// The end of group 0's log on the recovered node; nil if that node holds all groups and needs no followers.
+    package let controllerIndex: LogIndex?
+
+    init(cluster: ClusterID, controllerIndex: LogIndex?) {
+        self.cluster = cluster
+        self.controllerIndex = controllerIndex
+    }
+
+    /// Parses `CLUSTER:INDEX`.
+    package init?(_ text: String) {
+        let parts = text.split(separator: ":")
+        guard parts.count == 2, let cluster = ClusterID(String(parts[0])), let index = LogIndex(parts[1]) else {
+            return nil
+        }
+        self.init(cluster: cluster, controllerIndex: index)
+    }
+
+    package var description: String { "\(cluster)" + (controllerIndex.map { ":\($0)" } ?? "") }
+}

@@ -1,0 +1,105 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import Logging
+
+/// The survivor of a recovered group takes over once the view leases of the lost nodes have expired.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class Takeovers: @unchecked Sendable {
+    /// The extra second covers clocks that run at different rates.
+    private static let takeoverNanoseconds = ViewLease.nanoseconds + 1_000_000_000
+
+    private let settings: NodeSettings
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let log: Logger
+    private let turnEnd: TurnEnd
+    private let host: GroupHost
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let lifecycle: Lifecycle
+
+    private var pendingTakeovers: [GroupID: PendingTakeover] = [:]
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle
+    ) {
+        settings = context.settings
+        home = context.home
+        clock = context.clock
+        log = context.log
+        turnEnd = context.turnEnd
+        self.host = host
+        self.controller = controller
+        self.groups = groups
+        self.lifecycle = lifecycle
+    }
+
+    func startWatchingRecoveries() {
+        // A removed replica can be chosen until group 0 forgets it. A view older than the configuration may not list it.
+        host.includesPossibleSurvivors = { [weak controller] group in
+            guard let controller, controller.appliedIndex >= group.membershipStamp?.viewIndex ?? 0 else { return false }
+            return controller.state.groups[group.id]?.keys.allSatisfy(group.configuration.contains) == true
+        }
+        noteRecoveries()
+    }
+
+    /// Reads the recoveries from the state of group 0; called at the start and after each change of that state.
+    func noteRecoveries() {
+        let state = controller.state
+        host.viewLease.isRequired = state.mayRecoverGroups
+        for (id, firstNew) in state.recoveries where pendingTakeovers[id]?.firstNewReplica != firstNew {
+            guard let group = survivor(of: id, firstNew) else { continue }
+            group.ignoreReplicas(below: firstNew)
+            let due = clock.monotonicNanoseconds + Self.takeoverNanoseconds
+            pendingTakeovers[id] = PendingTakeover(firstNewReplica: firstNew, due: due)
+        }
+    }
+
+    /// Renews the view lease, and carries out the takeovers that are due.
+    func tickRecoveries(now: UInt64) {
+        if let control = groups[.controller], host.viewLease.tick(now: now) {
+            control.barrier { [self] error in
+                // The new view may delete replicas in a job that is already queued, and the lease must not cover them.
+                home.execute { self.host.viewLease.barrierEnded(askedAt: now, hasPassed: error == nil) }
+            }
+        }
+        guard !pendingTakeovers.isEmpty, !lifecycle.isStopping else { return }
+        for (id, takeover) in pendingTakeovers.ordered(by: { $0.key < $1.key }) where takeover.due <= now {
+            let group = survivor(of: id, takeover.firstNewReplica)
+            guard group?.mayStandAlone != false else { continue }
+            pendingTakeovers[id] = nil
+            if let group { takeOver(group) }
+        }
+    }
+
+    /// This node's replica of a group, if a recovery chose it and it has not taken over yet.
+    private func survivor(of id: GroupID, _ firstNewReplica: UInt64) -> GroupReplica? {
+        guard let group = groups[id], controller.state.groups[id]?[group.replica] != nil,
+            group.replica.rawValue < firstNewReplica, !group.hasRecovered(firstNewReplica: firstNewReplica)
+        else { return nil }
+        return group
+    }
+
+    private func takeOver(_ group: GroupReplica) {
+        log.warning(
+            "recovering a group from this replica; writes after the end of its log are lost",
+            metadata: ["group": "\(group.id)", "index": "\(group.lastIndex)"]
+        )
+        group.standAlone(on: settings.node, viewIndex: controller.appliedIndex, skipsTerms: true) { [self] error in
+            if let error { group.stop("its manifest cannot be written: \(error)") }
+            turnEnd.ask()
+        }
+    }
+}
+
+/// A recovery that a replica on this node has yet to carry out.
+struct PendingTakeover {
+    let firstNewReplica: UInt64
+    let due: UInt64
+}

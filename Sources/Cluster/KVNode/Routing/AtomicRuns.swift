@@ -1,0 +1,28 @@
+import KVBase
+import KVRequests
+
+extension [RequestBatch.Item] {
+    /// The first slot of each run of atomic requests that spans several slots.
+    ///
+    /// DEL and FLUSHALL are left out: nearly every program uses them, and they keep working in several groups.
+    var firstSlotsOfMultiSlotRuns: [Slot] {
+        chains { run in
+            let first = self[run.lowerBound]
+            return (first.operation == .put || first.operation == .transaction)
+                && self[run].contains { $0.slot != first.slot }
+        }.map { self[$0.lowerBound].slot }
+    }
+
+    /// Splits runs of atomic requests into one run for each group.
+    ///
+    /// A group's requests become neighbours, because queues let a joined request share the fate of the one before.
+    mutating func joinByGroup(_ group: (Slot) -> GroupID) {
+        for run in chains(where: { _ in true }) {
+            let sorted = self[run].map { (item: $0, group: group($0.slot)) }.sorted { $0.group < $1.group }
+            for (offset, next) in sorted.enumerated() {
+                self[run.lowerBound + offset] = next.item
+                self[run.lowerBound + offset].joinsPrevious = offset > 0 && sorted[offset - 1].group == next.group
+            }
+        }
+    }
+}

@@ -1,0 +1,108 @@
+import KVBase
+import KVReplication
+import KVRequests
+
+/// Finds the leaders of all groups, including those without a replica on this node.
+///
+/// Each node sends its peers the complete list of the groups that it leads: on a change, on a new connection, and every
+/// second in case a list was lost. Nothing is sent while every node has every group.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class LeaderDirectory: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+
+    private var leaderTable = LeaderTable()
+    /// The claims that this node last sent to all peers.
+    private var announcedClaims = LeaderClaims()
+    private var staleRotation: UInt64 = 0
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls
+    ) {
+        settings = context.settings
+        self.controller = controller
+        self.groups = groups
+        self.cluster = cluster
+        self.calls = calls
+    }
+
+    /// The node that leads a group, as far as this node knows; it may be unreachable, or deposed by now.
+    func leader(of id: GroupID) -> NodeID? {
+        let group = groups[id]
+        return group?.isLeader == true ? settings.node : remoteLeader(of: id, group)
+    }
+
+    /// The leader of a group whose local replica, if any, does not lead.
+    @inline(__always)
+    func remoteLeader(of id: GroupID, _ group: GroupReplica?) -> NodeID? {
+        guard !leaderTable.isEmpty else { return group?.leaderNode }
+        return leaderTable.leader(of: id, known: group?.leaderNode, term: group?.term ?? 0)
+    }
+
+    /// The leader of a group, if a request can go there now.
+    func reachableLeader(of id: GroupID) -> NodeID? {
+        groups[id]?.isLeader == true ? settings.node : leader(of: id).flatMap { cluster.isConnected($0) ? $0 : nil }
+    }
+
+    /// Another node to ask for a stale read; nil if the read should go to the leader.
+    ///
+    /// The first attempt goes to the nearest replica. Retries go to the leader or, if there is none, to each replica in turn.
+    func staleSource(of id: GroupID, isRetry: Bool) -> NodeID? {
+        guard isRetry else { return cluster.holders.others(of: id).first(where: cluster.isConnected) }
+        let candidates = cluster.holders.others(of: id).filter(cluster.isConnected)
+        guard reachableLeader(of: id) == nil, !candidates.isEmpty else { return nil }
+        return candidates[Int(staleRotation % UInt64(candidates.count))]
+    }
+
+    /// Tells all peers which groups this node leads, if that has changed or `isRepeat` is set.
+    func announceLeaders(isRepeat: Bool = false) {
+        var claims = LeaderClaims()
+        if cluster.isScattered {
+            for group in groups.sorted where group.isLeader { claims.terms[group.id] = group.term }
+        }
+        guard claims != announcedClaims || (isRepeat && cluster.isScattered) else { return }
+        announcedClaims = claims
+        let payload = claims.encoded
+        for node in cluster.connected.keys.ordered() { calls.tell(node, .leaders, payload) }
+    }
+
+    /// Tells a newly connected peer which groups this node leads.
+    func announceLeaders(to node: NodeID) {
+        if cluster.isScattered { calls.tell(node, .leaders, announcedClaims.encoded) }
+    }
+
+    /// Replaces all claims of a peer, and returns the groups whose leader or term changed.
+    func replaceClaims(of node: NodeID, with claims: LeaderClaims) -> [GroupID] {
+        leaderTable.replaceClaims(of: node, with: claims)
+    }
+
+    /// The highest term in which a peer claims to lead a group; 0 if none does.
+    func claimedTerm(of group: GroupID) -> Term { leaderTable[group]?.term ?? 0 }
+
+    /// Makes retried stale reads go to the next replica.
+    func rotateStaleSources() { staleRotation += 1 }
+
+    var noLeaderError: ServiceError { noLeaderError(of: .controller) }
+
+    func noLeaderError(of group: GroupID) -> ServiceError {
+        let placed = cluster.isScattered ? controller.state.voterNodes(of: group) : []
+        let (voters, name) = placed.isEmpty ? (cluster.voterNodes, "members") : (placed, "voters of group \(group)")
+        return ServiceError(
+            .noLeader,
+            "no leader was found in time; this node reaches \(voters.count(where: cluster.isReachable)) of \(voters.count) \(name),"
+                + " a majority is \(voters.count / 2 + 1): see 'kvctl status'"
+        )
+    }
+
+    func notLeaderError(of group: GroupID) -> ServiceError {
+        ServiceError(.notLeader, "node \(settings.node) is not the leader", leader: leader(of: group))
+    }
+}

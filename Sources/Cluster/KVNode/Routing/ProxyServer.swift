@@ -1,0 +1,118 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVTransport
+import Logging
+
+/// Serves the requests that other nodes forward to this one.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class ProxyServer: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let clock: any Clock
+    private let log: Logger
+    private let turnEnd: TurnEnd
+    private let outbox: Outbox
+    private let groups: HostedGroups
+    private let memory: MemoryGate?
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let leaders: LeaderDirectory
+    private let parking: RequestParking
+    private let router: Router
+    private let cursors: ScanCursors
+
+    private var repliesReady: [IncomingProxy] = []
+
+    init(
+        _ context: NodeContext,
+        _ outbox: Outbox,
+        _ groups: HostedGroups,
+        _ memory: MemoryGate?,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ leaders: LeaderDirectory,
+        _ parking: RequestParking,
+        _ router: Router,
+        _ cursors: ScanCursors
+    ) {
+        settings = context.settings
+        clock = context.clock
+        log = context.log
+        turnEnd = context.turnEnd
+        self.outbox = outbox
+        self.groups = groups
+        self.memory = memory
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.leaders = leaders
+        self.parking = parking
+        self.router = router
+        self.cursors = cursors
+    }
+
+    /// Serves requests that another node sent here.
+    func serve(_ requests: ProxiedRequests, from node: NodeID) {
+        let proxy = IncomingProxy(requests.id, group: requests.group, from: node, outbox: outbox, turnEnd: turnEnd) {
+            [unowned self] in repliesReady.append($0)
+        }
+        proxy.backlog = memory?.forwarded
+        proxy.longForwarding = LongForwarding(router)
+        var batch = RequestBatch()
+        do {
+            try requests.payload.withUnsafeBufferPointer { (bytes) throws(DecodingError) in
+                try ProxyFormat.decodeRequests(UnsafeRawBufferPointer(bytes), into: &batch)
+            }
+        } catch {
+            // The sender's own bytes are wrong, and it hears of it by its deadline.
+            log.error("cannot decode forwarded requests", metadata: ["peer": "\(node)", "error": "\(error)"])
+            return
+        }
+        if requests.group == .scanPositions {
+            cursors.serveScanPositions(batch, to: proxy)
+            turnEnd.ask()
+            return
+        }
+        // The sender may not know yet that there are further groups.
+        if let undivided = router.withoutDivided(batch, to: proxy) { batch = undivided }
+        if batch.joins { router.countMultiSlotRequests(in: batch.items) }
+        serve(batch, for: proxy)
+        turnEnd.ask()
+    }
+
+    private func serve(_ batch: borrowing RequestBatch, for proxy: IncomingProxy) {
+        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+        let (items, isPlaced) = (batch.items, cluster.routesByPlacement)
+        let first = router.takeArrivals(items.count)
+        let leading = groups[proxy.group].flatMap { $0.isLeader && !lifecycle.isStopping ? $0 : nil }
+        let isCalm =
+            !groups.mayHaveMovingShards && parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0
+        batch.bytes.withUnsafeBytes { bytes in
+            for (arrival, var item) in zip(first..., items) {
+                item.isForwarded = isPlaced
+                let origin = Origin(sink: proxy, tag: item.tag, deadline: deadline, arrival: arrival)
+                let start = Int(item.offset)
+                let view = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
+                let shard = cluster.shardMap.shard(of: item.slot)
+                let owner = cluster.shardMap.owner(of: shard)
+                let group = owner.group == proxy.group ? leading : nil
+                if isPlaced, group == nil || !isCalm || item.consistency == .stale {
+                    router.route(view, item: item, origin: origin)
+                } else if let group, !router.isHeld(shard, owner.epoch, group.id) {
+                    let request = RoutedRequest(bytes: view, item: item, shard: shard, epoch: owner.epoch)
+                    group.submit(request, origin: origin)
+                } else {
+                    origin.fail(group == nil ? leaders.notLeaderError(of: proxy.group) : .shardIsMoving(shard))
+                }
+            }
+        }
+    }
+
+    /// Puts the replies of this turn into the outbox.
+    func sendReadyReplies() {
+        let ready = repliesReady
+        repliesReady.removeAll(keepingCapacity: true)
+        for proxy in ready { proxy.sendReplies() }
+    }
+}

@@ -1,0 +1,143 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+
+/// Keeps the requests that cannot be served yet, until the router retries them or their time is up.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class RequestParking: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let clock: any Clock
+    private let controller: ControllerStateMachine
+    private let cluster: ClusterView
+    private let leaders: LeaderDirectory
+
+    private var parked: ParkedRequests
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ cluster: ClusterView,
+        _ leaders: LeaderDirectory
+    ) {
+        settings = context.settings
+        clock = context.clock
+        self.controller = controller
+        self.cluster = cluster
+        self.leaders = leaders
+        parked = ParkedRequests(countMax: settings.leaderWaitersMax, bytesMax: settings.waitingBytesMax)
+    }
+
+    func park(
+        _ bytes: UnsafeRawBufferPointer,
+        item: RequestBatch.Item,
+        origin: Origin,
+        for cause: ParkedRequests.Cause,
+        until: UInt64
+    ) -> Bool {
+        let shard = cluster.shardMap.shard(of: item.slot)
+        let group = cluster.shardMap.owner(of: shard).group
+        // Joined requests must give up together, or a leader that appears between their deadlines gets only some.
+        let isJoined = item.joinsPrevious && !settings.plantedBugs.contains(.partsWaitApart)
+        let until = isJoined ? parked.deadlineOfLast(cause, sentWith: origin) ?? until : until
+        return parked.add(bytes, item: item, origin: origin, shard: shard, group: group, for: cause, until: until)
+    }
+
+    /// Whether a request must queue behind others that wait for a shard.
+    ///
+    /// With one data group, all shards share that queue, so that it cannot separate joined requests.
+    func hasQueue(_ shard: ShardID) -> Bool {
+        controller.state.hasFurtherGroups ? parked.holds(shard) : parkedCount(.shard) > 0
+    }
+
+    /// Empties a queue for a retry.
+    ///
+    /// A request that a leader returned may stand behind later ones. With placement, moves make that common, so the order of
+    /// arrival is restored.
+    func takeInOrder(_ cause: ParkedRequests.Cause) -> [WaitingRequests.Request] {
+        var requests = Array(parked.takeAll(cause))
+        guard cluster.routesByPlacement else { return requests }
+        requests.sort { $0.origin.arrival < $1.origin.arrival }
+        guard controller.state.hasFurtherGroups else { return requests }
+        // The only group may have been divided while a transaction waited, and its parts must not go to different logs.
+        for run in requests.map(\.item).dividedTransactions(cluster.shardMap.shard(of:)).reversed() {
+            for request in requests[run] { request.origin.fail(RequestBatch.dividedError) }
+            requests.removeSubrange(run)
+        }
+        return requests
+    }
+
+    /// Fails the requests that have waited too long for a leader or for earlier writes.
+    func expireParked(at now: UInt64) {
+        var errors: [GroupID: ServiceError] = [:]
+        while let request = parked.takeExpired(at: now) {
+            let group = cluster.shardMap.owner(of: cluster.shardMap.shard(of: request.item.slot)).group
+            let error = errors[group] ?? leaders.noLeaderError(of: group)
+            errors[group] = error
+            request.origin.fail(error)
+        }
+    }
+
+    /// Parks a request until a leader is known.
+    func wait(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        let until = min(origin.deadline, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds)
+        guard park(bytes, item: item, origin: origin, for: .leader, until: until) else {
+            origin.fail(
+                ServiceError(
+                    .overloaded,
+                    "\(parkedCount(.leader)) requests are already waiting for a leader; reduce the load"
+                )
+            )
+            return
+        }
+    }
+
+    /// Parks a write until a former leader has answered or returned the earlier writes of its client.
+    func follow(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        guard park(bytes, item: item, origin: origin, for: .earlierWrites, until: origin.deadline) else {
+            origin.fail(
+                ServiceError(
+                    .overloaded,
+                    "\(parkedCount(.earlierWrites)) writes are already waiting for earlier writes; reduce the load"
+                )
+            )
+            return
+        }
+    }
+
+    /// Parks a request until its shard is served again.
+    func hold(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, until: UInt64? = nil) {
+        let shard = cluster.shardMap.shard(of: item.slot)
+        let limit =
+            cluster.routesByPlacement
+            ? origin.deadline
+                - min(origin.deadline, settings.group.requestTimeoutNanoseconds - settings.shardWaitNanoseconds)
+            : min(origin.deadline, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds)
+        guard park(bytes, item: item, origin: origin, for: .shard, until: until ?? limit) else {
+            return origin.fail(.shardIsMoving(shard))
+        }
+    }
+
+    @inline(__always)
+    func parkedCount(_ cause: ParkedRequests.Cause) -> Int { parked.count(cause) }
+
+    func awaitsLeader(of group: GroupID) -> Bool { parked.awaitsLeader(of: group) }
+
+    func failAll(_ cause: ParkedRequests.Cause, with error: ServiceError) {
+        for request in parked.takeAll(cause) { request.origin.fail(error) }
+    }
+}
+
+extension ServiceError {
+    static func shardIsMoving(_ shard: ShardID) -> ServiceError {
+        ServiceError(.moving, "shard \(shard) is moving to another group; try again")
+    }
+}
+
+extension NodeSettings {
+    /// How long a request waits for a moving shard while placement is on.
+    ///
+    /// The rest of the timeout lets the refusal reach a forwarding node, which would otherwise report an unknown outcome.
+    var shardWaitNanoseconds: UInt64 { group.requestTimeoutNanoseconds / 5 * 4 }
+}

@@ -1,0 +1,561 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVTransport
+import Logging
+
+/// Takes each request to the group that owns its shard, on this node or another; `Route` has the rules.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class Router: @unchecked Sendable {
+    let settings: NodeSettings
+    let environment: NodeEnvironment
+    let home: any Scheduler
+    let clock: any Clock
+    let turnEnd: TurnEnd
+    let outbox: Outbox
+    let controller: ControllerStateMachine
+    let groups: HostedGroups
+    let memory: MemoryGate?
+    let cluster: ClusterView
+    let calls: PeerCalls
+    let parking: RequestParking
+    private let log: Logger
+    private let lifecycle: Lifecycle
+    private let leaders: LeaderDirectory
+    private let controllerClient: ControllerClient
+
+    let longMessages = LongMessages()
+    /// How many atomic requests over several slots each group has served while this process led it.
+    private(set) var multiSlotRequests: [GroupID: UInt64] = [:]
+    private var proxies: OutgoingProxies
+    private var gate = FeatureGate()
+    /// The `Origin.arrival` of the next request.
+    private var nextArrival: UInt64 = 0
+
+    init(
+        _ context: NodeContext,
+        _ outbox: Outbox,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ memory: MemoryGate?,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ leaders: LeaderDirectory,
+        _ controllerClient: ControllerClient,
+        _ parking: RequestParking,
+        firstID: UInt64
+    ) {
+        settings = context.settings
+        environment = context.environment
+        home = context.home
+        clock = context.clock
+        log = context.log
+        turnEnd = context.turnEnd
+        self.outbox = outbox
+        self.controller = controller
+        self.groups = groups
+        self.memory = memory
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.calls = calls
+        self.leaders = leaders
+        self.controllerClient = controllerClient
+        self.parking = parking
+        proxies = OutgoingProxies(
+            countMax: settings.proxiedRequestsMax,
+            bytesMax: settings.waitingBytesMax,
+            firstID: firstID
+        )
+    }
+
+    // MARK: Routing
+
+    func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+        if home.isCurrent {
+            route(batch, to: sink)
+        } else {
+            let copy = copy batch
+            home.execute { self.route(copy, to: sink) }
+        }
+    }
+
+    /// Refuses transactions that span shards and returns the rest of the batch; nil if nothing is refused.
+    ///
+    /// With several data groups, any shard can move to another log, so a transaction must stay within one shard.
+    func withoutDivided(_ batch: borrowing RequestBatch, to sink: any ReplySink) -> RequestBatch? {
+        batch.withoutDivided(
+            { controller.state.hasFurtherGroups ? cluster.shardMap.shard(of: $0) : nil },
+            refuse: { sink.complete($0, .failed(RequestBatch.dividedError)) }
+        )
+    }
+
+    /// Routes the runs of joined reads and returns the rest of the batch; nil if there are none.
+    private func routingJoinedReads(_ batch: RequestBatch, to sink: any ReplySink) -> RequestBatch? {
+        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+        return batch.withoutJoinedReads { JoinedReads.route($0, of: batch, to: sink, deadline: deadline, at: self) }
+    }
+
+    func route(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+        if let memory, memory.writes.takes(copy batch, for: sink, memory, at: self) { return }
+        routeAdmitted(batch, to: sink)
+    }
+
+    func routeAdmitted(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+        if batch.featureLevel > 0 || !gate.isEmpty, stopsAtGate(batch, to: sink) { return }
+        routePastGate(batch, to: sink)
+    }
+
+    private func routePastGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+        if batch.joins, let rest = routingJoinedReads(copy batch, to: sink) { return routePastGate(rest, to: sink) }
+        if let rest = batch.withoutOutgrown({ sink.complete($0, .failed(RequestBatch.outgrownError(bytes: $1))) }) {
+            return routePastGate(rest, to: sink)
+        }
+        if let undivided = withoutDivided(batch, to: sink) { return routePastGate(undivided, to: sink) }
+        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+        if batch.joins { countMultiSlotRequests(in: batch.items) }
+        var items = batch.items
+        if batch.joins, controller.state.hasFurtherGroups {
+            items.joinByGroup { cluster.shardMap.owner(of: cluster.shardMap.shard(of: $0)).group }
+        }
+        let first = takeArrivals(items.count)
+        batch.bytes.withUnsafeBytes { bytes in
+            for (arrival, item) in zip(first..., items) {
+                let start = Int(item.offset)
+                let request = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
+                let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: arrival)
+                route(request, item: item, origin: origin)
+            }
+        }
+        turnEnd.ask()
+    }
+
+    /// Counts the atomic requests over several slots, except those that another node will count as their leader.
+    func countMultiSlotRequests(in items: [RequestBatch.Item]) {
+        for slot in items.firstSlotsOfMultiSlotRuns {
+            let group = cluster.shardMap.owner(of: cluster.shardMap.shard(of: slot)).group
+            if leaders.leader(of: group) ?? settings.node == settings.node { multiSlotRequests[group, default: 0] += 1 }
+        }
+    }
+
+    /// Routes one request.
+    ///
+    /// The caller must ask for the end of the turn.
+    func route(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, isRetry: Bool = false) {
+        let shard = cluster.shardMap.shard(of: item.slot)
+        let owner = cluster.shardMap.owner(of: shard)
+        let group = groups[owner.group]
+        let request = RoutedRequest(bytes: bytes, item: item, shard: shard, epoch: owner.epoch)
+        switch Route.decide(facts(for: request, origin: origin, isRetry: isRetry, owner.group, group)) {
+        case .submit: group?.submit(request, origin: origin)
+        case .readStale: group?.readStale(request, origin: origin)
+        case .forward(let leader) where bytes.count > RequestBatch.wholeBytesMax:
+            LongForwarding(self).send(bytes, item: item, origin: origin, to: leader)
+        case .forward(let leader):
+            guard proxies.hasRoom(for: item) else {
+                let text = "\(proxies.count) requests are already waiting for node \(leader); reduce the load"
+                return origin.fail(ServiceError(.overloaded, text))
+            }
+            proxies.add(request, origin: origin, target: leader, group: owner.group, joinsPrevious: item.joinsPrevious)
+        case .redirect(let leader):
+            origin.fail(ServiceError(.notLeader, "node \(leader) leads this shard", leader: leader, slot: item.slot))
+        case .sendBack: origin.fail(leaders.notLeaderError(of: owner.group))
+        case .awaitLeader, .awaitTurn, .awaitFormerLeader: parking.wait(bytes, item: item, origin: origin)
+        case .followEarlierWrites: parking.follow(bytes, item: item, origin: origin)
+        case .awaitGroup, .awaitShard: parking.hold(bytes, item: item, origin: origin)
+        case .refuseRetired: origin.fail(lifecycle.retirement ?? lifecycle.stoppingError)
+        case .refuseNoReplica:
+            origin.fail(ServiceError(.unavailable, "group \(owner.group) has no replica on node \(settings.node)"))
+        }
+    }
+
+    /// Gathers what the route depends on.
+    ///
+    /// Every request passes here, so each lookup is guarded by a flag that is usually false.
+    @inline(__always)
+    private func facts(
+        for request: RoutedRequest,
+        origin: Origin,
+        isRetry: Bool,
+        _ id: GroupID,
+        _ group: GroupReplica?
+    ) -> Route.Facts {
+        let item = request.item
+        var facts = Route.Facts(isForwarded: item.isForwarded, isRetry: isRetry, wantsRedirect: item.redirects)
+        facts.isRetired = lifecycle.isRetired
+        if group == nil {
+            facts.replica = cluster.routesByPlacement ? .elsewhere : groups.isOpening(id) ? .opening : .absent
+        }
+        facts.isStaleRead = item.consistency == .stale && !item.isWrite
+        if facts.isStaleRead, facts.replica == .open || facts.replica == .elsewhere {
+            if let group, canReadStale(request, from: group, isRetry: isRetry) { return facts }
+            facts.replica = .elsewhere
+            facts.staleSource = leaders.staleSource(of: id, isRetry: isRetry)
+            facts.wantsRedirect = false
+        }
+        if let group, group.isLeader {
+            facts.leader = .here
+            facts.isShardFrozen = groups.mayHaveMovingShards && isHeld(request.shard, request.epoch, id)
+        } else if item.isForwarded {
+            facts.isShardFrozen = isAheadOfMove(request.shard, origin)
+        } else if let leader = leaders.remoteLeader(of: id, group), leader != settings.node {
+            facts.leader = cluster.isConnected(leader) ? .connected(leader) : .disconnected(leader)
+        }
+        facts.hasShardQueue = parking.parkedCount(.shard) > 0 && parking.hasQueue(request.shard)
+        facts.hasLeaderQueue =
+            parking.parkedCount(.leader) > 0 && (!cluster.routesByPlacement || parking.awaitsLeader(of: id))
+        facts.wouldOvertakeWrites = proxies.hasOutdatedWrites && item.isWrite && proxies.isBehind(origin.sink)
+        return facts
+    }
+
+    @inline(__always)
+    private func canReadStale(_ request: RoutedRequest, from group: GroupReplica, isRetry: Bool) -> Bool {
+        guard cluster.routesByPlacement else { return true }
+        guard cluster.mayRead(group) else { return false }
+        return !(groups.mayHaveMovingShards || isRetry)
+            || groups.shardMachine(of: group.id)?.serves(request.shard, request.epoch) == true
+    }
+
+    /// Whether a forwarded request is for a shard that is moving to a group led here, and its sender has seen the move end.
+    ///
+    /// Such a request must wait here. If it were returned, the sender's next write might be accepted before it.
+    private func isAheadOfMove(_ shard: ShardID, _ origin: Origin) -> Bool {
+        guard let target = controller.state.moves[shard]?.target, groups[target]?.isLeader == true else { return false }
+        return (origin.sink as? IncomingProxy)?.group == target
+    }
+
+    /// Reserves arrival numbers for a batch, and returns the first.
+    func takeArrivals(_ count: Int) -> UInt64 {
+        defer { nextArrival += UInt64(count) }
+        return nextArrival
+    }
+
+    /// Whether no request needs a tick for its retry or timeout.
+    var isIdle: Bool {
+        parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0 && proxies.count == 0 && gate.isEmpty
+    }
+
+    /// Ends the parked and forwarded requests whose time is up.
+    func expireRequests(at now: UInt64) {
+        parking.expireParked(at: now)
+        for id in proxies.expired(at: now) { failProxied(id, because: "the leader did not answer in time") }
+        releaseFollowing()
+    }
+
+    /// Fails the requests that are parked or wait for a feature level.
+    func failWaiting(with error: ServiceError) {
+        for cause in ParkedRequests.Cause.allCases { parking.failAll(cause, with: error) }
+        for (batch, sink, _) in exchange(&gate.waiting, with: []) {
+            for item in batch.items { sink.complete(item.tag, .failed(error)) }
+        }
+    }
+
+    func spannedSlots(_ group: GroupReplica, count: Int) {
+        if count > 0 { multiSlotRequests[group.id, default: 0] += UInt64(count) }
+    }
+
+    // MARK: Retries
+
+    /// Routes the writes that waited for earlier ones; they queue behind any that were returned.
+    func releaseFollowing() {
+        guard proxies.takeCaughtUp(), parking.parkedCount(.earlierWrites) > 0 else { return }
+        for request in parking.takeInOrder(.earlierWrites) {
+            request.bytes.withUnsafeBytes { route($0, item: request.item, origin: request.origin) }
+        }
+        turnEnd.ask()
+    }
+
+    /// Retries the requests that wait for a leader.
+    func retryWaiting() {
+        guard parking.parkedCount(.leader) > 0 else { return }
+        let now = clock.monotonicNanoseconds
+        for (bytes, item, origin, until) in parking.takeInOrder(.leader) {
+            let shard = cluster.shardMap.shard(of: item.slot)
+            let group = cluster.shardMap.owner(of: shard).group
+            bytes.withUnsafeBytes { bytes in
+                if until <= now {
+                    origin.fail(leaders.noLeaderError(of: group))
+                } else if cluster.routesByPlacement, parking.hasQueue(shard) {
+                    parking.hold(bytes, item: item, origin: origin)
+                } else if hasDestination(item, in: group) {
+                    route(bytes, item: item, origin: origin, isRetry: true)
+                } else if !parking.park(bytes, item: item, origin: origin, for: .leader, until: until) {
+                    origin.fail(leaders.noLeaderError(of: group))
+                }
+            }
+        }
+        turnEnd.ask()
+    }
+
+    /// Whether a request that waits for a leader can be routed now.
+    private func hasDestination(_ item: RequestBatch.Item, in group: GroupID) -> Bool {
+        if item.isForwarded || leaders.reachableLeader(of: group) != nil { return true }
+        return item.consistency == .stale && !item.isWrite && leaders.staleSource(of: group, isRetry: true) != nil
+    }
+
+    /// Whether a move keeps the local leader from serving a shard that its group owns.
+    func isHeld(_ shard: ShardID, _ epoch: Epoch, _ group: GroupID) -> Bool {
+        groups.mayHaveMovingShards && groups.shardMachine(of: group)?.serves(shard, epoch) != true
+            && !settings.plantedBugs.contains(.writesFrozenShard)
+    }
+
+    /// Retries the requests that wait for a shard.
+    func retryHeld() {
+        guard parking.parkedCount(.shard) > 0 else { return }
+        let now = clock.monotonicNanoseconds
+        for request in parking.takeInOrder(.shard) {
+            let shard = cluster.shardMap.shard(of: request.item.slot)
+            guard request.until > now else {
+                request.origin.fail(.shardIsMoving(shard))
+                continue
+            }
+            let owner = cluster.shardMap.owner(of: shard)
+            request.bytes.withUnsafeBytes { bytes in
+                let isHere = groups[owner.group]?.isLeader == true
+                if parking.hasQueue(shard) || (groups[owner.group] == nil && !cluster.routesByPlacement)
+                    || (isHere && isHeld(shard, owner.epoch, owner.group))
+                {
+                    parking.hold(bytes, item: request.item, origin: request.origin, until: request.until)
+                } else {
+                    route(bytes, item: request.item, origin: request.origin, isRetry: true)
+                }
+            }
+        }
+    }
+
+    func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        if let retirement = lifecycle.retirement {
+            origin.fail(retirement)
+        } else {
+            parking.wait(bytes, item: item, origin: origin)
+        }
+    }
+
+    func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        if let retirement = lifecycle.retirement { return origin.fail(retirement) }
+        groups.mayHaveMovingShards = true
+        parking.hold(bytes, item: item, origin: origin)
+    }
+
+    // MARK: Forwarding
+
+    /// Puts the requests that were forwarded in this turn into the outbox.
+    func sendForwarded() {
+        for (node, requests) in proxies.takeFilled(leaders.leader(of:)) { outbox.add(.requests(requests), to: node) }
+    }
+
+    /// Makes each client's further writes wait until a group has answered or returned those that are on their way to it.
+    func expectRefusals(from group: GroupID) {
+        sendForwarded()
+        proxies.expectRefusals(from: group)
+    }
+
+    /// Hands the answers of a leader to those who wait for them.
+    func receive(_ replies: ProxiedReplies) {
+        var refuser: (node: NodeID, group: GroupID)?
+        let parkedBefore = parking.parkedCount(.leader) + parking.parkedCount(.shard)
+        do {
+            try replies.payload.withUnsafeBufferPointer { (bytes) throws(DecodingError) in
+                try ProxyFormat.decodeReplies(UnsafeRawBufferPointer(bytes)) { position, reply in
+                    answered(replies.id, position, reply)
+                }
+            }
+            for (origin, item) in proxies.takeReturned(replies.id) {
+                proxies.bytes(replies.id, item).withUnsafeBytes { parking.wait($0, item: item, origin: origin) }
+            }
+            if cluster.routesByPlacement, parking.parkedCount(.leader) + parking.parkedCount(.shard) > parkedBefore {
+                refuser = proxies.destination(of: replies.id)
+            }
+            proxies.forgetIfDone(replies.id)
+        } catch {
+            log.warning("cannot decode the replies to forwarded requests", metadata: ["error": "\(error)"])
+            failProxied(replies.id, because: "the leader's answer could not be read")
+        }
+        guard let refuser else { return releaseFollowing() }
+        expectRefusals(from: refuser.group)
+        releaseFollowing()
+        // If the new leader is already known, the returned requests need not wait for a tick.
+        if let leader = leaders.reachableLeader(of: refuser.group), leader != refuser.node { retryWaiting() }
+    }
+
+    private func answered(_ id: UInt64, _ position: UInt64, _ reply: borrowing Reply) {
+        if let bytes = ForwardedReplies.refusedBytes(in: reply), let memory {
+            proxies.extend(id, until: clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds)
+            guard let (origin, item) = proxies.answer(id, position) else { return }
+            return memory.read(proxies.bytes(id, item), item, replyBytes: bytes, for: origin.sink, origin.tag, at: self)
+        }
+        if reply.error?.code == .notLeader || reply.error?.code == .unavailable {
+            // Refused before anything was done, as it leads no more or is about to stop: safe to try again, writes too.
+            return proxies.noteReturned(id, position)
+        }
+        guard let (origin, item) = proxies.answer(id, position) else { return }
+        if let message = LongForwarding.announced(in: reply), let leader = proxies.destination(of: id)?.node {
+            let request = item.isWrite ? [] : proxies.bytes(id, item)
+            LongForwarding(self).fetchReply(message, from: leader, to: request, item: item, origin: origin)
+        } else if reply.error?.code == .tooLarge && item.operation == .get
+            || reply.error?.code == .unknownOutcome && !item.isWrite && clock.monotonicNanoseconds < origin.deadline
+        {
+            // The answers to all that was sent together were too long for one message: the rest is asked for again. So is a view whose leader
+            // took it for a write.
+            proxies.bytes(id, item).withUnsafeBytes { route($0, item: item, origin: origin, isRetry: true) }
+            turnEnd.ask()
+        } else if reply.error?.code == .moving {
+            proxies.bytes(id, item).withUnsafeBytes { parking.hold($0, item: item, origin: origin) }
+        } else if let bytes = reply.value?.count, bytes >= ReplyBudget.chargedBytesMin, !item.isWrite, let memory {
+            let isAdmitted = proxies.bytes(id, item).withUnsafeBytes {
+                memory.admitsReply(of: bytes, to: $0, item, origin, at: self)
+            }
+            if isAdmitted { origin.complete(reply) }
+        } else {
+            origin.complete(reply)
+        }
+    }
+
+    /// Ends what was sent to a node that went away.
+    ///
+    /// A write may have been done there: its outcome is unknown. A read is tried again.
+    func failProxies(to node: NodeID) {
+        for id in proxies.sent(to: node) { failProxied(id, because: "the connection to node \(node) was lost") }
+        releaseFollowing()
+        retryWaiting()
+    }
+
+    /// Ends one batch that gets no (further) answer.
+    private func failProxied(_ id: UInt64, because reason: String) {
+        guard let batch = proxies.remove(id), !failPositions(batch) else { return }
+        batch.requests.bytes.withUnsafeBytes { bytes in
+            for (item, origin) in zip(batch.requests.items, batch.origins) {
+                guard let origin else { continue }
+                if item.isWrite {
+                    origin.fail(
+                        ServiceError(
+                            .unknownOutcome,
+                            "\(reason); the write may or may not have been applied: read the key before retrying"
+                        )
+                    )
+                } else {
+                    let start = Int(item.offset)
+                    parking.wait(
+                        UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))]),
+                        item: item,
+                        origin: origin
+                    )
+                }
+            }
+        }
+    }
+
+    /// Ends questions for places of scans, which only the asked node can answer; returns whether these were such.
+    private func failPositions(_ batch: OutgoingProxies.Batch) -> Bool {
+        guard batch.group == .scanPositions else { return false }
+        for origin in batch.origins {
+            origin?.fail(
+                ServiceError(.unavailable, "node \(batch.target), which issued the cursor, does not answer; retry")
+            )
+        }
+        return true
+    }
+
+    /// Takes back what the transport did not take: nothing was delivered, so everything may be tried again.
+    func takeBack(_ requests: ProxiedRequests) {
+        guard let batch = proxies.remove(requests.id), !failPositions(batch) else { return }
+        batch.requests.bytes.withUnsafeBytes { bytes in
+            for (item, origin) in zip(batch.requests.items, batch.origins) {
+                guard let origin else { continue }
+                let start = Int(item.offset)
+                parking.wait(
+                    UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))]),
+                    item: item,
+                    origin: origin
+                )
+            }
+        }
+    }
+
+    /// The number of forwarded requests without an answer.
+    var forwardedCount: Int { proxies.count }
+
+    /// Sends the lookup of a SCAN cursor to one node; it is never rerouted.
+    func forwardLookup(_ request: RoutedRequest, origin: Origin, to target: NodeID) {
+        proxies.add(request, origin: origin, target: target, group: .scanPositions, joinsPrevious: false)
+    }
+
+    /// Keeps new writes from overtaking those that were forwarded to the former leaders of these groups.
+    func noteNewLeaders(of changed: [GroupID]) {
+        if cluster.routesByPlacement { sendForwarded() }
+        for group in changed { proxies.leaderChanged(of: group, to: leaders.leader(of: group)) }
+    }
+
+    // MARK: Feature levels
+
+    private static func features(ofLevel level: UInt8) -> String {
+        guard level < FeatureLevel.largeWrites else { return "atomic writes of this size" }
+        return level <= FeatureLevel.collections
+            ? "hashes, lists, sets, sorted sets and bit commands"
+            : "keys of several slots, scripts at the leader, blocking commands, streams and databases"
+    }
+
+    func requestLargeWrites() throws(ServiceError) -> Bool {
+        guard !cluster.hasLargeWrites else { return true }
+        let level = FeatureLevel.largeWrites
+        controllerClient.tellController(try cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level)))
+        return false
+    }
+
+    /// Whether the batch was kept, or handled here.
+    private func stopsAtGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) -> Bool {
+        guard gate.holds(sink) || mustWait(batch) else { return false }
+        guard gate.requestCount < settings.leaderWaitersMax else {
+            let error = ServiceError(.overloaded, "too many requests are waiting for the feature level; try again")
+            for item in batch.items { sink.complete(item.tag, .failed(error)) }
+            return true
+        }
+        gate.waiting.append((copy batch, sink, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds))
+        retryGate()
+        return true
+    }
+
+    /// Reads change nothing, so they pass without raising the level, unless they could reach an older node.
+    private func mustWait(_ batch: borrowing RequestBatch) -> Bool {
+        guard batch.featureLevel > cluster.featureLevel, !settings.plantedBugs.contains(.logsCollectionsEarly) else {
+            return false
+        }
+        return batch.items.contains { $0.featureLevel > cluster.featureLevel && $0.isWrite }
+            || cluster.connected.values.contains { $0.featureLevel < batch.featureLevel }
+    }
+
+    /// Routes the batches that may pass now, refuses those that have waited too long, and asks for the level.
+    func retryGate() {
+        guard !gate.isEmpty else { return }
+        let now = clock.monotonicNanoseconds
+        func raising(for batch: borrowing RequestBatch) -> Result<ControllerCommand, ServiceError> {
+            let level = batch.featureLevel
+            return Result { () throws(ServiceError) in
+                try cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level))
+            }
+        }
+        for (batch, sink, until) in exchange(&gate.waiting, with: []) {
+            if gate.holds(sink) || (mustWait(batch) && until > now && lifecycle.retirement == nil) {
+                gate.waiting.append((batch, sink, until))
+            } else if mustWait(batch), lifecycle.retirement == nil {
+                let error =
+                    if case .failure(let refusal) = raising(for: batch) { refusal } else { leaders.noLeaderError }
+                routePastGate(
+                    batch.limited(toLevel: cluster.featureLevel) { sink.complete($0, .failed(error)) },
+                    to: sink
+                )
+            } else {
+                routePastGate(batch, to: sink)
+            }
+        }
+        for level in Set(gate.waiting.map(\.batch.featureLevel)).ordered() where level > cluster.featureLevel {
+            if let command = try? cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level)) {
+                controllerClient.tellController(command)
+            }
+        }
+        turnEnd.ask()
+    }
+}

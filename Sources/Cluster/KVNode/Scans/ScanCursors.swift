@@ -1,0 +1,117 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVService
+
+/// Finds the key at which a SCAN cursor resumes.
+///
+/// The node that issues a SCAN cursor stores it. Any other node accepts the cursor too, by asking that node.
+///
+/// The question is a proxied `get` of the cursor's eight bytes, addressed to a group that no node has. The answer is the key at
+/// which the scan resumes. The question is never routed by slot or retried automatically.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class ScanCursors: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let turnEnd: TurnEnd
+    private let scanPositions: ScanPositions
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let router: Router
+
+    init(
+        _ context: NodeContext,
+        _ scanPositions: ScanPositions,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ router: Router
+    ) {
+        settings = context.settings
+        home = context.home
+        clock = context.clock
+        turnEnd = context.turnEnd
+        self.scanPositions = scanPositions
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.router = router
+    }
+
+    var ownScanPositions: ScanPositions? { scanPositions }
+
+    func keepScanPosition(_ key: [UInt8], after previous: UInt64) -> UInt64 {
+        scanPositions.keep(key, after: previous)
+    }
+
+    func scanPosition(
+        _ cursor: UInt64,
+        completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void
+    ) {
+        if let known = scanPositions.find(cursor) { return completion(.success(known)) }
+        home.perform { [self] in
+            guard !ScanPositions.isOf(cursor, settings.node),
+                let target = cluster.connected.keys.ordered().first(where: { ScanPositions.isOf(cursor, $0) }),
+                router.forwardedCount < settings.proxiedRequestsMax
+            else { return completion(.failure(ScanPositions.expired)) }
+            ask(target, forCursor: cursor, sink: PositionReply(completion))
+        }
+    }
+
+    /// Asks another node for the position of a cursor; the reply's tag is that node's id.
+    func ask(_ target: NodeID, forCursor cursor: UInt64, sink: any ReplySink) {
+        var batch = RequestBatch()
+        ScanPositions.bytes(of: cursor).withUnsafeBytes { batch.get($0, tag: 0) }
+        guard let item = batch.items.first else { return }
+        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+        batch.bytes.withUnsafeBytes { bytes in
+            let request = RoutedRequest(bytes: bytes, item: item, shard: ShardID(0), epoch: Epoch(0))
+            router.forwardLookup(
+                request,
+                origin: Origin(sink: sink, tag: target.rawValue, deadline: deadline),
+                to: target
+            )
+        }
+        turnEnd.ask()
+    }
+
+    /// Answers another node's cursor lookups and roll calls.
+    func serveScanPositions(_ batch: borrowing RequestBatch, to proxy: IncomingProxy) {
+        let items = batch.items
+        batch.bytes.withUnsafeBytes { bytes in
+            for item in items {
+                let start = Int(item.offset)
+                let view = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
+                let cursor = (try? Request(view)).flatMap { ScanPositions.cursor(in: $0.key) }
+                // A node that is about to leave must not count for another node's quorum check.
+                if cursor == RollCall.cursor, lifecycle.shutdown.isImminent || lifecycle.retirement != nil { continue }
+                guard let key = cursor.flatMap(scanPositions.find) else {
+                    proxy.complete(item.tag, .failed(ScanPositions.expired))
+                    continue
+                }
+                key.withUnsafeBytes { proxy.complete(item.tag, Reply(.found, value: $0)) }
+            }
+        }
+    }
+}
+
+extension GroupID {
+    /// Stands for the asked node itself, which is to look into its table of cursors.
+    static let scanPositions = GroupID(UInt32.max)
+}
+
+/// Waits for the position of a cursor.
+private final class PositionReply: ReplySink {
+    private let completion: @Sendable (Result<[UInt8], ServiceError>) -> Void
+
+    init(_ completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void) { self.completion = completion }
+
+    func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        if let value = reply.value {
+            completion(.success(Array(value)))
+        } else {
+            completion(.failure(reply.error ?? ScanPositions.expired))
+        }
+    }
+}

@@ -1,0 +1,216 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVShard
+import KVStorage
+
+/// Serves scans and counts of keys.
+///
+/// A node reads its own tablets once they hold every write that was committed when the request came.
+/// If placement is on, `ScatteredQuery` divides the shards among the nodes.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class Scans: @unchecked Sendable {
+    /// Takes the result of a query, on any thread.
+    typealias FindingsCompletion = @Sendable (Result<ShardFindings, ServiceError>) -> Void
+    private typealias Pinned = Result<[PinnedShard<Tablet>], ServiceError>
+    /// Pins shards of a query at a moment that its consistency allows.
+    private typealias Pinning = @Sendable (ShardQuery, @escaping @Sendable (Pinned) -> Void) -> Void
+    /// The memory that is reserved for a row without its value.
+    private static let usualKeyBytes = 128
+
+    let settings: NodeSettings
+    let environment: NodeEnvironment
+    let home: any Scheduler
+    let clock: any Clock
+    let groups: HostedGroups
+    let lifecycle: Lifecycle
+    let cluster: ClusterView
+    let calls: PeerCalls
+    let leaders: LeaderDirectory
+    private let host: GroupHost
+    private let memory: MemoryGate?
+    private let router: Router
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ groups: HostedGroups,
+        _ memory: MemoryGate?,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ leaders: LeaderDirectory,
+        _ router: Router
+    ) {
+        settings = context.settings
+        environment = context.environment
+        home = context.home
+        clock = context.clock
+        self.host = host
+        self.groups = groups
+        self.memory = memory
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.calls = calls
+        self.leaders = leaders
+        self.router = router
+    }
+
+    func scan(
+        _ request: ScanRequest,
+        completion: @escaping @Sendable (Result<ScanPage, ServiceError>) -> Void
+    ) {
+        guard let memory else {
+            return query(request, request.consistency, in: request.slots) { completion($0.map(\.page)) }
+        }
+        let keyBytes = min(max(request.limit, 1), ScanRequest.limitMax) * Self.usualKeyBytes
+        home.perform { [self] in
+            guard memory.hold(bytes: request.start.count) else { return completion(.failure(MemoryGate.overloaded)) }
+            memory.reservePage(of: request.keysOnly ? keyBytes : ScanRequest.pageBytesMax) { [self] reserved in
+                memory.release(bytes: request.start.count)
+                query(request, request.consistency, in: request.slots) { result in
+                    defer { reserved.end() }
+                    guard case .success(var page) = result.map(\.page) else { return completion(result.map(\.page)) }
+                    page.charge = memory.charge(forPageOf: page.rows.reduce(0) { $0 + $1.pageBytes })
+                    completion(.success(page))
+                }
+            }
+        }
+    }
+
+    func census(
+        _ consistency: Consistency,
+        of database: Database?,
+        in slots: SlotSet?,
+        completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
+    ) {
+        query(nil, censusPrefix: database?.prefix ?? [], consistency, in: slots) { completion($0.map(\.census)) }
+    }
+
+    private func query(
+        _ scan: ScanRequest?,
+        censusPrefix: [UInt8]? = nil,
+        _ consistency: Consistency,
+        in slots: SlotSet?,
+        _ completion: @escaping FindingsCompletion
+    ) {
+        home.perform { [self] in
+            let shards = cluster.allShards.filter { slots?.overlaps(cluster.shardMap.slots(of: $0)) ?? true }
+            let query = ShardQuery(scan: scan, consistency: consistency, shards: shards, censusPrefix: censusPrefix)
+            guard cluster.routesByPlacement else { return read(query, pinAllShards, completion) }
+            ScatteredQuery(query, at: self, completion).beginRound()
+        }
+    }
+
+    /// Runs a query on those of its shards that this node can serve now.
+    func readAvailableShards(_ query: ShardQuery, _ completion: @escaping FindingsCompletion) {
+        read(query, pinAvailableShards, completion)
+    }
+
+    // MARK: Reading
+
+    /// Runs a query on a worker.
+    ///
+    /// Only a group's logged time hides expired keys, so that all replicas hide the same ones. If the query meets keys that
+    /// have expired by the clock alone, their groups log the time and the query runs once more.
+    private func read(
+        _ query: ShardQuery,
+        _ pin: @escaping Pinning,
+        isRepeat: Bool = false,
+        _ completion: @escaping FindingsCompletion
+    ) {
+        if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
+        let shown = isRepeat || query.consistency == .stale ? 0 : host.clock.wallMilliseconds
+        pin(query) { [self] pinned in
+            let shards: [PinnedShard<Tablet>]
+            do throws(ServiceError) { shards = try pinned.get() } catch { return completion(.failure(error)) }
+            environment.scanners.submit { [self] in
+                do {
+                    var clock = ScanClock(now: shown - min(shown, query.overdueMilliseconds))
+                    let findings = try query.run(over: shards, clock: &clock)
+                    if clock.overdue.isEmpty { return completion(.success(findings)) }
+                    logTime(for: clock.overdue) { [self] in read(query, pin, isRepeat: true, completion) }
+                } catch {
+                    completion(.failure(ServiceError(.corruption, "a tablet cannot be read: \(error)")))
+                }
+            }
+        }
+    }
+
+    /// Has the groups of these keys log the time, if their leaders find the keys expired as well.
+    private func logTime(for overdue: [ShardID: [UInt8]], _ completion: @escaping @Sendable () -> Void) {
+        home.perform { [self] in
+            var asked: Set<GroupID> = []
+            var batch = RequestBatch()
+            // One key is enough for a whole group.
+            for (shard, key) in overdue.ordered(by: { $0.key < $1.key })
+            where asked.insert(cluster.shardMap.owner(of: shard).group).inserted {
+                key.withUnsafeBytes { batch.head($0, tag: UInt64(shard.rawValue)) }
+            }
+            router.submit(batch, to: ShardReplies(count: asked.count) { [self] _ in home.perform(completion) })
+        }
+    }
+
+    private func pinShards(of group: GroupReplica) -> [PinnedShard<Tablet>] {
+        (groups.shardMachine(of: group.id)?.pin() ?? []).map { shard in
+            var shard = shard
+            shard.millisecondsAhead = group.millisecondsAhead
+            return shard
+        }
+    }
+
+    // MARK: With placement
+
+    /// A tablet that is not frozen after its group's barrier holds all of its shard, even if this node's shard map is old.
+    private func pinAvailableShards(_ query: ShardQuery, _ completion: @escaping @Sendable (Pinned) -> Void) {
+        let wanted = Set(query.shards.filter { $0.rawValue < cluster.shardMap.shardCount })
+        let owners = Set(wanted.map { cluster.shardMap.owner(of: $0).group }).ordered().compactMap { groups[$0] }
+            .filter(
+                cluster.mayRead
+            )
+        let pin: ParallelBarriers.Completion = { [self] passed, failure in
+            let found = passed.filter(cluster.mayRead).flatMap { group in
+                pinShards(of: group).filter {
+                    wanted.contains($0.shard) && !$0.mark.flags.contains(.frozen)
+                        && cluster.shardMap.owner(of: $0.shard) == .init(group: group.id, epoch: $0.mark.epoch)
+                }
+            }
+            if let failure, found.isEmpty { completion(.failure(failure)) } else { completion(.success(found)) }
+        }
+        guard query.consistency != .stale else { return pin(owners, nil) }
+        ParallelBarriers.wait(for: owners, nanoseconds: settings.leaderWaitNanoseconds, on: home, pin)
+    }
+
+    // MARK: Without placement
+
+    private func pinAllShards(_ query: ShardQuery, _ completion: @escaping @Sendable (Pinned) -> Void) {
+        // All groups must pass, because only a group that is up to date knows that a shard has left it.
+        groups.barrier(query.consistency == .stale ? [] : groups.data) { [self] error in
+            completion(error.map { .failure($0) } ?? pinNewestTablets(of: Set(query.shards)))
+        }
+    }
+
+    private func pinNewestTablets(of wanted: Set<ShardID>) -> Pinned {
+        func rank(_ mark: TabletMark) -> (UInt64, Int) { (mark.epoch.rawValue, mark.flags.contains(.frozen) ? 0 : 1) }
+        var newest: [ShardID: PinnedShard<Tablet>] = [:]
+        for group in groups.data {
+            if let error = group.quarantineError { return .failure(error) }
+            guard group.stopReason == nil else {
+                return .failure(ServiceError(.unavailable, "group \(group.id) stopped on node \(settings.node)"))
+            }
+            for shard in pinShards(of: group) where wanted.contains(shard.shard) {
+                if let other = newest[shard.shard], rank(other.mark) > rank(shard.mark) { continue }
+                newest[shard.shard] = shard
+            }
+        }
+        // The successor of a frozen tablet may have newer writes, and may not be on this node yet.
+        let serving = newest.values.filter { !$0.mark.flags.contains(.frozen) }.ordered { $0.shard < $1.shard }
+        guard serving.count == wanted.count else {
+            let text = "node \(settings.node) does not hold every shard now, since some are moving; try again"
+            return .failure(ServiceError(.moving, text))
+        }
+        return .success(serving)
+    }
+}

@@ -1,0 +1,351 @@
+import KVAdminModel
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVService
+import Logging
+
+/// Takes snapshots for backups, and serves their files and the log that follows them.
+///
+/// See docs/operations/backup.md.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class Backups: @unchecked Sendable {
+    private static let shardIsMoving = ServiceError(
+        .moving,
+        "a shard is moving between groups, so no snapshot can be taken; try again when the move has finished"
+    )
+
+    private let settings: NodeSettings
+    private let identity: NodeIdentity
+    private let environment: NodeEnvironment
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let log: Logger
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+
+    private var openBackups = OpenBackups()
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView
+    ) {
+        settings = context.settings
+        identity = context.identity
+        environment = context.environment
+        home = context.home
+        clock = context.clock
+        log = context.log
+        self.controller = controller
+        self.groups = groups
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+    }
+
+    // MARK: Capturing
+
+    func beginBackup(
+        _ consistency: BackupConsistency,
+        of wanted: [GroupID]?,
+        completion: @escaping @Sendable (Result<HeldSnapshot, ServiceError>) -> Void
+    ) {
+        home.perform { [self] in
+            if let refusal = backupRefusal(consistency, wanted) { return completion(.failure(refusal)) }
+            guard openBackups.hasRoom else {
+                let text = "\(OpenBackups.countMax) snapshots are already open for backups; wait for a backup to finish"
+                return completion(.failure(ServiceError(.overloaded, text)))
+            }
+            openBackups.makingCount += 1
+            let finish: @Sendable (Result<HeldSnapshot, ServiceError>) -> Void = { [self] result in
+                openBackups.makingCount -= 1
+                completion(result)
+            }
+            let replicas = replicasToBackUp(wanted)
+            guard consistency == .current else { return capture(replicas, consistency, finish) }
+            // A follower may be far behind and not know it.
+            groups.barrier(replicas) { [self] error in
+                if let error = error ?? backupRefusal(consistency, wanted) { return finish(.failure(error)) }
+                // A replica that was not among those at the barrier may still be behind.
+                guard replicasToBackUp(wanted).elementsEqual(replicas, by: ===) else {
+                    return finish(.failure(Self.shardIsMoving))
+                }
+                capture(replicas, consistency, finish)
+            }
+        }
+    }
+
+    private func replicasToBackUp(_ wanted: [GroupID]?) -> [GroupReplica] {
+        groups.data.filter { cluster.isServing($0.id) && wanted?.contains($0.id) != false }
+    }
+
+    /// Why these groups cannot be captured now; `wanted` is nil for all groups.
+    private func backupRefusal(_ consistency: BackupConsistency, _ wanted: [GroupID]?) -> ServiceError? {
+        if let retirement = lifecycle.retirement { return retirement }
+        for id in wanted ?? Set(cluster.shardMap.owners.map(\.group)).ordered() {
+            guard id != .controller, let group = groups[id] else {
+                let text =
+                    "node \(settings.node) holds no shards of group \(id); 'kvctl snapshot save' of this release reads each"
+                    + " group from a node that has it, so check that such a node is running"
+                return ServiceError(.unavailable, text)
+            }
+            let owned = cluster.shardMap.shards(of: id)
+            guard !owned.isEmpty, owned.allSatisfy({ group.tablet(of: $0)?.isFrozen == false }) else {
+                return Self.shardIsMoving
+            }
+            if consistency == .fenced, !group.hasAppliedItsTerm {
+                let text =
+                    "a fenced snapshot needs a node that leads every group, but node \(settings.node) does not lead group \(id):"
+                    + " run 'kvctl member transfer-leader --to \(settings.node)'"
+                return ServiceError(.notLeader, text, leader: group.leaderNode)
+            }
+        }
+        return wanted == [] ? ServiceError(.badRequest, "a snapshot needs at least one group") : nil
+    }
+
+    /// Captures the replicas in this turn, so that every part has the writes that were answered before, and no later one.
+    private func capture(
+        _ replicas: [GroupReplica],
+        _ consistency: BackupConsistency,
+        _ completion: @escaping @Sendable (Result<HeldSnapshot, ServiceError>) -> Void
+    ) {
+        let id = hexadecimal(environment.randomness.next())
+        let gathering = BackupGathering(count: replicas.count) { [self] results in
+            completion(finishBackup(id, isFenced: consistency == .fenced, results))
+        }
+        for group in replicas {
+            let (term, owned) = (group.term, cluster.shardMap.shards(of: group.id))
+            group.backup(named: "backup-\(id)", on: environment.background) { [self] made in
+                let result = Result { try keep(made.get(), owned, of: group, for: id) }
+                guard consistency == .fenced, case .success(let part) = result else {
+                    return gathering.add(group.id, result)
+                }
+                // If this node was cut off, another node may have led the group and taken writes.
+                group.barrier { [self] error in
+                    if error == nil, group.isLeader, group.term == term { return gathering.add(group.id, result) }
+                    removeBackupFolders([part.folder])
+                    let text = "leadership of group \(group.id) changed during the snapshot; try again"
+                    gathering.add(group.id, .failure(error ?? ServiceError(.notLeader, text)))
+                }
+            }
+        }
+    }
+
+    /// Describes a checkpoint, and moves it out of the group's directory if the group could leave this node.
+    private func keep(
+        _ checkpoint: BackupCheckpoint,
+        _ shards: [ShardID],
+        of group: GroupReplica,
+        for id: String
+    ) throws(FileError) -> CapturedGroup {
+        let isPlaced = controller.state.placement != nil
+        var folder = checkpoint.folder
+        if isPlaced {
+            let parent = settings.dataDirectory + "/" + OpenBackups.folderName
+            folder = "\(parent)/\(id)-\(group.id)"
+            do {
+                try environment.fileSystem.createDirectory(parent)
+                try environment.fileSystem.rename(checkpoint.folder, to: folder)
+            } catch {
+                removeBackupFolders([checkpoint.folder])
+                throw error
+            }
+        }
+        let tablets = checkpoint.parts.filter { shards.contains($0.name.shard) }.map { part in
+            HeldSnapshot.Tablet(
+                shard: part.name.shard,
+                epoch: part.mark.epoch == Epoch(0) ? part.name.epoch : part.mark.epoch,
+                // A group that returns to a node reuses directory names, but never a replica's number.
+                directory: part.name.directory + (isPlaced ? "@\(group.replica)" : ""),
+                appliedIndex: part.mark.appliedIndex,
+                revision: part.mark.revision,
+                loggedTime: part.mark.loggedTime,
+                chainedHash: part.mark.chainedHash,
+                files: part.files.map { HeldSnapshot.File(name: $0.name, size: $0.size) }
+            )
+        }
+        return (folder, .init(id: group.id, index: checkpoint.index, term: checkpoint.term, tablets: tablets))
+    }
+
+    private func finishBackup(
+        _ id: String,
+        isFenced: Bool,
+        _ results: [GroupID: Result<CapturedGroup, any Error>]
+    ) -> Result<HeldSnapshot, ServiceError> {
+        let found = results.compactMapValues { try? $0.get() }
+        for case .failure(let error) in results.values {
+            removeBackupFolders(found.values.map(\.folder))
+            return .failure(ServiceError(.unavailable, "cannot take a snapshot: \(error)"))
+        }
+        openBackups.add(id, found.mapValues(\.folder), now: clock.monotonicNanoseconds)
+        log.info("made a snapshot for a backup", metadata: ["snapshot": "\(id)"])
+        return .success(
+            HeldSnapshot(
+                id: id,
+                cluster: identity.cluster,
+                node: settings.node,
+                incarnation: identity.incarnation,
+                shardCount: cluster.shardMap.shardCount,
+                isFenced: isFenced,
+                groups: found.values.map(\.description).ordered { $0.group < $1.group },
+                replicas: controller.state.placement?.replicas
+            )
+        )
+    }
+
+    // MARK: Reading
+
+    func readBackup(
+        _ id: String,
+        path: String,
+        offset: UInt64,
+        count: Int,
+        completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void
+    ) {
+        home.perform { [self] in
+            // group/shard/file, nothing else: the path comes from outside.
+            let parts = path.split(separator: "/", omittingEmptySubsequences: false)
+            guard parts.count == 3, let group = UInt32(parts[0]), let shard = UInt32(parts[1]), !parts[2].isEmpty,
+                parts[2].utf8.allSatisfy({ Self.isPlain($0) }), parts[2] != ".", parts[2] != "..",
+                (1...OpenBackups.pieceBytesMax).contains(count)
+            else {
+                return completion(
+                    .failure(
+                        ServiceError(
+                            .badRequest,
+                            "'\(path)' is not a valid snapshot file name, or the byte count is out of range"
+                        )
+                    )
+                )
+            }
+            guard let folder = openBackups.folder(id, GroupID(group), now: clock.monotonicNanoseconds) else {
+                let text =
+                    "node \(settings.node) holds no snapshot \(id) of group \(group): it was closed or has expired; start the backup again"
+                return completion(.failure(ServiceError(.notFound, text)))
+            }
+            let (fileSystem, file) = (environment.fileSystem, "\(folder)/\(shard)/\(parts[2])")
+            environment.background.submit {
+                do throws(FileError) {
+                    completion(.success(try Self.read(file, fileSystem, offset, count)))
+                } catch {
+                    let code: ServiceError.Code = error.reason == .notFound ? .notFound : .unavailable
+                    completion(.failure(ServiceError(code, "\(error)")))
+                }
+            }
+        }
+    }
+
+    private static func isPlain(_ byte: UInt8) -> Bool {
+        switch byte {
+        case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
+            UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "."), UInt8(ascii: "-"), UInt8(ascii: "_"):
+            true
+        default: false
+        }
+    }
+
+    private static func read(
+        _ path: String,
+        _ fileSystem: any FileSystem,
+        _ offset: UInt64,
+        _ count: Int
+    ) throws(FileError) -> [UInt8] {
+        let file = try fileSystem.open(path, .read)
+        defer { file.close() }
+        let size = try file.size()
+        guard offset < size else { return [] }
+        var bytes = [UInt8](repeating: 0, count: Int(min(UInt64(count), size - offset)))
+        let got = try bytes.withUnsafeMutableBufferPointer { (buffer) throws(FileError) in
+            try file.read(into: UnsafeMutableRawBufferPointer(buffer), at: offset)
+        }
+        return Array(bytes[..<got])
+    }
+
+    func endBackup(_ id: String, completion: @escaping @Sendable (ServiceError?) -> Void) {
+        home.perform { [self] in
+            // Asking again is no error: the first answer may have been lost.
+            removeBackupFolders(openBackups.remove(id) ?? [])
+            completion(nil)
+        }
+    }
+
+    func readLog(
+        _ group: GroupID,
+        from index: UInt64,
+        bytesMax: Int,
+        completion: @escaping @Sendable (Result<LogPiece, ServiceError>) -> Void
+    ) {
+        home.perform { [self] in
+            guard group != .controller, let replica = groups[group] else {
+                return completion(.failure(ServiceError(.notFound, "this node holds no shards of group \(group)")))
+            }
+            guard index > 0, (1...OpenBackups.pieceBytesMax).contains(bytesMax) else {
+                return completion(
+                    .failure(
+                        ServiceError(
+                            .badRequest,
+                            "the log index must be at least 1, and the size must be between 1 byte and 8 MiB"
+                        )
+                    )
+                )
+            }
+            // A follower may be far behind: who reads up to `applied` has every write that was answered before it asked.
+            replica.barrier { error in
+                if let error { return completion(.failure(error)) }
+                let applied = replica.appliedIndex
+                replica.readLog(from: index, bytesMax: bytesMax) { result in
+                    switch result {
+                    case .success(let page):
+                        completion(.success(LogPiece(last: page.last, applied: applied, bytes: page.bytes)))
+                    case .failure(.unavailable(let index)):
+                        let text =
+                            "the log of group \(group) no longer holds index \(index): take a new snapshot; log.retain sets how much of the log is kept"
+                        completion(.failure(ServiceError(.notFound, text)))
+                    case .failure(let error):
+                        completion(
+                            .failure(ServiceError(.corruption, "cannot read the log of group \(group): \(error)"))
+                        )
+                    }
+                }
+            }
+        }
+    }
+
+    /// Ends backups that nobody reads.
+    func expireBackups() { removeBackupFolders(openBackups.takeIdle(now: clock.monotonicNanoseconds)) }
+
+    private func removeBackupFolders(_ folders: [String]) {
+        guard !folders.isEmpty else { return }
+        let fileSystem = environment.fileSystem
+        // A folder that cannot be removed now is removed when the node starts.
+        environment.background.submit { for folder in folders { try? fileSystem.removeTree(folder) } }
+    }
+}
+
+private typealias CapturedGroup = (folder: String, description: HeldSnapshot.Group)
+
+/// Waits for the parts of all groups.
+///
+/// SENDABLE: touched on the home scheduler only.
+private final class BackupGathering: @unchecked Sendable {
+    private var missing: Int
+    private var results: [GroupID: Result<CapturedGroup, any Error>] = [:]
+    private let completion: ([GroupID: Result<CapturedGroup, any Error>]) -> Void
+
+    init(count: Int, _ completion: @escaping ([GroupID: Result<CapturedGroup, any Error>]) -> Void) {
+        missing = count
+        self.completion = completion
+    }
+
+    func add(_ group: GroupID, _ result: Result<CapturedGroup, any Error>) {
+        results[group] = result
+        missing -= 1
+        if missing == 0 { completion(results) }
+    }
+}

@@ -1,0 +1,130 @@
+import KVAdminModel
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVShard
+
+/// Compacts or hashes this node's tablets on request.
+///
+/// Tablets are compacted one at a time, so that the background work of the others continues.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class TabletJobs: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let environment: NodeEnvironment
+    private let home: any Scheduler
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let storage: NodeStorage
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ storage: NodeStorage,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView
+    ) {
+        settings = context.settings
+        environment = context.environment
+        home = context.home
+        self.controller = controller
+        self.groups = groups
+        self.storage = storage
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+    }
+
+    func compact(
+        _ shard: ShardID?,
+        completion: @escaping @Sendable (Result<[CompactedShard], ServiceError>) -> Void
+    ) {
+        home.perform { [self] in
+            if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
+            guard storage.beginManualCompaction() else {
+                return completion(
+                    .failure(
+                        ServiceError(.overloaded, "a manual compaction is already running; wait until it has finished")
+                    )
+                )
+            }
+            let chosen = groups.data.flatMap { group in
+                group.tablets.filter { shard == nil || $0.shard == shard }.map { (group: group.id, hosted: $0) }
+            }
+            if let shard, chosen.isEmpty {
+                storage.endManualCompaction()
+                return completion(.failure(ServiceError(.notFound, "node \(settings.node) has no shard \(shard)")))
+            }
+            compactNext(ArraySlice(chosen), [], completion)
+        }
+    }
+
+    /// Home scheduler.
+    private func compactNext(
+        _ rest: ArraySlice<(group: GroupID, hosted: HostedTablet)>,
+        _ done: [CompactedShard],
+        _ completion: @escaping @Sendable (Result<[CompactedShard], ServiceError>) -> Void
+    ) {
+        guard let next = rest.first, !lifecycle.isStopping else {
+            storage.endManualCompaction()
+            return completion(rest.isEmpty ? .success(done) : .failure(lifecycle.stoppingError))
+        }
+        let tablet = next.hosted.tablet
+        let before = tablet.statistics.bytesPerLevel.reduce(0, +)
+        tablet.flush()
+        tablet.compactAll { [weak self] result in
+            guard let self else { return completion(.failure(ServiceError(.unavailable, "the node has stopped"))) }
+            home.perform { [self] in
+                switch result {
+                case .failure(let error):
+                    storage.endManualCompaction()
+                    let text = "cannot compact group \(next.group) shard \(next.hosted.shard): \(error)"
+                    completion(.failure(ServiceError(error.isNoSpace ? .diskFull : .unavailable, text)))
+                case .success:
+                    let outcome = CompactedShard(
+                        group: next.group,
+                        shard: next.hosted.shard,
+                        bytesBefore: before,
+                        bytesAfter: tablet.statistics.bytesPerLevel.reduce(0, +)
+                    )
+                    compactNext(rest.dropFirst(), done + [outcome], completion)
+                }
+            }
+        }
+    }
+
+    func digest(completion: @escaping @Sendable (Result<[TabletDigest], ServiceError>) -> Void) {
+        home.perform { [self] in
+            let state = controller.state
+            let isSpread =
+                state.placement != nil && state.dataGroups.contains { state.nodes(of: $0).count < state.nodes.count }
+            let shardCount = isSpread ? cluster.shardMap.shardCount : nil
+            let pinned = groups.data.map { group in
+                let shards = groups.shardMachine(of: group.id)?.pin() ?? []
+                return (
+                    group: group.id,
+                    // A released tablet is empty, because its shard has moved to another group.
+                    shards: shards.filter { !$0.mark.flags.contains(.released) },
+                    replicas: isSpread ? state.nodes(of: group.id).count : nil
+                )
+            }
+            environment.scanners.submit {
+                do {
+                    let digests = try pinned.flatMap { group, shards, replicas in
+                        try shards.map { shard in
+                            var digest = try ShardScan.digest(of: shard, group: group)
+                            (digest.replicas, digest.shardCount) = (replicas, shardCount)
+                            return digest
+                        }
+                    }
+                    completion(.success(digests))
+                } catch {
+                    completion(.failure(ServiceError(.corruption, "a tablet cannot be read: \(error)")))
+                }
+            }
+        }
+    }
+}

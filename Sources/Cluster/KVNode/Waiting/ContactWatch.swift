@@ -1,0 +1,75 @@
+import KVBase
+import KVService
+import Logging
+
+/// Ends waits, watches and subscriptions if this node reaches no leader.
+///
+/// See docs/design/scripts.md.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class ContactWatch: @unchecked Sendable {
+    private let settings: NodeSettings
+    private let log: Logger
+    private let messages: MessageHub
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let leaders: LeaderDirectory
+    private let waits: Waits
+    private let changeServer: ChangeServer
+
+    private var contact = LeaderContact()
+
+    init(
+        _ context: NodeContext,
+        _ messages: MessageHub,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ leaders: LeaderDirectory,
+        _ waits: Waits,
+        _ changeServer: ChangeServer
+    ) {
+        settings = context.settings
+        log = context.log
+        self.messages = messages
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.leaders = leaders
+        self.waits = waits
+        self.changeServer = changeServer
+    }
+
+    var isCutOff: Bool { messages.isCutOff }
+
+    func followContact(_ now: UInt64) {
+        guard !lifecycle.isStopping else { return }
+        var leaderless: Set<GroupID> = []
+        var previous: GroupID?
+        func look(at group: GroupID) {
+            if group != previous, lifecycle.isRetired || leaders.reachableLeader(of: group) == nil {
+                leaderless.insert(group)
+            }
+            previous = group
+        }
+        look(at: .controller)
+        for owner in cluster.shardMap.owners { look(at: owner.group) }
+        contact.note(
+            leaderless: leaderless,
+            dataGroupCount: Set(cluster.shardMap.owners.map(\.group)).count,
+            reachesMajority: cluster.members.keys.count(where: cluster.isReachable) * 2 > cluster.members.count,
+            now: now,
+            patienceNanoseconds: 3 * settings.group.silenceNanoseconds
+        )
+        if contact.isCutOff != isCutOff {
+            if contact.isCutOff {
+                log.notice("no contact with the leaders: subscribers and waiting clients are sent away")
+            } else {
+                log.notice("in contact with the leaders again")
+            }
+            messages.note(isCutOff: contact.isCutOff)
+        }
+        guard !contact.lostGroups.isEmpty else { return }
+        waits.giveUp(ifWaitingFor: contact.lostGroups)
+        // Outside a minority, a peer that reaches the leader can still serve the change stream.
+        if contact.isInMinority { changeServer.endWatches(with: lifecycle.retirement ?? .cutOff) }
+    }
+}

@@ -1,0 +1,193 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVService
+
+/// Serves blocked clients at the leader, by carrying out the decisions of `WaitQueues`.
+///
+/// See docs/design/scripts.md.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class WaitServer: @unchecked Sendable {
+    /// A new leader lets the waiters of its predecessor come back for this long, so that the oldest is served first.
+    private static let gatheringNanoseconds: UInt64 = 250_000_000
+
+    private let settings: NodeSettings
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let host: GroupHost
+    private let groups: HostedGroups
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let router: Router
+
+    private var waitQueues = WaitQueues()
+    /// The unanswered orders, with the timers that end them.
+    private var openOrders: [WaitQueues.Ticket: (reply: CallCompletion, timer: any ScheduledJob)] = [:]
+    /// New waiters are not served before this moment, in monotonic nanoseconds.
+    private var gatheredAt: UInt64 = 0
+    /// The waiters that came before `gatheredAt`, with their probes.
+    private var gathered: [(ticket: WaitQueues.Ticket, probes: [[UInt8]])] = []
+    private var isCarryingOut = false
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ router: Router
+    ) {
+        settings = context.settings
+        home = context.home
+        clock = context.clock
+        self.host = host
+        self.groups = groups
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.router = router
+    }
+
+    func takeWait(_ order: WaitOrder, from node: NodeID, reply: @escaping CallCompletion) {
+        guard leadsKeys(of: order), !waitQueues.isOutdated(order) else {
+            return reply(.success(WaitAnswer.elsewhere.encoded))
+        }
+        waitQueues.plantedBugs = settings.plantedBugs
+        let ticket = waitQueues.add(order, from: node)
+        let timer = home.schedule(afterNanoseconds: order.holdMilliseconds * 1_000_000) { [weak self] in
+            self?.changeWaits { $0.end(ticket, with: .nothing, isTimeUp: true) }
+        }
+        openOrders[ticket] = (reply, timer)
+        carryOutWaits()
+    }
+
+    func withdrawWait(_ payload: [UInt8]) throws(DecodingError) {
+        let (group, claim) = try ByteReader.decode(payload) { reader throws(DecodingError) in
+            (GroupID(try reader.readVarint(as: UInt32.self)), try ClaimStamp(&reader))
+        }
+        guard let ticket = waitQueues.ticket(WaiterID(client: claim.client, group: group), through: claim.sequence)
+        else { return }
+        changeWaits { $0.end(ticket, with: .nothing) }
+    }
+
+    func wakeWaiters(after events: KeyEvents) {
+        guard !waitQueues.isEmpty else { return }
+        changeWaits { queues in
+            events.visit { event, key in
+                if event == .flush { queues.allKeysChanged() } else { queues.keyChanged(Array(key)) }
+            }
+        }
+    }
+
+    /// Puts pops directly behind a push, so that both share one round of the log.
+    func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer) {
+        guard let request = try? Request(bytes, from: .logged), case .collection(let write) = request.body,
+            write.command == .lpush || write.command == .rpush || write.command == .zadd
+        else { return }
+        let (probe, count): (CollectionCommand, Int) =
+            write.command == .zadd ? (.zcard, 1) : (.llen, write.arguments.count - 1)
+        changeWaits { $0.pushQueued(to: Array(request.key), count: count, countedBy: probe) }
+    }
+
+    /// Notes that this node has begun or ceased to lead a group.
+    func waitersFollow(_ group: GroupReplica) {
+        if group.isLeader, group.id != .controller {
+            gatheredAt = clock.monotonicNanoseconds + Self.gatheringNanoseconds
+        }
+        dismissMisplacedWaiters()
+    }
+
+    /// Sends away the waiters whose keys this node no longer leads.
+    func dismissMisplacedWaiters() { dismissWaiters { order, _ in !leadsKeys(of: order) } }
+
+    func dismissWaiters(where isDismissed: (WaitOrder, NodeID) -> Bool) {
+        let tickets = waitQueues.tickets(where: isDismissed)
+        changeWaits { for ticket in tickets { $0.end(ticket, with: .elsewhere) } }
+    }
+
+    private func leadsKeys(of order: WaitOrder) -> Bool {
+        guard !lifecycle.isStopping, let group = groups[order.group], group.isLeader, group.stopReason == nil else {
+            return false
+        }
+        return order.sources.allSatisfy { self.cluster.group(of: $0.key) == order.group }
+    }
+
+    // MARK: Effects
+
+    private func changeWaits(_ body: (inout WaitQueues) -> Void) {
+        body(&waitQueues)
+        carryOutWaits()
+    }
+
+    /// Replies can arrive while their requests are submitted; their effects wait for this loop, which keeps the order.
+    private func carryOutWaits() {
+        guard !isCarryingOut else { return }
+        isCarryingOut = true
+        defer { (isCarryingOut, host.hasWaiters) = (false, !waitQueues.isEmpty) }
+        while case let effects = waitQueues.takeEffects(), !effects.isEmpty {
+            for effect in effects { carryOut(effect) }
+        }
+    }
+
+    private func carryOut(_ effect: WaitQueues.Effect) {
+        switch effect {
+        case .look(let ticket, let probes):
+            let now = clock.monotonicNanoseconds
+            guard now < gatheredAt || !gathered.isEmpty else { return look(ticket, probes) }
+            gathered.append((ticket, probes))
+            guard gathered.count == 1 else { return }
+            _ = home.schedule(afterNanoseconds: gatheredAt - now) { [weak self] in self?.lookForGathered() }
+        case .probe(let id):
+            run([id.probe], .stale) { queues, results in queues.probed(id, Self.count(results[0])) }
+        case .take(let ticket, let request, let claim):
+            run([request], .linearizable, as: claim) { queues, results in queues.taken(ticket, results[0]) }
+        case .answer(let ticket, let answer):
+            guard let open = openOrders.removeValue(forKey: ticket) else { return }
+            open.timer.cancel()
+            open.reply(answer.map(\.encoded))
+        case .keepPlace(let ticket):
+            _ = home.schedule(afterNanoseconds: WaitQueues.placeNanoseconds) { [weak self] in
+                self?.changeWaits { $0.end(ticket, with: .nothing) }
+            }
+        }
+    }
+
+    /// A look can take an element immediately, so the longest waiting client must look first.
+    private func lookForGathered() {
+        let waiters = exchange(&gathered, with: []).compactMap { waiter in
+            waitQueues.since(waiter.ticket).map { (since: $0, waiter: waiter) }
+        }
+        for (_, waiter) in waiters.ordered(by: { $0.since < $1.since }) { look(waiter.ticket, waiter.probes) }
+    }
+
+    private func look(_ ticket: WaitQueues.Ticket, _ probes: [[UInt8]]) {
+        run(probes, .linearizable) { queues, results in queues.looked(ticket, results.map(Self.count)) }
+    }
+
+    private func run(
+        _ requests: [[UInt8]],
+        _ consistency: Consistency,
+        as claim: ClaimStamp? = nil,
+        then: @escaping @Sendable (inout WaitQueues, [Result<OwnedReply, ServiceError>]) -> Void
+    ) {
+        var batch = RequestBatch()
+        for (index, request) in requests.enumerated() {
+            // `WaitOrder` has decoded them before.
+            try? request.withUnsafeBytes {
+                try batch.append(encoded: $0, tag: UInt64(index), consistency: consistency, joinsPrevious: false)
+            }
+        }
+        if let claim { batch.claimLast(claim) }
+        let sink = GatheringSink(count: requests.count) { [self] results in
+            home.perform { [self] in changeWaits { then(&$0, results) } }
+        }
+        router.submit(batch, to: sink)
+    }
+
+    private static func count(_ result: Result<OwnedReply, ServiceError>) -> Result<Int, ServiceError> {
+        result.map { Int(clamping: (try? CollectionResult($0))?.integer ?? 0) }
+    }
+
+    var hasWaiters: Bool { !waitQueues.isEmpty }
+}

@@ -1,0 +1,94 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVService
+import Logging
+
+/// Runs the blocking commands of this node's clients; `WaitServer` is the leader's side.
+///
+/// SENDABLE: its state is touched on the home scheduler only.
+final class Waits: @unchecked Sendable {
+    let settings: NodeSettings
+    let home: any Scheduler
+    let clock: any Clock
+    let log: Logger
+    let messages: MessageHub
+    let lifecycle: Lifecycle
+    let cluster: ClusterView
+    let calls: PeerCalls
+    let leaders: LeaderDirectory
+    let router: Router
+    private let host: GroupHost
+
+    private var clients: [UInt64: BlockedClient] = [:]
+    /// When the latest client began to wait, in microseconds since 1970.
+    private var latestSince: UInt64 = 0
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ messages: MessageHub,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ leaders: LeaderDirectory,
+        _ router: Router
+    ) {
+        settings = context.settings
+        home = context.home
+        clock = context.clock
+        log = context.log
+        self.host = host
+        self.messages = messages
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.calls = calls
+        self.leaders = leaders
+        self.router = router
+    }
+
+    func block(
+        _ request: BlockingRequest,
+        completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void
+    ) {
+        home.perform { [self] in
+            guard (1...BlockingRequest.sourcesMax).contains(request.sources.count),
+                clients[request.claim.client] == nil
+            else {
+                let text = "a client can wait for one command with 1 to \(BlockingRequest.sourcesMax) keys"
+                return completion(.failure(ServiceError(.badRequest, text)))
+            }
+            latestSince = max(latestSince + 1, host.clock.wallMilliseconds * 1_000)
+            let client = BlockedClient(request, at: self, since: latestSince, completion)
+            clients[request.claim.client] = client
+            client.begin()
+        }
+    }
+
+    func withdraw(_ client: UInt64) { home.perform { [self] in clients[client]?.withdraw() } }
+
+    func dismiss(_ claim: ClaimStamp, because error: ServiceError) {
+        let job: @Sendable () -> Void = { [self] in
+            if let client = clients[claim.client], client.request.claim == claim {
+                client.dismiss(because: error)
+            }
+        }
+        // The command may still be on its way from another thread.
+        if home.isCurrent, clients[claim.client] != nil { job() } else { home.execute(job) }
+    }
+
+    /// This node's blocked clients, in a repeatable order.
+    private var blockedClients: [BlockedClient] { clients.ordered { $0.key < $1.key }.map(\.value) }
+
+    /// Lets the clients whose leader was replaced continue at the new one.
+    func leadersChanged() { for client in blockedClients { client.leadersChanged() } }
+
+    /// Fails the clients that wait for a key in one of these groups.
+    func giveUp(ifWaitingFor lost: Set<GroupID>) { for client in blockedClients { client.giveUp(ifWaitingFor: lost) } }
+
+    func abandonAll(because error: ServiceError) { for client in blockedClients { client.abandon(because: error) } }
+
+    /// Removes a client that has its answer.
+    func forgetClient(_ client: UInt64) { clients[client] = nil }
+}

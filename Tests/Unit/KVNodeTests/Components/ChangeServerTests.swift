@@ -1,0 +1,40 @@
+import KVBase
+import KVRequests
+import KVService
+import Testing
+
+@testable import KVNode
+
+struct ChangeServerTests {
+    private let bench: ComponentBench
+    private let server: ChangeServer
+    private let page = Captured<ChangePage, ChangeFailure>()
+
+    init() throws {
+        bench = try ComponentBench()
+        let reader = ChangeReader(
+            bench.context,
+            bench.parts.controller,
+            bench.groups,
+            bench.lifecycle,
+            bench.cluster,
+            bench.calls,
+            bench.leaders
+        )
+        server = ChangeServer(bench.context, nil, bench.lifecycle, bench.cluster, reader)
+        bench.elect(NodeID(2))
+        server.changes(ChangeQuery(.all, from: .now), completion: page.take)
+        bench.run()
+    }
+
+    @Test func `a query from now starts at the newest revision of a remote replica`() {
+        bench.answer([ShardChanges(shard: ShardID(0), floor: 3, newest: 8, through: 0)].encoded)
+        #expect(page.value?.position.revisions == [8])
+    }
+
+    @Test func `ending the watches fails and forgets an open query`() {
+        #expect(server.changeCounts.openQueries == 1)
+        server.endWatches(with: .cutOff)
+        #expect(page.error != nil && server.changeCounts.openQueries == 0)
+    }
+}
