@@ -160,7 +160,7 @@ package final class Node: @unchecked Sendable {
             router,
             cursors
         )
-        waits = Waits(context, host, messages, lifecycle, cluster, calls, leaders, router)
+        waits = Waits(context, host, messages, lifecycle, cluster, router)
         waitServer = WaitServer(context, host, groups, lifecycle, cluster, router)
         changeReader = ChangeReader(context, controller, groups, lifecycle, cluster, calls, leaders)
         changeServer = ChangeServer(context, memory, lifecycle, cluster, changeReader)

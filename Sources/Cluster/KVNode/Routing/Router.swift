@@ -227,6 +227,17 @@ final class Router: @unchecked Sendable {
         return (origin.sink as? IncomingProxy)?.group == target
     }
 
+    /// Opens the route for a command that waits at leaders until `deadline`, in monotonic nanoseconds.
+    func openSession(until deadline: UInt64) -> LeaderSession {
+        LeaderSession(
+            leaders,
+            calls,
+            environment,
+            deadline: deadline,
+            patienceNanoseconds: settings.leaderWaitNanoseconds
+        )
+    }
+
     /// Reserves arrival numbers for a batch, and returns the first.
     func takeArrivals(_ count: Int) -> UInt64 {
         defer { nextArrival += UInt64(count) }

@@ -12,9 +12,8 @@ final class BlockedClient: @unchecked Sendable {
     typealias Completion = @Sendable (Result<OwnedReply?, ServiceError>) -> Void
     private typealias Part = (group: GroupID, sources: [BlockingRequest.Source])
 
-    private static let retryNanoseconds: UInt64 = 50_000_000
-
     private let waits: Waits
+    private let session: LeaderSession
     let request: BlockingRequest
     /// Nil once the client has its answer.
     private var completion: Completion?
@@ -24,16 +23,10 @@ final class BlockedClient: @unchecked Sendable {
     private let arrivedAt: UInt64
     /// The stamp of the latest order.
     private var claim: ClaimStamp
-    /// The orders that are open, or whose places a leader may still keep.
-    private var asked: [GroupID: (leader: NodeID, isOpen: Bool)] = [:]
     /// The keys from which the open order may take an element.
     private var atRisk: [BlockingRequest.Source] = []
-    /// Grows with each step, so that late answers to earlier steps are ignored.
-    private var step: UInt64 = 0
     private var hasWaited = false
     private var isWithdrawn = false
-    /// Since when no leader has taken an order, in monotonic nanoseconds.
-    private var failingSince: UInt64?
 
     init(_ request: BlockingRequest, at waits: Waits, since: UInt64, _ completion: @escaping Completion) {
         (self.request, self.waits, self.since, self.completion, claim) = (
@@ -42,6 +35,7 @@ final class BlockedClient: @unchecked Sendable {
         let now = waits.clock.monotonicNanoseconds
         arrivedAt = now
         deadline = request.timeoutMilliseconds.map { now + min($0, 1 << 42) * 1_000_000 } ?? .max
+        session = waits.router.openSession(until: deadline)
     }
 
     private var now: UInt64 { waits.clock.monotonicNanoseconds }
@@ -67,7 +61,7 @@ final class BlockedClient: @unchecked Sendable {
         isWithdrawn = true
         answer(.failure(error))
         // The caller may be applying an entry, so the write that settles the claim comes later.
-        step += 1
+        session.beginStep()
         recall()
         waits.home.execute { [self] in recover() }
     }
@@ -77,19 +71,14 @@ final class BlockedClient: @unchecked Sendable {
         guard completion != nil, now - arrivedAt >= waits.settings.leaderWaitNanoseconds,
             let group = request.sources.map({ waits.cluster.group(of: $0.key) }).first(where: lost.contains)
         else { return }
-        dismiss(because: outcome(after: waits.messages.isCutOff ? .cutOff : waits.leaders.noLeaderError(of: group)))
+        dismiss(because: outcome(after: waits.messages.isCutOff ? .cutOff : session.noLeaderError(of: group)))
     }
 
     /// Stops waiting for a node that another has replaced as the leader; it may be paused or cut off.
     func leadersChanged() {
-        guard
-            asked.contains(where: {
-                $0.value.isOpen && (waits.leaders.leader(of: $0.key) ?? $0.value.leader) != $0.value.leader
-            }
-            )
-        else { return }
+        guard session.awaitsFormerLeader else { return }
         // A former leader that is alive answers by itself, which saves the settling.
-        later { $0.recover() }
+        session.later { self.recover() }
     }
 
     // MARK: Asking
@@ -121,12 +110,12 @@ final class BlockedClient: @unchecked Sendable {
     /// Waits at several groups, none of which may take an element by itself.
     private func awaitSignal() {
         guard !isWithdrawn, now < deadline else { return finish(.success(nil)) }
-        step += 1
+        session.beginStep()
         let parts = Dictionary(grouping: request.sources) { waits.cluster.group(of: $0.key) }.ordered {
             $0.key < $1.key
         }
-        let step = step
-        for (group, sources) in parts where self.step == step {
+        let step = session.step
+        for (group, sources) in parts where session.step == step {
             ask((group, sources), flags: .signals, mayHold: true) { client, isSignal in
                 guard isSignal else { return client.awaitSignal() }
                 client.take(from: (group, sources), mayHold: false) { $0.awaitSignal() }
@@ -137,7 +126,7 @@ final class BlockedClient: @unchecked Sendable {
 
     private func take(from part: Part, mayHold: Bool, otherwise: @escaping @Sendable (BlockedClient) -> Void) {
         guard !isWithdrawn else { return finish(.success(nil)) }
-        step += 1
+        session.beginStep()
         ask(part, flags: [], mayHold: mayHold) { client, _ in otherwise(client) }
         if mayHold { hasWaited = true }
     }
@@ -149,13 +138,37 @@ final class BlockedClient: @unchecked Sendable {
         mayHold: Bool,
         _ next: @escaping @Sendable (BlockedClient, _ isSignal: Bool) -> Void
     ) {
-        guard let leader = waits.leaders.reachableLeader(of: part.group) else {
-            return retry(waits.leaders.noLeaderError(of: part.group))
-        }
-        guard claim.sequence + 1 < request.claim.sequence + ClaimStamp.attemptsMax else { return finish(.success(nil)) }
-        claim.sequence += 1
         let left = mayHold ? (deadline - min(deadline, now)) / 1_000_000 + 1 : 0
         let hold = min(left, WaitOrder.holdMillisecondsMax)
+        let flags = left > hold ? flags.union(.isRenewed) : flags
+        session.call(leaderOf: part.group, orRetry: restart) {
+            makeOrder(for: part, flags: flags, holdMilliseconds: hold)
+        } answered: { [self, group = part.group] result in
+            guard let answer = try? WaitAnswer(decoding: result.get()) else { return recover() }
+            atRisk = []
+            switch answer {
+            case .reply(let reply):
+                session.noteServed(by: group, keepsState: false)
+                finish(reply.map { $0 })
+            case .elsewhere: session.noteRefused(by: group, retry: restart)
+            case .nothing, .signal:
+                session.noteServed(by: group, keepsState: !flags.isDisjoint(with: [.signals, .isRenewed]))
+                next(self, answer == .signal)
+            }
+        }
+    }
+
+    /// Makes an order with a new claim; if the command has no claims left, ends the wait and returns nil.
+    private func makeOrder(
+        for part: Part,
+        flags: WaitOrder.Flags,
+        holdMilliseconds hold: UInt64
+    ) -> LeaderSession.Question? {
+        guard claim.sequence + 1 < request.claim.sequence + ClaimStamp.attemptsMax else {
+            finish(.success(nil))
+            return nil
+        }
+        claim.sequence += 1
         var order = WaitOrder(
             group: part.group,
             claim: claim,
@@ -164,53 +177,25 @@ final class BlockedClient: @unchecked Sendable {
             flags: flags,
             sources: part.sources
         )
-        if left > hold { order.flags.insert(.isRenewed) }
         if !hasWaited { order.flags.insert(.isFirst) }
         if request.endsWithProbeError { order.flags.insert(.endsWithProbeError) }
-        asked[part.group] = (leader, true)
         atRisk = flags.contains(.signals) ? [] : part.sources.filter(\.consumes)
-        let patience = hold * 1_000_000 + 2 * waits.settings.group.requestTimeoutNanoseconds
-        let keepsPlace = !order.flags.isDisjoint(with: [.signals, .isRenewed])
-        waits.calls.call(leader, .wait, order.encoded, timeoutNanoseconds: patience) {
-            [self, step, group = part.group] result in
-            guard step == self.step else { return }
-            guard case .success(let payload) = result, let answer = try? WaitAnswer(decoding: payload) else {
-                return recover()
-            }
-            asked[group] = keepsPlace && (answer == .nothing || answer == .signal) ? (leader, false) : nil
-            atRisk = []
-            switch answer {
-            case .reply(let reply): finish(reply.map { $0 })
-            case .elsewhere:
-                retry(ServiceError(.moving, "no leader of group \(group) took the command in time; try again"))
-            case .nothing, .signal:
-                failingSince = nil
-                next(self, answer == .signal)
-            }
-        }
+        return (.wait, order.encoded, hold * 1_000_000 + 2 * waits.settings.group.requestTimeoutNanoseconds)
     }
 
     // MARK: Failures
 
-    /// Tries again soon; a client with a time limit hears the error if no leader is found.
-    private func retry(_ error: ServiceError) {
-        step += 1
-        let began = failingSince ?? now
-        failingSince = began
-        guard now < deadline || now - began < waits.settings.leaderWaitNanoseconds else {
-            return finish(.failure(error))
-        }
-        later { $0.sweep() }
+    private func restart(unless error: ServiceError?) {
+        if let error { finish(.failure(error)) } else { sweep() }
     }
 
     /// Continues after an order whose outcome is unknown.
     private func recover() {
         recall()
-        asked = [:]
-        failingSince = nil
+        session.reset()
         if atRisk.isEmpty {
-            step += 1
-            later { $0.sweep() }
+            session.beginStep()
+            session.later { self.sweep() }
         } else {
             settle(waits.settings.plantedBugs.contains(.retryPopsSecondKey) ? [atRisk[0]] : atRisk, since: now)
         }
@@ -218,14 +203,14 @@ final class BlockedClient: @unchecked Sendable {
 
     /// Voids the latest claim in the shards of these keys, unless it has taken an element.
     private func settle(_ sources: [BlockingRequest.Source], since began: UInt64) {
-        step += 1
+        session.beginStep()
         var (batch, shards) = (RequestBatch(), Set<ShardID>())
         for slot in sources.map({ Slot(key: $0.key) })
         where shards.insert(waits.cluster.shardMap.shard(of: slot)).inserted {
             batch.settle(claim, as: Reply(.absent), in: slot, tag: UInt64(batch.items.count))
         }
-        let sink = GatheringSink(count: batch.items.count) { [self, step] results in
-            waits.home.perform { [self] in if step == self.step { settled(results, sources, since: began) } }
+        let sink = GatheringSink(count: batch.items.count) { [self, step = session.step] results in
+            waits.home.perform { [self] in if step == session.step { settled(results, sources, since: began) } }
         }
         waits.router.submit(batch, to: sink)
     }
@@ -253,7 +238,7 @@ final class BlockedClient: @unchecked Sendable {
         if isWithdrawn, now - began >= waits.settings.leaderWaitNanoseconds {
             answer(.failure(outcome(after: failure)))
         }
-        later { $0.settle(sources, since: began) }
+        session.later { self.settle(sources, since: began) }
     }
 
     /// Ends the wait without finding out how the open order ended.
@@ -269,7 +254,7 @@ final class BlockedClient: @unchecked Sendable {
             guard case .failure(let error) = results[0] else { return }
             waits.home.perform { [self] in
                 if error.isPassing, !isTooLate(since: began), waits.lifecycle.retirement == nil {
-                    return later { $0.putBack(batch, since: began) }
+                    return session.later { self.putBack(batch, since: began) }
                 }
                 waits.log.warning(
                     "cannot put back an element that was popped for a blocked client; it may be lost",
@@ -285,24 +270,19 @@ final class BlockedClient: @unchecked Sendable {
 
     /// Tells the leaders that their orders are void.
     private func recall() {
-        for (group, order) in asked.ordered(by: { $0.key < $1.key }) {
+        session.tellLeaders(.withdraw) { group in
             var payload: [UInt8] = []
             payload.append(varint: UInt64(group.rawValue))
             claim.append(to: &payload)
-            waits.calls.tell(order.leader, .withdraw, payload)
-        }
-    }
-
-    private func later(_ body: @escaping @Sendable (BlockedClient) -> Void) {
-        _ = waits.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self, step] in
-            if step == self.step { body(self) }
+            return payload
         }
     }
 
     private func finish(_ result: Result<OwnedReply?, ServiceError>) {
-        step += 1
+        session.beginStep()
         recall()
-        (asked, atRisk) = ([:], [])
+        session.reset()
+        atRisk = []
         if completion == nil, case .success(let reply?) = result,
             let batch = RequestBatch(puttingBack: reply, of: request)
         {

@@ -16,8 +16,6 @@ final class Waits: @unchecked Sendable {
     let messages: MessageHub
     let lifecycle: Lifecycle
     let cluster: ClusterView
-    let calls: PeerCalls
-    let leaders: LeaderDirectory
     let router: Router
     private let host: GroupHost
 
@@ -31,8 +29,6 @@ final class Waits: @unchecked Sendable {
         _ messages: MessageHub,
         _ lifecycle: Lifecycle,
         _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ leaders: LeaderDirectory,
         _ router: Router
     ) {
         settings = context.settings
@@ -43,8 +39,6 @@ final class Waits: @unchecked Sendable {
         self.messages = messages
         self.lifecycle = lifecycle
         self.cluster = cluster
-        self.calls = calls
-        self.leaders = leaders
         self.router = router
     }
 

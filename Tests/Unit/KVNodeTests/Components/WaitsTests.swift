@@ -37,8 +37,6 @@ struct WaitsTests {
             MessageHub(keyspaceFlags: []),
             bench.lifecycle,
             bench.cluster,
-            bench.calls,
-            bench.leaders,
             bench.makeRouter()
         )
     }

@@ -1,0 +1,109 @@
+import KVBase
+import KVEnvironment
+import KVRequests
+
+/// Routes the calls of one long-running command, such as BLPOP, to the leaders of its groups.
+///
+/// The router's queues are bounded in length and time, but such a command may wait forever. So the router gives it a
+/// session, which finds the leaders, notices when one is replaced, and paces the retries.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class LeaderSession: @unchecked Sendable {
+    typealias Question = (topic: PeerTopic, payload: [UInt8], timeoutNanoseconds: UInt64)
+    /// Restarts the command if the error is nil, and fails the command otherwise.
+    typealias Retry = @Sendable (ServiceError?) -> Void
+
+    private static let retryNanoseconds: UInt64 = 50_000_000
+
+    private let leaders: LeaderDirectory
+    private let calls: PeerCalls
+    private let home: any Scheduler
+    private let clock: any Clock
+    /// In monotonic nanoseconds.
+    private let deadline: UInt64
+    /// Retries continue for at least this long, even past the deadline.
+    private let patienceNanoseconds: UInt64
+
+    /// Numbers the command's steps; answers and timers of earlier steps are ignored.
+    private(set) var step: UInt64 = 0
+    /// The leaders that have an unanswered call, or may still keep state for the command.
+    private var asked: [GroupID: (leader: NodeID, isOpen: Bool)] = [:]
+    /// When the current series of retries began, in monotonic nanoseconds.
+    private var failingSince: UInt64?
+
+    init(
+        _ leaders: LeaderDirectory,
+        _ calls: PeerCalls,
+        _ environment: NodeEnvironment,
+        deadline: UInt64,
+        patienceNanoseconds: UInt64
+    ) {
+        (self.leaders, self.calls, home, clock) = (leaders, calls, environment.home, environment.clock)
+        (self.deadline, self.patienceNanoseconds) = (deadline, patienceNanoseconds)
+    }
+
+    /// Whether a call is open at a node that another node has replaced as the leader.
+    var awaitsFormerLeader: Bool {
+        asked.contains { group, call in call.isOpen && (leaders.leader(of: group) ?? call.leader) != call.leader }
+    }
+
+    func beginStep() { step += 1 }
+
+    /// Calls a group's leader, or arranges a retry if no leader is reachable.
+    ///
+    /// `question` runs only if there is a leader, and can return nil to send nothing.
+    func call(
+        leaderOf group: GroupID,
+        orRetry retry: @escaping Retry,
+        question: () -> Question?,
+        answered: @escaping CallCompletion
+    ) {
+        guard let leader = leaders.reachableLeader(of: group) else {
+            return fail(with: noLeaderError(of: group), orRetry: retry)
+        }
+        guard let (topic, payload, timeout) = question() else { return }
+        asked[group] = (leader, true)
+        calls.call(leader, topic, payload, timeoutNanoseconds: timeout) { [self, step] result in
+            if step == self.step { answered(result) }
+        }
+    }
+
+    /// Records that a leader has served a call; if it `keepsState`, it still gets the notices of `tellLeaders`.
+    func noteServed(by group: GroupID, keepsState: Bool) {
+        if keepsState { asked[group]?.isOpen = false } else { asked[group] = nil }
+        failingSince = nil
+    }
+
+    /// Arranges a retry after the called node has answered that it does not lead the keys.
+    func noteRefused(by group: GroupID, retry: @escaping Retry) {
+        asked[group] = nil
+        let text = "no leader of group \(group) took the command in time; try again"
+        fail(with: ServiceError(.moving, text), orRetry: retry)
+    }
+
+    /// Sends a notice to each leader that has an open call or keeps state for the command.
+    func tellLeaders(_ topic: PeerTopic, payload: (GroupID) -> [UInt8]) {
+        for (group, call) in asked.ordered(by: { $0.key < $1.key }) { calls.tell(call.leader, topic, payload(group)) }
+    }
+
+    /// Forgets the called leaders and the failures so far.
+    func reset() { (asked, failingSince) = ([:], nil) }
+
+    /// Runs a job after the retry interval, unless another step has begun by then.
+    func later(_ job: @escaping @Sendable () -> Void) {
+        _ = home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self, step] in
+            if step == self.step { job() }
+        }
+    }
+
+    func noLeaderError(of group: GroupID) -> ServiceError { leaders.noLeaderError(of: group) }
+
+    private func fail(with error: ServiceError, orRetry retry: @escaping Retry) {
+        beginStep()
+        let now = clock.monotonicNanoseconds
+        let began = failingSince ?? now
+        failingSince = began
+        guard now < deadline || now - began < patienceNanoseconds else { return retry(error) }
+        later { retry(nil) }
+    }
+}
