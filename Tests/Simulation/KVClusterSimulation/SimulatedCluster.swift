@@ -297,7 +297,7 @@ final class SimulatedCluster: @unchecked Sendable {
             node.onApply = { group, entry in apply(host.id, group, entry) }
             host.node = node
             host.refusal = nil
-            if node.hasCutTornTail { tornTails += 1 }
+            if node.hasTruncatedTornTail { tornTails += 1 }
             onOpen(host, node)
             let life = host.life
             guard let home = host.home else { return }

@@ -3,7 +3,7 @@ import KVReplication
 import KVRequests
 import Testing
 
-@Test func `an edge completes the leader's record of the same key and time, and no other`() {
+@Test func `a protocol server completes the leader's record of the same key and time, and no other`() {
     var (log, stages) = (SlowLog(thresholdNanoseconds: 1), SlowRequestRecord.Stages())
     stages.sync = 5_000_000
     log.add(

@@ -49,7 +49,7 @@ import Testing
         #expect(silence == [true, false, true, false])
     }
 
-    @Test func `the users of slow requests follow a pulse of version 0`() throws {
+    @Test func `the users of slow requests follow a node summary of version 0`() throws {
         var summary = NodeSummary()
         summary.slowRequests = [.init(finishedAt: 1, operation: "get", key: "k", microseconds: 2, stage: "")]
         let older = summary.encoded
@@ -59,7 +59,7 @@ import Testing
         #expect(try NodeSummary(decoding: summary.encoded) == summary)
     }
 
-    @Test func `a pulse has the documented bytes`() throws {
+    @Test func `a node summary has the documented bytes`() throws {
         var summary = NodeSummary()
         (summary.softwareVersion, summary.isReady, summary.dataBytes) = ("1", true, 300)
         (summary.process.requests, summary.process.latencyCounts) = (7, [3, 4])

@@ -131,7 +131,7 @@ final class MemberList: @unchecked Sendable {
     /// Whether a host with another data directory asks to join under a member's id.
     func hasNewIncarnation(_ id: NodeID) -> Bool {
         let known = controller.state.nodes[id]?.incarnation
-        return peers.strangers.hasOtherLife(of: id, than: known, now: clock.monotonicNanoseconds)
+        return peers.unknownCallers.hasOtherIncarnation(of: id, than: known, now: clock.monotonicNanoseconds)
     }
 
     /// Whether a leaving member may be waiting for `node` to take its data, so that retiring `node` is the only way forward.

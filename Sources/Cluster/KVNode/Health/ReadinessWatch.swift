@@ -114,7 +114,7 @@ final class ReadinessWatch: @unchecked Sendable {
 
     /// Nodes of another cluster that take this one for a member, where it has no others of its own.
     var aloneAmongOthers: [NodeID] {
-        cluster.members.count == 1 ? peers.strangers.foreignNodes(now: clock.monotonicNanoseconds) : []
+        cluster.members.count == 1 ? peers.unknownCallers.foreignNodes(now: clock.monotonicNanoseconds) : []
     }
 }
 

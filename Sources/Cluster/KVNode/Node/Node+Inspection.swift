@@ -55,7 +55,7 @@ extension Node {
     }
 
     /// Whether opening the log truncated a torn write.
-    package var hasCutTornTail: Bool { storage.hasCutTornTail }
+    package var hasTruncatedTornTail: Bool { storage.hasTruncatedTornTail }
 
     /// The feature level that the cluster uses.
     package var clusterFeatureLevel: UInt32 { controller.state.featureLevel }

@@ -39,11 +39,11 @@ extension NodeOpener {
     func openOrCreate(
         _ directory: String,
         _ name: GroupManifestState.TabletName,
-        isUncut: Bool,
+        hasWholeLog: Bool,
         _ home: TabletHome
     ) throws -> Tablet {
         if Tablet.exists(fileSystem, directory) { return try Tablet.open(options(directory, home)) }
-        guard isUncut else {
+        guard hasWholeLog else {
             throw NodeError(
                 "tablet \(directory) is missing or has lost its CURRENT file; restore the directory or replace the node"
             )

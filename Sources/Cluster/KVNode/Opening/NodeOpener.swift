@@ -104,7 +104,7 @@ struct NodeOpener {
                     tablet: try openOrCreate(
                         store.path(name.directory),
                         name,
-                        isUncut: store.state.truncatedIndex == 0,
+                        hasWholeLog: store.state.truncatedIndex == 0,
                         home
                     )
                 )

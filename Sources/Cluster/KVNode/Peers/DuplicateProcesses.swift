@@ -85,9 +85,9 @@ struct DuplicateProcesses {
         if one.source != other.source {
             return ("\(here), connecting from \(one.source)", "\(there), connecting from \(other.source)")
         }
-        for edge in ["http", "resp", "grpc"] {
-            if let own = one.addresses[edge], let its = other.addresses[edge], own != its {
-                return ("\(own) (\(edge))", "\(its) (\(edge))")
+        for server in ["http", "resp", "grpc"] {
+            if let own = one.addresses[server], let its = other.addresses[server], own != its {
+                return ("\(own) (\(server))", "\(its) (\(server))")
             }
         }
         return (here, there)

@@ -13,7 +13,7 @@ final class Peers {
     private(set) var connected: [NodeID: PeerHello] = [:]
     /// Why members refuse this node, until they connect.
     private(set) var refusals: [NodeID: String] = [:]
-    private(set) var strangers = StrangeCallers()
+    private(set) var unknownCallers = UnknownCallers()
     private(set) var duplicates: DuplicateProcesses
     private(set) var related = RelatedClusters()
     var sentIntroduction = Introduction()
@@ -39,7 +39,7 @@ final class Peers {
 
     /// A host calls under a member's id, but with another data directory.
     func noteOtherIncarnation(_ hello: PeerHello, now: UInt64) {
-        strangers.asksToJoin(hello.node, hello.incarnation, now: now)
+        unknownCallers.asksToJoin(hello.node, hello.incarnation, now: now)
     }
 
     /// Records a node of a related cluster, and returns whether that cluster has replaced this one.
@@ -73,7 +73,7 @@ final class Peers {
         let reason = refusal.reason(hello, own)
         switch refusal {
         case .removed: return .removed(reason)
-        case .otherCluster: strangers.callsAsMember(hello.node, now: now)
+        case .otherCluster: unknownCallers.callsAsMember(hello.node, now: now)
         case .lostData: noteOtherIncarnation(hello, now: now)
         default: break
         }

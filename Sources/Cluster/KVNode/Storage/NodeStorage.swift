@@ -9,7 +9,7 @@ final class NodeStorage: @unchecked Sendable {
     let shared: SharedResources
     let reporter: FlushReporter
     /// Whether opening the log truncated a torn write.
-    let hasCutTornTail: Bool
+    let hasTruncatedTornTail: Bool
 
     var deletedWork = DeletedWork()
     private let log: NodeLog
@@ -20,7 +20,7 @@ final class NodeStorage: @unchecked Sendable {
     init(_ parts: NodeParts, checkedBytesPerSecond: UInt64, environment: NodeEnvironment) {
         shared = parts.shared
         reporter = parts.reporter
-        hasCutTornTail = parts.recovered.tornTail != nil
+        hasTruncatedTornTail = parts.recovered.tornTail != nil
         log = parts.host.log
         locks = parts.locks
         checker = SSTableChecker(

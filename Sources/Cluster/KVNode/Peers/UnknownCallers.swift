@@ -3,7 +3,7 @@ import KVBase
 /// Hosts that call this node and are not whom it knows: what they say of themselves tells an administrator what happened.
 ///
 /// They call again within seconds, so who has not called for a while is gone.
-struct StrangeCallers {
+struct UnknownCallers {
     private static let memoryNanoseconds: UInt64 = 30_000_000_000
     /// Callers choose their ids themselves.
     private static let countMax = 64
@@ -24,7 +24,7 @@ struct StrangeCallers {
     }
 
     /// Whether a host waits to join as `node` with another data directory than that of the life that is known.
-    func hasOtherLife(of node: NodeID, than known: Incarnation?, now: UInt64) -> Bool {
+    func hasOtherIncarnation(of node: NodeID, than known: Incarnation?, now: UInt64) -> Bool {
         guard let other = others[node], other.incarnation != known else { return false }
         return now < other.at + Self.memoryNanoseconds
     }
