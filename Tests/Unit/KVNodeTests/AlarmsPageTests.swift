@@ -3,7 +3,7 @@ import KVNode
 import KVTestSupport
 import Testing
 
-/// Holds docs/operations/alarms.md against the code and the alert rules.
+/// Compares docs/operations/alarms.md with the code and the alert rules.
 struct AlarmsPageTests {
     @Test func `every alarm and every alert has a section that says what to do, and nothing else has`() throws {
         let page = try Project.text(of: "docs/operations/alarms.md")

@@ -4,7 +4,7 @@ import Testing
 @testable import KVNode
 
 @Suite struct LeaderContactTests {
-    /// The state of a node with two data groups, after one look at each moment.
+    /// The state of a node with two data groups after a series of observations.
     private func contact(after looks: [[UInt32]], reachesMajority: Bool = true) -> LeaderContact {
         var contact = LeaderContact()
         for (now, groups) in looks.enumerated() {

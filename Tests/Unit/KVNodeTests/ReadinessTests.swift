@@ -2,7 +2,7 @@ import Testing
 
 @testable import KVNode
 
-/// When a node knows that it holds what was committed.
+/// Tests how a node confirms that it has applied all committed entries.
 struct ReadinessTests {
     @Test func `a node is level once every group is, until it loses touch`() {
         var readiness = Readiness()

@@ -11,7 +11,7 @@ import Logging
 ///
 /// The leader of group 0 logs an accepted change as the desired state, and `Reconciliation` carries it out.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Administration: @unchecked Sendable {
     /// The longest pause between two join requests of a host.
     private static let callNanosecondsMax: UInt64 = 4_000_000_000
@@ -80,8 +80,8 @@ final class Administration: @unchecked Sendable {
             else {
                 return checkAndCarryOut(change, completion)
             }
-            // The host may have been started a moment ago, and calls again within a second. Only the leader notes
-            // such calls, so any other node would wait in vain and use up the caller's time.
+            // The new host may have just started, so wait for its next join request. Only the leader records join
+            // requests, so other nodes skip the wait.
             lifecycle.wait(until: clock.monotonicNanoseconds + Self.callNanosecondsMax) { [self] in
                 memberList.hasNewIncarnation(node) || !memberList.isAway(node) || groups[.controller]?.isLeader != true
             } then: { [self] in
@@ -122,7 +122,7 @@ final class Administration: @unchecked Sendable {
         _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
         quorumCheck.callRoll { [self] silent in
-            // A follower only names the leader.
+            // A follower needs no roll call, because it only redirects to the leader.
             guard groups[.controller]?.isLeader == true else { return true }
             return controllerClient.controllerLoss(silent: silent) == nil
                 && (isAlreadyDone(change) || refusal(of: change, silent: silent) == nil)
@@ -183,7 +183,6 @@ final class Administration: @unchecked Sendable {
 
     // MARK: Checks
 
-    /// Whether the change has already been made.
     private func isAlreadyDone(_ change: MemberChange) -> Bool {
         let nodes = controller.state.nodes
         func isSteady(_ id: NodeID) -> Bool {
@@ -199,7 +198,7 @@ final class Administration: @unchecked Sendable {
         case .remove: return false
         case .replace(let old, let new, let address, let isKnownLost):
             if let present = nodes[new], present.replaces == old {
-                // The replacement of a node by itself may have lost its data again.
+                // A node that is being replaced under its own id may have lost its data a second time.
                 return new != old || present.incarnation == nil
                     || !(memberList.isAway(new) && (isKnownLost || memberList.hasNewIncarnation(new)))
             }
@@ -222,7 +221,7 @@ final class Administration: @unchecked Sendable {
         return isSame ? nil : ServiceError(.conflict, "node \(id) is already a member: see 'kvctl member list'")
     }
 
-    /// Why a change cannot be made now; `silent` peers count for no majority.
+    /// Why a change cannot be made now; `silent` peers do not count towards a majority.
     private func refusal(of change: MemberChange, silent: Set<NodeID>) -> ServiceError? {
         let nodes = controller.state.nodes
         switch change {
@@ -236,7 +235,7 @@ final class Administration: @unchecked Sendable {
         case .promote(let node):
             guard let known = nodes[node] else { return unknown(node) }
             if known.isVoter { return nil }
-            // The leaders wait for a disconnected learner, but would promote a frozen one.
+            // Leaders postpone the promotion of a disconnected learner, but cannot detect a frozen process.
             if silent.contains(node) {
                 return ServiceError(
                     .conflict,

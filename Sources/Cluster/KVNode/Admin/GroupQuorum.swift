@@ -11,7 +11,7 @@ struct GroupQuorum {
 
     /// How a node's voter would be lost.
     enum Loss {
-        /// The voter stops but still counts.
+        /// The voter stops, but remains in the configuration.
         case stopped
         /// The group shrinks.
         case removed
@@ -49,7 +49,7 @@ struct GroupQuorum {
         ids.isEmpty ? "" : " (\(ids.map(\.description).joined(separator: ", ")))"
     }
 
-    /// Why the connected ones among these voters could not take over, as the end of a sentence.
+    /// A suffix for error messages that says why each connected voter could not take over.
     static func lacks(of voters: [(node: NodeID, fitness: Fitness)]) -> String {
         let texts = voters.compactMap { voter -> String? in
             if case .lacking(let text) = voter.fitness { "node \(voter.node) \(text)" } else { nil }

@@ -7,9 +7,9 @@ import Logging
 
 /// Transfers leadership, on request or before the node stops.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Leadership: @unchecked Sendable {
-    /// How long the groups that a node leads have to find another leader.
+    /// The time limit for a transfer of leadership.
     private static let handOverNanosecondsMax: UInt64 = 2_000_000_000
 
     private let settings: NodeSettings
@@ -129,7 +129,7 @@ final class Leadership: @unchecked Sendable {
         guard !silent.contains(target) else {
             return .failure(ServiceError(.conflict, "node \(target) does not answer, so it cannot lead"))
         }
-        // A full node also falls behind, so the disk is the cause to name.
+        // Check the disk first: a full disk also makes a node lag, and is the more useful explanation.
         if node != nil, group.isDiskFull(on: target) {
             let text = "the disk of node \(target) is full: as leader of group \(group.id) it would refuse writes"
             return .failure(ServiceError(.conflict, text))

@@ -7,14 +7,12 @@ package struct LeadershipRequest: Equatable {
     /// If not 0, the leader hands over only if it lacks this index of group 0, or is cut off from that group.
     let viewIndex: LogIndex
 
-    /// A request that `target` lead `group`.
     package init(group: GroupID, target: NodeID, viewIndex: LogIndex = 0) {
         self.group = group
         self.target = target
         self.viewIndex = viewIndex
     }
 
-    /// The request in the payload of a notice.
     package init(decoding payload: [UInt8]) throws(DecodingError) {
         self = try ByteReader.decode(payload) { (reader) throws(DecodingError) in
             let group = GroupID(try reader.readVarint(as: UInt32.self))
@@ -23,7 +21,6 @@ package struct LeadershipRequest: Equatable {
         }
     }
 
-    /// The bytes that are sent.
     package var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(varint: UInt64(group.rawValue))

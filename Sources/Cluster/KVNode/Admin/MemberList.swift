@@ -8,7 +8,7 @@ import KVRequests
 
 /// Describes the members, their replicas and their unfinished changes.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class MemberList: @unchecked Sendable {
     private let settings: NodeSettings
     private let identity: NodeIdentity
@@ -134,14 +134,17 @@ final class MemberList: @unchecked Sendable {
         return peers.unknownCallers.hasOtherIncarnation(of: id, than: known, now: clock.monotonicNanoseconds)
     }
 
-    /// Whether a leaving member may be waiting for `node` to take its data, so that retiring `node` is the only way forward.
+    /// Whether a leaving member may be waiting for `node` to take its data.
+    ///
+    /// If so, the operator must be able to remove or replace `node`.
     private func mayBlockDeparture(_ node: NodeID, of leaving: NodeID) -> Bool {
         cluster.isPlaced && (isAway(node) || controller.state.nodes[node]?.replaces == leaving)
     }
 
     /// Refuses a change while a shard moves, or a member other than `node` changes.
     ///
-    /// With placement on, group 0 itself keeps shard moves and replica changes apart, and the driver's work blocks nothing.
+    /// With placement on, group 0 itself keeps shard moves and replica changes apart, and the driver's work blocks
+    /// nothing.
     func refusalOfConcurrentChange(besides node: NodeID?) -> ServiceError? {
         let state = controller.state
         let hasSpareNode = state.voters.count > state.placement?.replicas ?? .max

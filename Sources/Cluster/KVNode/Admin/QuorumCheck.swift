@@ -7,7 +7,7 @@ import KVReplication
 ///
 /// Only nodes that answer now and have caught up count.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class QuorumCheck: @unchecked Sendable {
     /// How long a check waits for answers, and for a new leader to learn how far its followers are.
     private static let checkNanosecondsMax: UInt64 = 1_500_000_000
@@ -50,10 +50,11 @@ final class QuorumCheck: @unchecked Sendable {
         return Set(silent)
     }
 
-    /// Gathers current facts for a quorum check, and passes the connected peers that did not answer to `completion`.
+    /// Polls the peers for a quorum check, and passes those that did not answer to `completion`.
     ///
-    /// The wait ends when the leaders have reported their followers' standings, and all peers have answered or the check `passes` without
-    /// the rest. It is bounded, also because leaders of older releases report no standings.
+    /// The wait ends when two conditions hold. The leaders have reported their followers' progress, and either all
+    /// peers have answered or the check `passes` without the rest. A timeout covers older leaders, which report no
+    /// progress.
     func callRoll(
         until passes: @escaping @Sendable (_ silent: Set<NodeID>) -> Bool,
         then completion: @escaping @Sendable (_ silent: Set<NodeID>) -> Void
@@ -109,7 +110,7 @@ final class QuorumCheck: @unchecked Sendable {
         return .lacking(shortfall.isSilent ? "does not answer the leader" : "lacks \(shortfall.text)")
     }
 
-    /// Why the connected ones among these nodes could not take over, as the end of a sentence.
+    /// A suffix for error messages that says why each connected node could not take over.
     func shortfallText(of nodes: [NodeID], in group: GroupReplica, silent: Set<NodeID>) -> String {
         GroupQuorum.lacks(of: nodes.map { ($0, fitness(of: $0, group.shortfall(on: $0), silent: silent)) })
     }

@@ -3,9 +3,9 @@ import KVRequests
 
 /// Finds out which peers are running now, for one request of an administrator.
 ///
-/// A frozen node keeps its connections, and its last heartbeat looks recent for up to a second. Only the answer to a question that was
-/// sent after the request proves that the node still runs. The question is a lookup of a SCAN cursor, which every release answers
-/// (docs/formats/proxy.md).
+/// A frozen node keeps its connections, and its last heartbeat looks recent for up to a second. Only the answer to a
+/// question that was sent after the request proves that the node still runs. The question is a lookup of a SCAN cursor,
+/// which every release answers (docs/formats/proxy.md).
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class RollCall: ReplySink, @unchecked Sendable {
@@ -20,7 +20,9 @@ final class RollCall: ReplySink, @unchecked Sendable {
 
     func hasAnswer(from node: NodeID) -> Bool { answered.contains(node) }
 
-    /// Takes the reply of the node whose id is `tag`; any error except the expected one arose locally.
+    /// Records the reply of the node whose id is `tag`.
+    ///
+    /// A running peer answers `cursorExpired`; other errors arise on this node.
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         if reply.error?.code == .cursorExpired { answered.insert(NodeID(tag)) } else { asked.remove(NodeID(tag)) }
     }

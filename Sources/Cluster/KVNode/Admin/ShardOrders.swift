@@ -9,11 +9,11 @@ import Logging
 
 /// Checks administrators' orders about groups and shards, and logs them in group 0 for `ShardMover`.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class ShardOrders: @unchecked Sendable {
-    /// The feature level from which on there can be more groups than the first two.
+    /// The lowest feature level that allows more than two groups.
     private static let levelOfGroups: UInt32 = 2
-    /// How often it is looked whether the members of a new cluster are written down, and how long it takes from one time to the next.
+    /// How many times `addGroup` checks whether group 0 has recorded the members of a new cluster.
     private static let introductionsMax = 50
     private static let introductionNanoseconds: UInt64 = 100_000_000
 
@@ -86,11 +86,11 @@ final class ShardOrders: @unchecked Sendable {
         patience: Int,
         _ completion: @escaping @Sendable (Result<GroupID, ServiceError>) -> Void
     ) {
-        // A cluster serves before its leader has written down who its members are, which takes it a moment.
+        // A new cluster serves requests shortly before group 0 has recorded its members' incarnations.
         let state = controller.state
         let isNew =
             state.cluster == nil || state.nodes.contains { $0.value.incarnation == nil && !cluster.isAwaited($0.key) }
-        // With placement on, the cluster's own commands would cause needless refusals.
+        // With placement on, wait for the driver's commands instead of refusing the request.
         let isBusy =
             state.placement != nil && groups[.controller].map { $0.isLeader && $0.appliedIndex < $0.lastIndex } == true
         guard !(isNew || isBusy) || patience == 0 || lifecycle.retirement != nil else {
@@ -109,7 +109,7 @@ final class ShardOrders: @unchecked Sendable {
             if let reason = state.refusalOfGroup { throw ServiceError(.conflict, reason) }
             if state.placement == nil, let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }
             if state.featureLevel < Self.levelOfGroups {
-                // Ahead in the same log: nobody who does not know groups and moves meets what follows.
+                // Raise the level first, so that older versions stop before they reach a command that they do not know.
                 control.proposeControl(try cluster.rise(to: Self.levelOfGroups, for: "additional groups").encoded)
             }
             log.notice("adding a group", metadata: ["group": "\(id)"])
@@ -159,7 +159,9 @@ final class ShardOrders: @unchecked Sendable {
         }
     }
 
-    /// - Throws: if the groups of a move have logged different times: the later one would count for both, and keys of the other expire by it.
+    /// Refuses a move between groups whose logged times differ.
+    ///
+    /// The later time would apply to the keys of both groups, so some keys would expire early.
     private func checkTimes(_ move: ShardReassignment) throws(ServiceError) {
         func logTime(_ id: GroupID) -> UInt64? { groups[id]?.logTime ?? reports.report(of: id)?.logTime }
         guard let source = logTime(move.source), let target = logTime(move.target) else { return }
@@ -173,7 +175,7 @@ final class ShardOrders: @unchecked Sendable {
         )
     }
 
-    /// Which moves a change comes to.
+    /// The shard moves that carry out a change.
     private func plan(_ change: ShardChange) throws(ServiceError) -> [ShardReassignment] {
         let state = controller.state
         guard let map = state.shardMap else { throw ServiceError(.noLeader, "the cluster is not initialized yet") }
@@ -185,7 +187,7 @@ final class ShardOrders: @unchecked Sendable {
         }
         let aim = state.aimedMap ?? map
         let owners = Set(aim.owners.map(\.group))
-        // Asked twice, it is the same change: what is left of it.
+        // If the request is a repeat, the answer is the moves that have not finished.
         let underWay = state.moves.ordered { $0.key < $1.key }.map {
             ShardReassignment($0.key, from: map.owner(of: $0.key).group, to: $0.value.target)
         }
@@ -217,7 +219,7 @@ final class ShardOrders: @unchecked Sendable {
             spreads = [(colocatedGroups, colocatedGroups.intersection(owners).union([group]))]
         case .leave(let group):
             try check(group)
-            // It has given all: the others' shards stay where they are.
+            // The group has already given up its shards, so no further moves are needed.
             guard owners.contains(group) else { return underWay.filter { $0.source == group } }
             guard owners.count > 1 else {
                 throw ServiceError(
@@ -245,7 +247,7 @@ final class ShardOrders: @unchecked Sendable {
         )
     }
 
-    /// Returns the moves, unless another change is in their way.
+    /// Returns the moves, or throws if they conflict with another change.
     private func checked(_ moves: [ShardReassignment]) throws(ServiceError) -> [ShardReassignment] {
         guard controller.state.placement != nil else {
             if let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }

@@ -6,7 +6,7 @@ import Logging
 
 /// Changes users through the log of group 0, and passes applied changes to the protocol servers.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class UserAdministration: @unchecked Sendable {
     private let settings: NodeSettings
     private let home: any Scheduler
@@ -62,8 +62,9 @@ final class UserAdministration: @unchecked Sendable {
         }
     }
 
-    /// Why a command is refused that would leave nobody who could administer, where this node's configuration asks who clients are: group 0 sees
-    /// to it only where it does so itself.
+    /// Refuses to remove the last administrator if this node's configuration requires authentication.
+    ///
+    /// Group 0 makes this check only if its own state requires authentication.
     private func lockOut(by command: AccessCommand) -> ServiceError? {
         guard access.isRequiredByConfiguration, controller.access.hasAdministrator else { return nil }
         var after = controller.access
@@ -81,7 +82,7 @@ final class UserAdministration: @unchecked Sendable {
 
     func accessChanged() { access.update(controller.access) }
 
-    /// Proposes the administrator that is to be made; nothing is remembered, so that the next leader's file does no harm.
+    /// Proposes the pending administrator if this node leads group 0.
     func makeFirstAdministrator() {
         guard bootstrap.hasPendingAdministrator, let group = groups[.controller], group.isLeader,
             controller.state.cluster != nil, group.hasAppliedItsTerm,

@@ -6,7 +6,7 @@ package import KVRequests
 ///
 /// See docs/formats/peer-call.md.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 package final class AdminRelay: @unchecked Sendable {
     /// Takes a response, or the reason why there is none.
     package typealias Completion = @Sendable (Result<[UInt8], ServiceError>) -> Void
@@ -37,10 +37,12 @@ package final class AdminRelay: @unchecked Sendable {
         home.perform { [self] in relayHandler = handler }
     }
 
-    /// Sends a request once; it fails with `unavailable` if nothing has changed, and otherwise with `unknownOutcome`.
+    /// Sends a request once.
+    ///
+    /// The error is `unknownOutcome` if a change may have been made, and `unavailable` otherwise.
     package func send(_ request: [UInt8], to target: NodeID, isChange: Bool, completion: @escaping Completion) {
         home.perform { [self] in
-            // An empty question finds out a frozen node or an older release, while the request can still go elsewhere.
+            // An empty probe detects a frozen or older node while it is still safe to send the request elsewhere.
             calls.call(target, .relay, [], timeoutNanoseconds: Self.patienceNanoseconds) { [self] probe in
                 if case .failure(let error) = probe {
                     return completion(.failure(ServiceError(.unavailable, error.message)))
@@ -55,7 +57,8 @@ package final class AdminRelay: @unchecked Sendable {
             let (index, response) = try ByteReader.decode(answer.get()) { reader throws(DecodingError) in
                 (try reader.readVarint(), Array(try reader.readLengthPrefixed()))
             }
-            // The client's next request to this node should find the change, such as a new password.
+            // Wait until the change is applied here, so that the client's next request sees it (a new password, for
+            // example).
             lifecycle.wait(until: clock.monotonicNanoseconds + Self.patienceNanoseconds) { [self] in
                 !isChange || controller.appliedIndex >= index
             } then: {

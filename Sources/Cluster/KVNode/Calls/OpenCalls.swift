@@ -5,7 +5,8 @@ import KVEnvironment
 struct OpenCalls {
     struct Call {
         let target: NodeID
-        /// Whether it stands for a blocked client; the connection limits bound those.
+        /// Whether the call is for a blocked client; such calls are bounded by the connection limits, not by
+        /// `perNodeMax`.
         var isWait = false
         let timeoutNanoseconds: UInt64
         let timeout: any ScheduledJob
@@ -22,7 +23,7 @@ struct OpenCalls {
     /// `firstID` is random, so that an answer to an earlier process matches no call.
     init(firstID: UInt64) { lastID = firstID }
 
-    /// The number for another call to a node; nil if too many are open.
+    /// The id for a new call to a node; nil if too many calls are open.
     mutating func makeID(for node: NodeID, isWait: Bool = false) -> UInt64? {
         guard isWait || (calls[node]?.count ?? 0) - waitCounts[node, default: 0] < Self.perNodeMax else { return nil }
         lastID &+= 1

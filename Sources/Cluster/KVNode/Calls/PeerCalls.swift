@@ -10,11 +10,11 @@ import Synchronization
 ///
 /// Calls arrive in order and at most once. A failed call is not retried here.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class PeerCalls: @unchecked Sendable {
     /// The largest payload of a question, an answer or a notice; it fits in one frame.
     static let callBytesMax = Limits.entryBytesMax
-    /// Older programs close the connection if they receive a call.
+    /// The lowest feature level with calls; older versions close the connection if they receive one.
     private static let levelOfCalls: UInt32 = 3
     private static let pendingIntervalNanoseconds: UInt64 = 1_000_000_000
 

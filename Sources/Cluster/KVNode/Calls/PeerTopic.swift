@@ -8,7 +8,7 @@ enum PeerTopic: UInt32 {
     case leaders = 1
     /// A scan or a count over some shards.
     case shardQuery = 2
-    /// A proven fact for the leader of group 0 to propose.
+    /// A command that reports a completed step, for the leader of group 0 to propose.
     case fact = 10
     /// A request to hand over the leadership of a group.
     case leadership = 11
@@ -24,17 +24,17 @@ enum PeerTopic: UInt32 {
     case survivingReplica = 30
     /// A batch of published messages, changed keys and subscriptions.
     case messages = 50
-    /// Such a batch on its way through a third node.
+    /// A batch of `messages` that is relayed through a third node.
     case relayedMessages = 51
-    /// A blocked client's order to a leader.
+    /// A blocked client's `WaitOrder` for a leader.
     case wait = 40
-    /// The end of such an order.
+    /// The cancellation of a `wait`.
     case withdraw = 41
     /// A count by database over some shards.
     case census = 60
     /// A read of some shards' changes.
     case changes = 70
-    /// A question for the extent of the histories of changes that a node holds.
+    /// A request for a node's `HistoryReport`.
     case histories = 78
     /// An order to the leader of group 0 to set the retention of changes.
     case retention = 79
@@ -42,7 +42,7 @@ enum PeerTopic: UInt32 {
     case summary = 80
     /// An order to fetch and serve a request that is too long for one message.
     case longRequest = 90
-    /// A question for a part of such a request, or of such a reply.
+    /// A request for one part of a long request or reply.
     case messagePart = 91
 }
 
@@ -51,5 +51,4 @@ extension PeerTopic {
     var isLengthy: Bool { self == .shardQuery || self == .census || self == .relay || self == .longRequest }
 }
 
-/// Takes the answer to a call.
 typealias CallCompletion = @Sendable (Result<[UInt8], ServiceError>) -> Void

@@ -4,7 +4,8 @@ import KVTransport
 
 /// The messages of blocked clients that did not fit into a peer's queue, in their order.
 ///
-/// Other calls time out within seconds and are then repeated. A wait is open for a minute, so its messages are sent again.
+/// Other calls time out within seconds and are then repeated. A wait is open for a minute, so its messages are sent
+/// again.
 struct UnsentWaits {
     /// Beyond this many bytes for one peer, a message is lost and its client waits until its call times out.
     static let bytesMax = 64 << 20

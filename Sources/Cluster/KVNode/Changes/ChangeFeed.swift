@@ -11,11 +11,11 @@ final class ChangeFeed {
     }
 
     var queries: [UInt64: OpenChangeQuery] = [:]
-    /// The queries that have passed everything in the tails.
+    /// The queries that have caught up and wait for new changes.
     var waiting = WatchIndex()
     var tails: [ShardID: ChangeTail] = [:]
     var rounds: [GroupID: Round] = [:]
-    /// When a query that may wait was last open.
+    /// The last time at which a long-polling query was open, in monotonic nanoseconds.
     var wantedAt: UInt64 = 0
     var counts = ChangeCounts()
 
@@ -30,13 +30,13 @@ final class ChangeFeed {
     }
 }
 
-/// The numbers of a node's change feed.
+/// The metrics of a node's change feed.
 package struct ChangeCounts: Sendable {
     package var openQueries = 0
     package var tailBytes = 0
     /// Events in the pages that this node answered.
     package var events: UInt64 = 0
-    /// Reads of replicas that single queries needed, beyond those that all share.
+    /// Reads made for individual queries, not counting the shared reads that fill the tails.
     package var reads: UInt64 = 0
     /// Queries that were answered with `compacted`.
     package var compacted: UInt64 = 0

@@ -10,7 +10,7 @@ final class ChangeFetch: @unchecked Sendable {
     typealias Completion = @Sendable (Result<[ShardID: ShardChanges], ServiceError>) -> Void
 
     private static let retryNanoseconds: UInt64 = 20_000_000
-    /// How long a peer may take beyond its wait for a leader and its hold.
+    /// The time that a peer gets to answer, on top of its waits for a leader and for changes.
     private static let answerNanosecondsMax: UInt64 = 1_000_000_000
 
     private let changeReader: ChangeReader
@@ -96,7 +96,7 @@ final class ChangeFetch: @unchecked Sendable {
         guard now < deadline, failure?.code != .changesOff, changeReader.lifecycle.retirement == nil else {
             return completion(.failure(changeReader.lifecycle.retirement ?? failure ?? .shardIsMoving(shard)))
         }
-        // The shards that have answered must not wait for a hold.
+        // Retries must not wait for new changes, because that would delay the results already found.
         read.holdMilliseconds = 0
         _ = changeReader.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in beginRound() }
     }

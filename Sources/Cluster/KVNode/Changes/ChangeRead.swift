@@ -7,16 +7,16 @@ struct ChangeRead: Sendable, Equatable {
         var shard: ShardID
         /// The changes after this revision are wanted.
         var after: UInt64 = 0
-        /// A revision that the shard is said to have reached; a replica that is behind it catches up first.
+        /// A revision that the caller believes the shard has reached; a replica that is behind catches up first.
         var reached: UInt64 = 0
     }
 
     /// In the order in which the shards get their share of `bytesMax`.
     var starts: [Start]
     var filter = ChangeFilter.all
-    /// For each shard; with 0, only the ends of the history are wanted.
+    /// The limit per shard; 0 asks only for the oldest and newest revisions.
     var eventsMax = 0
-    /// For all shards together.
+    /// The limit for all shards together.
     var bytesMax = ChangeLimits.pageBytesMax
     var wantsValues = false
     /// Whether the replica must first apply everything that its group has committed.

@@ -7,9 +7,9 @@ import KVStorage
 
 /// Reads changes from the local replicas, and chooses the node to ask for other groups.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class ChangeReader: @unchecked Sendable {
-    /// Takes the parts of the shards that this node can serve now, on any thread.
+    /// Receives the changes of the shards that this node can serve now, on any thread.
     typealias ChangesReply = @Sendable (Result<[ShardChanges], ServiceError>) -> Void
     private struct ServedShard {
         let start: ChangeRead.Start
@@ -66,7 +66,7 @@ final class ChangeReader: @unchecked Sendable {
         let owners = Set(known.map { cluster.shardMap.owner(of: $0).group }).ordered().compactMap { groups[$0] }.filter(
             cluster.mayRead
         )
-        // A replica that seems to be behind must catch up before it can tell that a position is wrong, or the stream off.
+        // A replica that seems to be behind must catch up before it reports a wrong position or a disabled stream.
         let isBehind = served(read, by: owners).contains { !$0.history.isOn || $0.history.revision < $0.start.reached }
         guard read.isLinearizable || isBehind else { return holdWhileQuiet(read, at: owners, reply) }
         ParallelBarriers.wait(for: owners, nanoseconds: settings.leaderWaitNanoseconds, on: home) {
@@ -86,7 +86,9 @@ final class ChangeReader: @unchecked Sendable {
         held.resume()
     }
 
-    /// A frozen tablet is left out, because its successor may have later changes.
+    /// The requested shards that these replicas can serve.
+    ///
+    /// A frozen tablet is left out, because the shard's new group may have later changes.
     private func served(_ read: ChangeRead, by replicas: [GroupReplica]) -> [ServedShard] {
         read.starts.compactMap { start in
             guard start.shard.rawValue < cluster.shardMap.shardCount,
@@ -98,7 +100,7 @@ final class ChangeReader: @unchecked Sendable {
         }
     }
 
-    /// Answers when there may be something to tell.
+    /// Delays the answer until a shard changes or the hold time ends.
     private func holdWhileQuiet(_ read: ChangeRead, at replicas: [GroupReplica], _ reply: @escaping ChangesReply) {
         let quiet = served(read, by: replicas).count { $0.history.isOn && $0.history.revision == $0.start.after }
         guard read.holdMilliseconds > 0, replicas.count == 1, quiet == read.starts.count else {
@@ -148,7 +150,9 @@ final class ChangeReader: @unchecked Sendable {
         }
     }
 
-    /// This node comes first, then the leader, then the other replicas; one of those may still reach the leader.
+    /// Chooses the node to read from: preferably this node, then the leader, then another replica.
+    ///
+    /// Another replica may reach the leader even if this node does not.
     func chooseSource(of group: GroupID) -> NodeID? {
         let own = groups[group].map(cluster.mayRead) == true ? [settings.node] : []
         let leader = leaders.reachableLeader(of: group).map { [$0] } ?? []
@@ -170,7 +174,7 @@ final class ChangeReader: @unchecked Sendable {
     }
 }
 
-/// The reading of one shard's history, for a worker.
+/// Reads one shard's history on a worker.
 private struct HistoryJob: Sendable {
     /// The shard's place in the answer.
     let index: Int

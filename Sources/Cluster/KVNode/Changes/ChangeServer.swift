@@ -6,18 +6,18 @@ import KVService
 
 /// Answers clients' queries of the change stream.
 ///
-/// While queries wait, the node follows every group with one held read. It reads each changed key once, and wakes only the
-/// queries that the key concerns.
+/// While queries wait, the node follows every group with one held read. It reads each changed key once, and wakes only
+/// the queries that the key concerns.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class ChangeServer: @unchecked Sendable {
-    /// For the tails of all shards together.
+    /// The memory limit for the tails of all shards together.
     private static let tailBytesMax = 8 << 20
-    /// Following goes on for this long without a query, to bridge the pauses of slow consumers.
+    /// How long the groups are still followed after the last query, to bridge the pauses of slow consumers.
     private static let lingerNanoseconds: UInt64 = 15_000_000_000
-    /// A round is linearizable if the last such round is this old; a replica that is cut off then fails.
+    /// The interval between linearizable rounds, which detect a replica that is cut off.
     private static let confirmNanoseconds: UInt64 = 1_000_000_000
-    /// Gathers the changes of a busy group into fewer reads.
+    /// The pause between rounds, which batches the changes of a busy group into fewer reads.
     private static let roundPauseNanoseconds: UInt64 = 1_000_000
 
     let identity: NodeIdentity
@@ -53,7 +53,7 @@ final class ChangeServer: @unchecked Sendable {
     @discardableResult
     func changes(_ query: ChangeQuery, completion: @escaping ChangeService.ChangeCompletion) -> ChangeWait {
         let open = OpenChangeQuery(query, at: self, feed: changeFeed, completion)
-        // Never inside the caller, which may be the completion of another query.
+        // Always deferred, because the caller may be the completion of another query.
         home.execute { [self] in
             do throws(ServiceError) { try checkChangeQuery(query) } catch {
                 return completion(.failure(ChangeFailure(error)))
@@ -95,7 +95,7 @@ final class ChangeServer: @unchecked Sendable {
 
     // MARK: Following the groups
 
-    /// Starts a round for each group that has none for its present shards, or stops following if nobody has asked lately.
+    /// Starts a read for each group that has none running, or stops following if there were no recent queries.
     func followChanges() {
         let now = clock.monotonicNanoseconds
         if changeFeed.queries.values.contains(where: \.mayWait) { changeFeed.wantedAt = now }
@@ -143,7 +143,7 @@ final class ChangeServer: @unchecked Sendable {
         func continues(_ part: ShardChanges) -> Bool {
             read.eventsMax > 0 && !part.isCompacted && changeFeed.tails[part.shard] != nil
         }
-        // Queries take their positions from the tails as they wake, so they wake before the tails move.
+        // A waking query copies its position from the tails, so wake the queries before advancing the tails.
         let woken =
             parts.allSatisfy(continues) ? wakeQueries(for: parts) : changeFeed.sortedQueries.filter { $0.wake() }
         let share = Self.tailBytesMax / cluster.shardMap.shardCount
@@ -190,7 +190,7 @@ final class ChangeServer: @unchecked Sendable {
 }
 
 extension Array {
-    /// The same cycle from a start that looks random, so that no element is always last.
+    /// The array rotated by a pseudo-random offset, so that no element is always last.
     func rotated(by seed: UInt64) -> [Element] {
         guard count > 1 else { return self }
         let first = Int(((seed &* 0x9e37_79b9_7f4a_7c15) >> 32) % UInt64(count))

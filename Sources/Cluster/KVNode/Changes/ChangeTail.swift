@@ -1,9 +1,10 @@
 import DequeModule
 import KVRequests
 
-/// The latest changes of one shard, without values, as this node's watches share them.
+/// A cache of one shard's latest changes, without values, shared by this node's watches.
 ///
-/// It has every change after `start` through `head`. It only needs to bridge the moment between two queries of one watch.
+/// The tail has every change after `start` through `head`. It only needs to bridge the gap between two queries of one
+/// watch.
 struct ChangeTail {
     private struct Batch {
         let through: UInt64
@@ -14,7 +15,7 @@ struct ChangeTail {
     private(set) var start: UInt64
     private(set) var head: UInt64
     private(set) var bytes = 0
-    /// When the last read began that was linearizable and succeeded.
+    /// The start time of the last successful linearizable read.
     var confirmedAt: UInt64
     private var batches: Deque<Batch> = []
 
@@ -35,7 +36,7 @@ struct ChangeTail {
         }
     }
 
-    /// The latest revision through which nothing after `revision` matches; it is `revision` if the tail cannot tell.
+    /// Advances `revision` past the changes that do not match; returns it unchanged if it is outside the tail.
     func skip(from revision: UInt64, for filter: ChangeFilter) -> UInt64 {
         guard revision >= start, revision < head else { return revision }
         let first = batches.lastIndex { $0.through <= revision }.map { $0 + 1 } ?? 0

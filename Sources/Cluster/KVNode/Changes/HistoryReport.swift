@@ -2,11 +2,13 @@ import KVBase
 import KVShard
 import KVStorage
 
-/// One node's account of the histories that it holds, for the status of the change stream. docs/formats/peer-call.md
+/// A node's report on the change histories that it holds.
+///
+/// See docs/formats/peer-call.md.
 struct HistoryReport: Sendable, Equatable {
     struct Shard: Sendable, Equatable {
         var shard: ShardID
-        /// The generation of the setting that the shard follows.
+        /// The generation of the retention setting that the shard has applied.
         var generation: UInt64
         var oldest: UInt64
         var revision: UInt64
@@ -14,7 +16,7 @@ struct HistoryReport: Sendable, Equatable {
         var oldestTime: UInt64
     }
 
-    /// The generation of the setting in this node's view of group 0.
+    /// The generation of the retention setting in this node's view of group 0.
     var generation: UInt64
     var shards: [Shard]
 
@@ -51,7 +53,7 @@ struct HistoryReport: Sendable, Equatable {
         return bytes
     }
 
-    /// For each shard number, the account of the replica that is furthest; nil if no report has the shard.
+    /// The report of each shard's most advanced replica; nil for a shard that no node has reported.
     static func furthest(of reports: [HistoryReport], shardCount: Int) -> [Shard?] {
         var best = [Shard?](repeating: nil, count: shardCount)
         for one in reports.flatMap(\.shards) where one.shard.rawValue < shardCount {

@@ -5,8 +5,9 @@ import KVService
 
 /// One `ChangeQuery` from its arrival at a node to its answer.
 ///
-/// The query skips whatever the tails show to be of no interest, and reads the rest from replicas. When nothing is left to read,
-/// it waits. While it waits, no change in a tail after its position matches, so the tails' heads are its position.
+/// The query skips whatever the tails show to be of no interest, and reads the rest from replicas. When nothing is left
+/// to read, it waits. While it waits, no change in a tail after its position matches, so the tails' heads are its
+/// position.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class OpenChangeQuery: @unchecked Sendable {
@@ -14,11 +15,11 @@ final class OpenChangeQuery: @unchecked Sendable {
 
     /// An empty page claims that nothing has changed, so it needs tails that were confirmed within this time.
     private static let staleNanosecondsMax: UInt64 = 3_000_000_000
-    /// Once a page has events, it gets at most this many reads, in which busy shards use the shares of quiet ones.
+    /// The limit on reads for a page that already has events; the extra reads fill it from the busy shards.
     private static let fillingReadsMax = 3
 
     private(set) var id: UInt64 = 0
-    /// The shards that can have a matching key; the others keep their place in the position.
+    /// The shards that can have a matching key; the revisions of other shards stay unchanged in the position.
     private(set) var shards: [ShardID] = []
     private let changeServer: ChangeServer
     private let feed: ChangeFeed
@@ -127,7 +128,7 @@ final class OpenChangeQuery: @unchecked Sendable {
                 draft.position[shard] = tail.skip(from: draft.position[shard], for: filter)
                 if draft.position[shard] == tail.head { return draft.position[shard] < reached(shard) }
             }
-            // A position that neither a tail nor a replica has shown may be compacted, or from the future.
+            // Until a tail or a replica confirms the position, it may be compacted or lie in the future.
             return newest[shard] == nil || draft.position[shard] < reached(shard)
         }
     }
@@ -207,7 +208,7 @@ final class OpenChangeQuery: @unchecked Sendable {
 
     // MARK: Answering
 
-    /// Events that were already read are delivered; the next query meets the error again.
+    /// Delivers the events that were already read, or else the error; the next query will hit the error again.
     private func stop(for error: ServiceError) {
         if draft.events.isEmpty { fail(ChangeFailure(error)) } else { answer(hasMore: true) }
     }

@@ -11,9 +11,9 @@ import Synchronization
 
 /// Sets, enforces and reports the retention of the change stream.
 ///
-/// The retention of the change stream is stored in group 0. The leader of each data group makes its shards follow it.
+/// Group 0 stores the setting, and the leader of each data group applies it to its shards.
 ///
-/// SENDABLE: its state is touched on the home scheduler only, except for atomics and locks.
+/// SENDABLE: touched on the home scheduler only, except for one atomic flag.
 final class RetentionKeeper: @unchecked Sendable {
     private static let retentionRetryNanoseconds: UInt64 = 20_000_000
     /// How long a node may take to report, and how long an order waits for replicas that lag.
@@ -80,7 +80,7 @@ final class RetentionKeeper: @unchecked Sendable {
         host.reportsHistory = controller.state.retention.generation > 0
     }
 
-    /// Has the leaders on this node turn their histories on or off, and with `trims`, trim them.
+    /// Applies the retention setting to the groups that this node leads, and trims their histories if `trims` is set.
     func pursueRetention(trims: Bool) {
         let generation = controller.state.retention.generation
         guard generation > 0 else { return }
@@ -164,7 +164,7 @@ final class RetentionKeeper: @unchecked Sendable {
         }
     }
 
-    /// Answers once every shard follows the setting of this generation; nodes and replicas that lag get a second.
+    /// Answers once every shard has applied this generation of the setting; waits up to a second for lagging replicas.
     private func awaitRetention(
         _ generation: UInt64,
         since: UInt64,

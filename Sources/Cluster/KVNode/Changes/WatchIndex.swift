@@ -1,6 +1,6 @@
 import KVRequests
 
-/// Finds the waiting queries that a change may concern, in a time that does not depend on how many wait for other keys.
+/// Finds the waiting queries that a change may match, without visiting those that wait for other keys.
 ///
 /// Names and prefixes are indexed by a hash of their first bytes, so the caller checks each candidate's filter.
 struct WatchIndex {

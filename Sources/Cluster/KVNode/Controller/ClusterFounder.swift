@@ -5,7 +5,7 @@ import Logging
 
 /// Proposes the first state of a new cluster.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class ClusterFounder: @unchecked Sendable {
     private let settings: NodeSettings
     private let identity: NodeIdentity
@@ -39,7 +39,8 @@ final class ClusterFounder: @unchecked Sendable {
             return
         }
         let replicas = Dictionary(uniqueKeysWithValues: settings.members.map { (ReplicaID($0.id.rawValue), $0.id) })
-        // If this node's member list was edited after the group was created, another leader must do it.
+        // If this node's member list was edited after the group was created, leave the initialization to another
+        // leader.
         guard replicas == group.replicaNodes else { return }
         var plan = ControllerCommand.Plan(
             cluster: identity.cluster,
@@ -50,7 +51,7 @@ final class ClusterFounder: @unchecked Sendable {
         )
         plan.placedReplicas = replicasAtFounding()
         if plan.placedReplicas != nil { plan.featureLevel = max(plan.featureLevel, PlacementPolicy.featureLevel) }
-        // Placement already rules out the earlier releases, so later features need not wait for their first use.
+        // Placement already prevents a downgrade, so the later feature levels can be enabled from the start.
         for level in [FeatureLevel.collections, FeatureLevel.applications, FeatureLevel.largeWrites].map(UInt32.init)
         where plan.placedReplicas != nil && unconfirmedFounders(level).isEmpty {
             plan.featureLevel = level

@@ -7,7 +7,7 @@ import Synchronization
 
 /// Answers questions about members, shards and groups from this node's own knowledge, which may be old.
 ///
-/// SENDABLE: its state is touched on the home scheduler only, except for atomics and locks.
+/// SENDABLE: touched on the home scheduler only, except for atomics and locks.
 final class ClusterView: @unchecked Sendable {
     private let settings: NodeSettings
     private let identity: NodeIdentity
@@ -46,7 +46,9 @@ final class ClusterView: @unchecked Sendable {
     /// Whether a request can be sent to a node now.
     func isConnected(_ node: NodeID) -> Bool { connected[node] != nil }
 
-    /// The founding members that are not connected; after a restore the plan names them, whatever the configuration lists.
+    /// The founding members that are not connected.
+    ///
+    /// After a restore, the founders are the restored voters instead of the configured members.
     var unmetFounders: [NodeID] {
         (identity.isNewlyRestored ? voterNodes : settings.members.map(\.id)).filter { !isReachable($0) }
     }
@@ -60,7 +62,7 @@ final class ClusterView: @unchecked Sendable {
         return controller.state.nodes.mapValues { $0.addresses["peer"] ?? "" }
     }
 
-    /// The nodes whose votes count, for messages.
+    /// The nodes that vote in group 0, or all members if the voters are not known yet.
     var voterNodes: [NodeID] {
         guard let group = groups[.controller], !group.configuration.voters.isEmpty else {
             return members.keys.ordered()
@@ -68,7 +70,7 @@ final class ClusterView: @unchecked Sendable {
         return group.configuration.voters.compactMap { group.node(of: $0) }
     }
 
-    /// Whether a node was added and has not said yet which life of a data directory it is, so that it has no replica.
+    /// Whether a node was added but has not announced its incarnation, and so has no replica yet.
     func isAwaited(_ id: NodeID) -> Bool {
         guard let node = controller.state.nodes[id], node.incarnation == nil else { return false }
         return node.replaces == id
@@ -77,7 +79,7 @@ final class ClusterView: @unchecked Sendable {
             }
     }
 
-    /// Whether this node can reach a node now, or is it.
+    /// Whether a node is this node or a connected peer.
     func isReachable(_ id: NodeID) -> Bool { id == settings.node || isConnected(id) }
 
     var controllerLeader: NodeID? { groups[.controller]?.leaderNode }
@@ -122,7 +124,7 @@ final class ClusterView: @unchecked Sendable {
         group.configuration.voters.compactMap { group.node(of: $0) }
     }
 
-    /// Whether a node's voter could take part in a majority now: it can be reached and is close to the leader.
+    /// Whether a node's voter is reachable and caught up, so that it could count towards a majority.
     func couldTakeOver(_ id: NodeID, _ group: GroupReplica) -> Bool {
         isReachable(id) && group.shortfall(on: id) == nil
     }
@@ -143,7 +145,7 @@ final class ClusterView: @unchecked Sendable {
         return isInformed || !isPlaced ? group : nil
     }
 
-    /// Whether a group knows no leader here, and somebody could miss one: what was just added owns nothing yet.
+    /// Whether a replica knows no leader, ignoring data groups without shards and replicas that arrive or leave.
     func isLeaderless(_ group: GroupReplica) -> Bool {
         !group.isLeader && group.leaderNode == nil && isServing(group.id) && isComplete(group)
     }

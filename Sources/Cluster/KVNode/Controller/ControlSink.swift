@@ -1,6 +1,6 @@
 import KVRequests
 
-/// Passes the result of a command to group 0 to a callback.
+/// Calls a closure with the result of a group 0 command.
 final class ControlSink: ReplySink {
     private let completion: @Sendable (ServiceError?) -> Void
 

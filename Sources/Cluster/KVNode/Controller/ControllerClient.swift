@@ -4,9 +4,9 @@ import KVEnvironment
 import KVReplication
 import KVRequests
 
-/// Gets administrators' commands and leaders' facts into the log of group 0.
+/// Proposes commands to group 0, for administrators and for the leaders of other groups.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class ControllerClient: @unchecked Sendable {
     private let settings: NodeSettings
     private let clock: any Clock
@@ -98,7 +98,8 @@ final class ControllerClient: @unchecked Sendable {
 
     /// Sends a fact to the leader of group 0, which proposes it.
     ///
-    /// The fact can be lost, so call this until the state shows it. The command must be harmless if it arrives late or twice.
+    /// The fact can be lost, so call this until the state shows it. The command must be harmless if it arrives late or
+    /// twice.
     func tellController(_ fact: ControllerCommand) {
         guard let leader = cluster.controllerLeader else { return }
         let bytes = fact.encoded

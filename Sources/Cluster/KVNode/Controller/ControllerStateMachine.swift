@@ -7,8 +7,10 @@ import KVService
 import KVShard
 import KVStorage
 
-/// Group 0's state: rows of one tablet, the controller's, that of groups and moves, and the users', written whole with each command that
-/// changes them, so that flush, replay, cut and snapshot are those of every other group.
+/// The state machine of group 0, which stores the cluster's metadata and users as rows of one tablet.
+///
+/// Each command rewrites whole rows. Flushes, replay, log truncation and snapshots therefore work as in every other
+/// group.
 final class ControllerStateMachine: GroupStateMachine {
     private static let row = TabletRows.internalKey(ControllerState.Row.controller.rawValue)
     private static let shardsRow = TabletRows.internalKey(ControllerState.Row.shards.rawValue)
@@ -26,8 +28,9 @@ final class ControllerStateMachine: GroupStateMachine {
     /// Called after each change of users.
     var onAccessChange: (() -> Void)?
 
-    /// Goes on from what the tablet holds.
-    /// - Throws: where the row cannot be read, or the cluster uses a feature level beyond the supported one.
+    /// Loads the state from the tablet.
+    ///
+    /// - Throws: if a row cannot be read, or the cluster's feature level is not supported.
     init(_ hosted: HostedTablet, supportedLevel: UInt32, plantedBugs: PlantedBugs) throws {
         self.plantedBugs = plantedBugs
         self.hosted = hosted
@@ -38,7 +41,7 @@ final class ControllerStateMachine: GroupStateMachine {
 
     private func load() throws {
         if let stored = try stored(Self.row) { state = try stored.withUnsafeBytes { try ControllerState($0) } }
-        // Before what a higher level may have brought is read.
+        // Check the level first, because the other rows may have a newer format.
         try check(state.featureLevel)
         if let stored = try stored(Self.shardsRow) { try stored.withUnsafeBytes { try state.takeShards($0) } }
         if let stored = try stored(Self.placementRow) { try stored.withUnsafeBytes { try state.takePlacement($0) } }
@@ -100,7 +103,7 @@ final class ControllerStateMachine: GroupStateMachine {
         let rows = outcome == .applied ? next.rows.map { (TabletRows.internalKey($0.rawValue), $1) } : []
         try write(rows, entry)
         state = next
-        // In the tables soon, so that an older program refuses the directory when it is started, not when it comes to this entry.
+        // Flush the new level, so that an older version refuses the directory at startup instead of during replay.
         if level != nil, outcome == .applied { hosted.tablet.flush() }
         if case .refused(let reason) = outcome {
             reply(0, .failed(ServiceError(.conflict, reason)))
@@ -111,19 +114,18 @@ final class ControllerStateMachine: GroupStateMachine {
         return .done
     }
 
-    /// A command about users.
     private func applyAccess(_ entry: Entry, _ reply: (Int, borrowing Reply) -> Void) throws {
         let command = try entry.payload.withUnsafeBytes { try AccessCommand($0) }
         var next = access
         let outcome = next.apply(command)
         try write(outcome == .applied ? [(Self.accessRow, next.encoded)] : [], entry)
         access = next
-        // Before the answer: whoever is told that a right is gone finds it gone here.
+        // Notify before replying, so that a revoked permission is no longer usable here when the client gets the reply.
         if outcome == .applied { onAccessChange?() }
         if case .refused(let error) = outcome { reply(0, .failed(error)) } else { reply(0, Reply(.done)) }
     }
 
-    /// Writes rows, where there are any to write, and how far the group is.
+    /// Writes the rows, if any, together with the entry's index, term and time.
     private func write(_ rows: [(key: [UInt8], bytes: [UInt8])], _ entry: Entry) throws {
         var batch = WriteBatch()
         for row in rows { row.key.withUnsafeBytes { key in row.bytes.withUnsafeBytes { batch.put(key, $0) } } }

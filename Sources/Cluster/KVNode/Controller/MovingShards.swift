@@ -46,7 +46,7 @@ struct MovingShards {
     private(set) var givenUpCount: UInt64 = 0
     private let frozenNanosecondsMax: UInt64
     private var watches: [ShardID: Watch] = [:]
-    /// When a majority of the target was first seen to have each shard.
+    /// When each shard was first seen on a majority of its target group.
     private var majorities: [ShardID: (epoch: Epoch, at: UInt64)] = [:]
     private var flushes: [ShardID: (epoch: Epoch, index: LogIndex, at: UInt64)] = [:]
     private var aborts: [ShardID: (text: String, at: UInt64)] = [:]
@@ -56,7 +56,8 @@ struct MovingShards {
     /// Why recent moves were aborted, by shard.
     var alarmTexts: [String] { aborts.ordered { $0.key < $1.key }.map(\.value.text) }
 
-    /// Waits until the writes that were applied at the first call are flushed, but not for long.
+    /// The next step in flushing the writes that were applied before the first call; gives up after
+    /// `flushNanosecondsMax`.
     mutating func flushStep(
         _ shard: ShardID,
         _ epoch: Epoch,
@@ -93,7 +94,7 @@ struct MovingShards {
     /// Keeps the alarm for an abort until group 0 has logged it.
     mutating func noteAbort(of shard: ShardID, text: String) { watches[shard]?.abortText = text }
 
-    /// Counts the judged moves that group 0 has decided, and returns them; a finished move has no text.
+    /// Counts and returns the watched moves that group 0 has ended; `abortText` is nil if the move succeeded.
     mutating func conclude(by state: ControllerState, now: UInt64) -> [(shard: ShardID, abortText: String?)] {
         var ended: [(shard: ShardID, abortText: String?)] = []
         for (shard, watch) in watches.ordered(by: { $0.key < $1.key }) where state.moves[shard]?.epoch != watch.epoch {

@@ -20,7 +20,7 @@ import Logging
 /// source's leader judges the move and the target's leader reports it settled. The leader of group 0 then only aborts a
 /// move whose source stays silent.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class ShardMover: @unchecked Sendable {
     private let settings: NodeSettings
     private let clock: any Clock
@@ -163,7 +163,8 @@ final class ShardMover: @unchecked Sendable {
         }
         guard let tablet = former.tablet(of: shard) else { return pending }
         if settings.plantedBugs.contains(.skipsMoveCheck), !tablet.isReleased { return .ready(tablet) }
-        // A quarantined source gets a snapshot. A stopped one needs the node replaced, and other nodes lead meanwhile.
+        // Keep waiting: a quarantined source will get a snapshot. If the source has stopped, other nodes lead until
+        // this node is replaced.
         guard former.quarantine == nil, former.stopReason == nil, tablet.presentEpoch >= epoch else { return pending }
         guard tablet.presentEpoch == epoch, tablet.isFrozen, !tablet.isReleased else {
             return .gone("group \(group) has already released the shard on this node")
@@ -172,7 +173,7 @@ final class ShardMover: @unchecked Sendable {
     }
 
     func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking {
-        // It may not be open here yet.
+        // The target group may not be open on this node yet.
         guard let next = groups[group] else { return isElsewhere(group) ? .settled : .awaited }
         if next.isTakingOver { return .underWay }
         if let tablet = next.tablet(of: shard), tablet.presentEpoch >= epoch { return .settled }

@@ -22,7 +22,9 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     private(set) var sentBytes = 0
     private var isEnlisted = false
 
-    /// Collects the replies to batch `id` of node `from`; `enlist` is called when replies are ready; the caller calls `sendReplies` at the end of the turn.
+    /// Collects the replies to batch `id` of node `from`.
+    ///
+    /// `enlist` is called when replies are ready, and must arrange a call of `sendReplies` at the end of the turn.
     init(
         _ id: UInt64,
         group: GroupID,
@@ -46,7 +48,7 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
         let start = encoded.count
         ProxyFormat.append(reply, tag: tag, to: &encoded)
         if sentBytes + encoded.count > ProxyFormat.repliesBytesMax, backlog == nil {
-            // The caller hears so at once; more than that the connection between the nodes would not take.
+            // The connection would not accept more bytes, so send an error instead of this reply.
             encoded.removeLast(encoded.count - start)
             ProxyFormat.append(.failed(Self.error(insteadOf: reply.outcome)), tag: tag, to: &encoded)
         } else if encoded.count >= ProxyFormat.repliesPayloadBytes {
@@ -64,7 +66,7 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
         send()
     }
 
-    /// Only of a read it is certain that nothing was done.
+    /// The error that replaces an oversized reply; a write may have been applied, so its outcome is unknown.
     private static func error(insteadOf outcome: Reply.Outcome) -> ServiceError {
         let text = "the replies to one batch of requests exceed \(ProxyFormat.repliesBytesMax) bytes"
         guard outcome == .found || outcome == .absent else {

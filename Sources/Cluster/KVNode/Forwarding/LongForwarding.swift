@@ -4,14 +4,16 @@ import KVReplication
 import KVRequests
 import KVService
 
-/// Forwards a request or a reply that is too long for one message: the sender keeps it, and the receiver fetches its parts.
+/// Forwards a request or a reply that is too long for one message: the sender keeps it, and the receiver fetches its
+/// parts.
 ///
 /// Home scheduler only. docs/formats/peer-call.md
 struct LongForwarding: Sendable {
-    /// Earlier versions read a reply of the greatest value's size in one piece, with the keys that a script has read.
+    /// Replies up to this size are sent whole, as earlier versions expect: the largest value, plus the keys that a
+    /// script has read.
     static let wholeReplyBytesMax = Limits.valueBytesMax + 512 << 10
     private static let keptNanosecondsMax: UInt64 = 60_000_000_000
-    /// A node of an earlier version passes this on to its client, instead of fetching the reply.
+    /// Marks a reply that must be fetched; an older node cannot fetch it, and shows this error to its client.
     private static let announcement = ServiceError(
         .tooLarge,
         "the request took effect, but its reply is too long for this node; upgrade the node"
@@ -27,7 +29,7 @@ struct LongForwarding: Sendable {
 
     // MARK: Requests
 
-    /// Has a leader fetch and serve a request; other requests of the same client can overtake it.
+    /// Asks a leader to fetch and serve a request; other requests of the same client can overtake it.
     func send(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, to leader: NodeID) {
         guard router.cluster.connected[leader]?.featureLevel ?? 0 >= UInt32(FeatureLevel.largeWrites) else {
             let text = "the request is too long for node \(leader), which runs an older version; upgrade it"
@@ -55,7 +57,9 @@ struct LongForwarding: Sendable {
         }
     }
 
-    /// Answers the call of `send`; a refusal is an answer too, because only then the sender knows that nothing was done.
+    /// Serves the call that `send` makes.
+    ///
+    /// A refusal is sent as a normal answer, because a failed call would leave the outcome unknown.
     func serve(_ payload: [UInt8], from sender: NodeID, reply: @escaping CallCompletion) throws {
         let (number, byteCount) = try LongMessages.Handle.decode(payload)
         let sink = GatheringSink(count: 1) { results in

@@ -10,7 +10,7 @@ final class LongMessages {
         let number: UInt64
         let byteCount: Int
 
-        /// The question for the part at `offset`; with the whole length as its offset, it is a long request.
+        /// The payload that asks for the part at `offset`; a `longRequest` call passes the total length instead.
         func encoded(offset: Int) -> [UInt8] {
             var payload: [UInt8] = []
             payload.append(littleEndian: number)
@@ -25,7 +25,7 @@ final class LongMessages {
         }
     }
 
-    /// Heartbeats share the link, and wait behind one part at most.
+    /// Parts are small, so that heartbeats on the same link are not delayed for long.
     private static let partBytes = 1 << 20
 
     /// The length of the requests that this node is fetching from others.
@@ -35,7 +35,7 @@ final class LongMessages {
 
     var keptBytes: Int { kept.reduce(0) { $0 + $1.bytes.count } }
 
-    /// Older messages give way above `bytesMax`.
+    /// Stores a message, and evicts the oldest messages to stay within `bytesMax`.
     func keep(_ bytes: [UInt8], as number: UInt64, bytesMax: Int) -> Handle {
         while !kept.isEmpty, keptBytes + bytes.count > bytesMax { kept.removeFirst() }
         kept.append((number, bytes))

@@ -3,7 +3,7 @@ import KVReplication
 import KVRequests
 import KVTransport
 
-/// Requests that this node sent on to a leader and has no answer to yet.
+/// The requests that this node has forwarded and that have no answer yet.
 struct OutgoingProxies {
     struct Batch {
         let target: NodeID
@@ -12,18 +12,18 @@ struct OutgoingProxies {
         var origins: [Origin?]
         var open: Int
         var deadline: UInt64
-        /// Whether its writes may come back although the target still leads the group.
+        /// Whether the target may refuse the batch's writes although it still leads the group.
         var mayBeRefused = false
-        /// The positions of the requests that came back undone, and that still count as unanswered.
+        /// The positions of requests that the target returned unexecuted; they still count as unanswered.
         var returned: Set<Int> = []
     }
 
-    /// Being filled in this turn, one for each leader and group.
+    /// The batches being filled in this turn, one for each leader and group.
     private var filling: [Key: Batch] = [:]
-    /// Filled to the brim in this turn.
+    /// The batches that reached the size limit in this turn.
     private var full: [Batch] = []
     private var sent: [UInt64: Batch] = [:]
-    /// Begins at random and grows, so that an answer to a request from before a restart is never taken for another's.
+    /// Starts at a random value, so that an answer meant for an earlier process matches no batch.
     private var lastID: UInt64
 
     init(countMax: Int, bytesMax: Int = .max, firstID: UInt64) {
@@ -45,19 +45,19 @@ struct OutgoingProxies {
     private let bytesMax: Int
     private var tookLast = true
 
-    /// Batches under way to a node that leads their group no more.
+    /// The unanswered batches whose target no longer leads their group.
     private var outdated: Set<UInt64> = []
-    /// How many writes each client has in those.
+    /// The number of writes that each client has in `outdated` batches.
     private var outdatedWrites: [ObjectIdentifier: Int] = [:]
     private var hasCaughtUp = false
 
-    /// Whether there is room for a request; what joins the one before shares its fate: all of them or none.
+    /// Whether there is room for a request; joined requests are all accepted or all refused.
     mutating func hasRoom(for item: RequestBatch.Item) -> Bool {
         if !item.joinsPrevious { tookLast = count < countMax && byteCount < bytesMax }
         return tookLast
     }
 
-    /// Another node leads a group from now on, or nobody that is known.
+    /// Updates `outdated` after a change of leader; `leader` is nil if none is known.
     mutating func leaderChanged(of group: GroupID, to leader: NodeID?) {
         for (id, batch) in sent where batch.group == group {
             if batch.target == leader, !batch.mayBeRefused {
@@ -80,10 +80,10 @@ struct OutgoingProxies {
     /// Whether any client has writes under way to a former leader of a group.
     private(set) var hasOutdatedWrites = false
 
-    /// Whether this client has, so that a further one would overtake them.
+    /// Whether a client has unanswered writes at a former leader, which a new write could overtake.
     func isBehind(_ client: any ReplySink) -> Bool { outdatedWrites[ObjectIdentifier(client)] != nil }
 
-    /// Whether, since this was asked last, a client has no such writes any more.
+    /// Whether any client's last outdated write has been resolved since the previous call.
     mutating func takeCaughtUp() -> Bool {
         defer { hasCaughtUp = false }
         return hasCaughtUp
@@ -103,7 +103,7 @@ struct OutgoingProxies {
         if left == 0 { hasCaughtUp = true }
     }
 
-    /// Adds a request to what goes to `target` at the end of the turn.
+    /// Adds a request to the batch that is sent to `target` at the end of the turn.
     mutating func add(_ request: RoutedRequest, origin: Origin, target: NodeID, group: GroupID, joinsPrevious: Bool) {
         let key = Key(target: target, group: group)
         if let batch = filling[key], isFull(batch, adding: request.bytes.count, joinsPrevious: joinsPrevious) {
@@ -134,16 +134,16 @@ struct OutgoingProxies {
         count += 1
     }
 
-    /// Whether this many bytes more would outgrow a message; the one before may be joined whatever its size.
+    /// Whether a request needs a new batch; a joined request always stays with its predecessor.
     private func isFull(_ batch: Batch, adding bytes: Int, joinsPrevious: Bool) -> Bool {
         let overhead = (batch.origins.count + 1) * ProxyFormat.overheadBytesMax
         return !joinsPrevious && batch.requests.bytes.count + bytes + overhead > Self.messageBytesMax
     }
 
-    /// Where a message of requests is full, beyond its first request, in bytes.
+    /// The size at which a batch is full; a single request or a joined run may exceed it.
     private static let messageBytesMax = 1 << 20
 
-    /// Takes what was filled, as messages to send; `leader` says who leads a group by now.
+    /// Returns this turn's batches as messages, and marks them as sent; `leader` gives a group's current leader.
     mutating func takeFilled(_ leader: (GroupID) -> NodeID?) -> [(NodeID, ProxiedRequests)] {
         guard !filling.isEmpty else { return [] }
         let leaving = full + filling.values.sorted { ($0.target, $0.group) < ($1.target, $1.group) }
@@ -162,7 +162,7 @@ struct OutgoingProxies {
         }
     }
 
-    /// Takes the origin of one request of a batch; nil where it was answered before.
+    /// Marks a request as answered and returns its origin; nil if it was already answered.
     mutating func answer(_ id: UInt64, _ position: UInt64) -> (origin: Origin, item: RequestBatch.Item)? {
         guard let index = sent.index(forKey: id), position < UInt64(sent.values[index].origins.count),
             let origin = sent.values[index].origins[Int(position)]
@@ -191,7 +191,7 @@ struct OutgoingProxies {
         return ready.sorted().compactMap { answer(id, UInt64($0)) }
     }
 
-    /// Forgets a batch where all of it is answered.
+    /// Removes a batch if all its requests are answered.
     mutating func forgetIfDone(_ id: UInt64) {
         guard let batch = sent[id], batch.open == 0 else { return }
         sent[id] = nil
@@ -199,13 +199,12 @@ struct OutgoingProxies {
         outdated.remove(id)
     }
 
-    /// The bytes of one request of a batch that is not forgotten.
+    /// The bytes of one request; empty if its batch was removed.
     func bytes(_ id: UInt64, _ item: RequestBatch.Item) -> [UInt8] {
         guard let batch = sent[id] else { return [] }
         return Array(batch.requests.bytes[Int(item.offset)..<Int(item.offset + item.length)])
     }
 
-    /// Takes out a whole batch.
     mutating func remove(_ id: UInt64) -> Batch? {
         guard let batch = sent.removeValue(forKey: id) else { return nil }
         if outdated.remove(id) != nil { noteOutdated(batch, by: -1) }

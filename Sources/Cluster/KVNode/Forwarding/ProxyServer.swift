@@ -7,7 +7,7 @@ import Logging
 
 /// Serves the requests that other nodes forward to this one.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class ProxyServer: @unchecked Sendable {
     private let settings: NodeSettings
     private let clock: any Clock
@@ -52,7 +52,6 @@ final class ProxyServer: @unchecked Sendable {
         self.cursors = cursors
     }
 
-    /// Serves requests that another node sent here.
     func serve(_ requests: ProxiedRequests, from node: NodeID) {
         let proxy = IncomingProxy(requests.id, group: requests.group, from: node, outbox: outbox, turnEnd: turnEnd) {
             [unowned self] in repliesReady.append($0)
@@ -65,7 +64,7 @@ final class ProxyServer: @unchecked Sendable {
                 try ProxyFormat.decodeRequests(UnsafeRawBufferPointer(bytes), into: &batch)
             }
         } catch {
-            // The sender's own bytes are wrong, and it hears of it by its deadline.
+            // No reply is possible without the requests' tags, so the sender will time out.
             log.error("cannot decode forwarded requests", metadata: ["peer": "\(node)", "error": "\(error)"])
             return
         }
@@ -74,7 +73,8 @@ final class ProxyServer: @unchecked Sendable {
             turnEnd.ask()
             return
         }
-        // The sender may not know yet that there are further groups.
+        // Check again for transactions that span shards: the sender may not know yet that there are several data
+        // groups.
         if let undivided = router.withoutDivided(batch, to: proxy) { batch = undivided }
         if batch.joins { router.countMultiSlotRequests(in: batch.items) }
         serve(batch, for: proxy)

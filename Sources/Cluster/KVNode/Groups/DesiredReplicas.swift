@@ -3,7 +3,8 @@ import KVController
 
 /// Decides from one view of group 0 which replicas a node creates and deletes.
 ///
-/// The view may be old. Numbers are never reused, so an old view keeps a replica too long but never deletes one too early.
+/// The view may be old. Numbers are never reused, so an old view keeps a replica too long but never deletes one too
+/// early.
 struct DesiredReplicas {
     let state: ControllerState
     let node: NodeID

@@ -5,7 +5,7 @@ import Logging
 
 /// Opens the replicas that group 0 places on this node, and deletes those that have left their groups.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class ReplicaKeeper: @unchecked Sendable {
     private let settings: NodeSettings
     private let identity: NodeIdentity
@@ -95,7 +95,7 @@ final class ReplicaKeeper: @unchecked Sendable {
         else { return }
         let desired = DesiredReplicas(state: state, node: settings.node, incarnation: identity.incarnation)
         if isPlaced {
-            // A state that may be wrong must not create or delete anything.
+            // A stopped or quarantined replica of group 0 may have a wrong state, so create and delete nothing.
             guard let control = groups[.controller], control.stopReason == nil, control.quarantine == nil else {
                 return
             }
@@ -169,7 +169,7 @@ final class ReplicaKeeper: @unchecked Sendable {
     private func beginDeletion(of id: GroupID, _ replica: GroupReplica?) {
         leftovers.remove(id)
         unopened.remove(id)
-        // A leftover either never ran, or was marked after its view became durable.
+        // A leftover directory need not wait for group 0: its replica never ran, or its removal is already durable.
         let viewIndex = replica == nil ? 0 : controller.appliedIndex
         deletions[id] = ReplicaDeleter(replica: replica, lease: replica?.directoryLease, viewIndex: viewIndex)
         continueDeletion(of: id)

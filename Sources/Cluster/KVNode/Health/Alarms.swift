@@ -5,7 +5,7 @@ import Logging
 
 /// Derives the active alarms from the node's state.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Alarms: @unchecked Sendable {
     private let settings: NodeSettings
     private let home: any Scheduler
@@ -70,10 +70,10 @@ final class Alarms: @unchecked Sendable {
         home.perform { [self] in health.disks = disks }
     }
 
-    /// What keeps this node from the members that it has not met.
+    /// Why this node has not met all founding members, for the alarm text.
     private var unmet: String {
         let missing = cluster.unmetFounders
-        // One reason is enough: they refuse it for the same.
+        // Show only the first refusal, because the members refuse for the same reason.
         if let refusing = missing.first(where: { peers.refusals[$0] != nil }), let reason = peers.refusals[refusing] {
             return "node \(refusing) refuses it: \(reason)"
         }
@@ -170,7 +170,7 @@ final class Alarms: @unchecked Sendable {
         return found + placementRunner.placing.alarms + health.hostAlarms
     }
 
-    /// The group's nodes without a connection to this one, as the end of a sentence.
+    /// A suffix for the alarm text that lists the group's disconnected nodes.
     private func unreached(in group: GroupReplica) -> String {
         let missing = group.configuration.replicas.compactMap { group.node(of: $0) }
             .filter { $0 != settings.node && !cluster.isConnected($0) }

@@ -9,7 +9,7 @@ import KVService
 final class HealthReports {
     typealias Alarm = (alarm: NodeAlarm, text: String)
 
-    /// The changes that a report from the host caused.
+    /// The effect of `setHostAlarm`.
     enum Change: Equatable {
         case raised(String)
         case cleared

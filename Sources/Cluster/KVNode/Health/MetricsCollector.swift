@@ -4,7 +4,7 @@ import KVReplication
 
 /// Gathers the `NodeMeasurements` from which kvnode publishes its metrics.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class MetricsCollector: @unchecked Sendable {
     private let settings: NodeSettings
     private let home: any Scheduler
@@ -151,7 +151,7 @@ final class MetricsCollector: @unchecked Sendable {
 }
 
 extension [UInt64] {
-    /// Adds number by number; grows where `other` is longer.
+    /// Adds element by element, and grows if `other` is longer.
     fileprivate mutating func add(_ other: [UInt64]) {
         if count < other.count { append(contentsOf: repeatElement(0, count: other.count - count)) }
         for index in other.indices { self[index] += other[index] }

@@ -1,40 +1,40 @@
-/// What an operator should look at, by a name that dashboards and runbooks know: docs/operations/alarms.md.
+/// A condition that needs an operator's attention.
+///
+/// Dashboards and runbooks use these names; see docs/operations/alarms.md.
 package enum NodeAlarm: String, Sendable, CaseIterable {
     /// The node has not met every member since its data directory was made.
     case notFormed = "not_formed"
-    /// The node lacks what its groups have committed, or cannot know yet.
+    /// The node has not applied its groups' committed entries, or has not confirmed that yet.
     case catchingUp = "catching_up"
     /// A group has no leader that this node knows.
     case leaderless = "no_leader"
-    /// A group cannot go on here.
+    /// A replica on this node has stopped, or cannot be created or deleted.
     case groupStopped = "group_stopped"
     /// The cluster removed this node.
     case removed
-    /// A follower that needs a snapshot does not get it.
+    /// Sending a snapshot to a follower was abandoned.
     case snapshotGivenUp = "snapshot_given_up"
-    /// A replica's state is void and is fetched anew, here or on another node.
+    /// A replica on this or another node has invalid data and must be rebuilt from a snapshot.
     case replicaQuarantined = "replica_quarantined"
-    /// What a leader proposed is not committed, although a majority answers it.
+    /// A leader's proposals do not commit, although a majority responds.
     case commitStalled = "commit_stalled"
     /// Writes wait, because flushes or compactions do not keep up.
     case writesStalled = "writes_stalled"
-    /// A shard was to go to another group and stays where it was.
+    /// A shard move was aborted.
     case moveGivenUp = "move_given_up"
     /// The log's disk has no room: this node takes no writes.
     case logDiskFull = "log_disk_full"
     /// A tablet cannot flush, or its bytes are damaged.
     case tabletFailing = "tablet_failing"
-    /// The disk runs full.
+    /// The disk is nearly full.
     case diskLow = "disk_low"
-    /// Memory runs short.
     case memoryHigh = "memory_high"
-    /// File descriptors run short.
     case descriptorsLow = "descriptors_low"
-    /// A certificate ends soon, or has ended.
+    /// A certificate expires soon, or has expired.
     case certificateExpiring = "certificate_expiring"
     /// Renewed certificates cannot be used, or other nodes would refuse the one in use.
     case certificateRefused = "certificate_refused"
-    /// The node is a cluster by itself, and others take it for a member of theirs.
+    /// The node is a single-node cluster, but another cluster treats it as a member.
     case aloneAmongOthers = "alone_among_others"
     /// Two processes say that they are the same node.
     case nodeDuplicated = "node_duplicated"
@@ -42,7 +42,7 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case superseded
     /// A recovery split the cluster's history, and nodes of the other side are running.
     case clusterDiverged = "cluster_diverged"
-    /// A host's clock is wrong, behind or ahead: the name is older than what it covers.
+    /// A host's clock is wrong; despite the name, the clock may also be ahead.
     case clockBehind = "clock_behind"
     /// A group has fewer working replicas than it should.
     case underReplicated = "under_replicated"
@@ -56,16 +56,14 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case placementStuck = "placement_stuck"
 }
 
-/// Raises at one value and clears at another, so that what stands at the brink does not flap.
+/// A threshold with hysteresis, so that a value near the limit does not make an alarm flap.
 package struct Watermark: Sendable, Equatable {
-    /// Raised from here on, upward.
+    /// The alarm is raised at or above this value.
     package let raiseAt: Double
-    /// Cleared below this.
+    /// The alarm is cleared below this value.
     package let clearBelow: Double
-    /// Whether it is raised.
     package private(set) var isRaised = false
 
-    /// A mark that is not raised.
     /// - Precondition: `clearBelow <= raiseAt`.
     package init(raiseAt: Double, clearBelow: Double) {
         precondition(clearBelow <= raiseAt, "clears below \(clearBelow), raises at \(raiseAt)")
@@ -73,7 +71,7 @@ package struct Watermark: Sendable, Equatable {
         self.clearBelow = clearBelow
     }
 
-    /// Takes the newest value; returns whether it is raised.
+    /// Records the newest value, and returns whether the alarm is raised.
     package mutating func update(_ value: Double) -> Bool {
         if value >= raiseAt { isRaised = true } else if value < clearBelow { isRaised = false }
         return isRaised

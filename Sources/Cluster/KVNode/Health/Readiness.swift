@@ -3,16 +3,16 @@ struct Readiness {
     /// How long a group may have no leader before this node counts as out of date.
     private static let leaderlessNanosecondsMax: UInt64 = 1_000_000_000
 
-    /// Whether every group has applied what was committed when it was last asked.
+    /// Whether the last check found all committed entries applied in every group.
     private(set) var hasCaughtUp = false
     private(set) var isAsking = false
     /// Whether some group has had no leader for longer than an election takes.
     private(set) var isLongLeaderless = false
     private var leaderlessSince: UInt64?
-    /// Numbers the questions, so that an answer from before the node lost touch is ignored.
+    /// Numbers the checks, so that the result of a check from before `loseTouch` is ignored.
     private var question = 0
 
-    /// Whether the groups are to be asked now.
+    /// Whether a new check is due.
     var isToAsk: Bool { !hasCaughtUp && !isAsking }
 
     /// Marks the node as out of date; returns whether it had caught up before.
@@ -23,20 +23,20 @@ struct Readiness {
         return hasCaughtUp
     }
 
-    /// Begins to ask; returns the number of the question.
+    /// Begins a check, and returns its number.
     mutating func ask() -> Int {
         isAsking = true
         return question
     }
 
-    /// Records whether every group applied in time what was committed when the question was asked.
+    /// Records the result of a check; `isLevel` means that every group caught up in time.
     mutating func answer(_ number: Int, isLevel: Bool) {
         guard number == question else { return }
         isAsking = false
         hasCaughtUp = isLevel
     }
 
-    /// Notes whether a group has no leader now; returns whether one has had none for long.
+    /// Records whether any group lacks a leader, and returns `isLongLeaderless`.
     mutating func note(isLeaderless: Bool, at now: UInt64) -> Bool {
         leaderlessSince = isLeaderless ? leaderlessSince ?? now : nil
         isLongLeaderless = now > (leaderlessSince ?? now) + Self.leaderlessNanosecondsMax

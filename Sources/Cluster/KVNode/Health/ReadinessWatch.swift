@@ -8,7 +8,7 @@ import Logging
 /// A node stops being ready if its process was paused, a group had no leader for a second, or a leader reports it
 /// as behind. Its knowledge may then be old, so it passes a barrier in every group before it is ready again.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class ReadinessWatch: @unchecked Sendable {
     private let settings: NodeSettings
     private let clock: any Clock
@@ -59,17 +59,17 @@ final class ReadinessWatch: @unchecked Sendable {
         return voters.count(where: cluster.isReachable) * 2 > voters.count
     }
 
-    /// Whether this node lacks what its groups have committed, or cannot know yet.
+    /// Whether this node lacks committed entries, or has not confirmed that it has them all.
     var isBehind: Bool {
         !readiness.hasCaughtUp || hasStoodStill || !ownShortfalls.isEmpty
     }
 
-    /// Whether the tick that is due is so late that others may have gone on without this node.
+    /// Whether the next tick is so overdue that peers may have elected new leaders meanwhile.
     var hasStoodStill: Bool {
         clock.monotonicNanoseconds > host.pace.due + settings.group.silenceNanoseconds
     }
 
-    /// Looks whether this node is still level with its groups' leaders; where not, whether it is again.
+    /// Checks whether this node has fallen behind its groups' leaders, or has caught up again.
     func followReadiness(_ now: UInt64) {
         let isCutOff = readiness.note(isLeaderless: groups.sorted.contains(where: cluster.isLeaderless), at: now)
         if readiness.hasCaughtUp {
@@ -82,13 +82,13 @@ final class ReadinessWatch: @unchecked Sendable {
         if readiness.isToAsk { catchUp() }
     }
 
-    /// What this node has may be old: it is not ready before it has asked.
+    /// Marks the node as not ready until it has confirmed that its data is current.
     func loseTouch(_ reason: String) {
         guard readiness.loseTouch(), !lifecycle.isStopping, !lifecycle.participation.isRetired else { return }
         log.notice("not ready until this node has caught up", metadata: ["reason": "\(reason)"])
     }
 
-    /// Finds out whether what was written while the node was away is applied here; asks again where that takes longer than a request may.
+    /// Waits for a read barrier in each serving group; after a timeout, the next tick tries again.
     private func catchUp() {
         let served = completeGroups.filter { cluster.isServing($0.id) }
         guard !lifecycle.isStopping, served.allSatisfy({ $0.isLeader || $0.leaderNode != nil }) else { return }
@@ -96,13 +96,13 @@ final class ReadinessWatch: @unchecked Sendable {
         groups.barrier(served) { [self] error in readiness.answer(question, isLevel: error == nil) }
     }
 
-    /// What this node lacks, as its groups' leaders say.
+    /// The local replicas that their leaders report as lagging.
     private var ownShortfalls: [(group: GroupReplica, shortfall: ReplicaStandings.Shortfall)] {
         groups.sorted.compactMap { group in group.ownShortfall.flatMap { countsForReadiness(group) ? (group, $0) : nil }
         }
     }
 
-    /// What this node lacks, for people.
+    /// The text of the alarm `catching_up`.
     var behindText: String {
         let lacks = ownShortfalls.map { "group \($0.group.id) lacks \($0.shortfall.text)" }
         let indexes = groups.sorted.map { "group \($0.id) is at \($0.appliedIndex)" }.joined(separator: ", ")
@@ -112,7 +112,7 @@ final class ReadinessWatch: @unchecked Sendable {
 
     var hasCaughtUp: Bool { readiness.hasCaughtUp }
 
-    /// Nodes of another cluster that take this one for a member, where it has no others of its own.
+    /// If this node is a single-node cluster, the nodes of other clusters that treat it as a member.
     var aloneAmongOthers: [NodeID] {
         cluster.members.count == 1 ? peers.unknownCallers.foreignNodes(now: clock.monotonicNanoseconds) : []
     }

@@ -5,7 +5,7 @@ import Logging
 
 /// Collects slow requests, and logs them periodically, off the request path.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class SlowLog: @unchecked Sendable {
     private let settings: NodeSettings
     private let home: any Scheduler
@@ -23,11 +23,11 @@ final class SlowLog: @unchecked Sendable {
 
     func noteSlow(_ request: ServedRequest) {
         guard settings.timesRequests else { return }
-        // Deferred, because a leader answers first and then makes the record that this one completes.
+        // Deferred, because this call adds to the leader's record, which the leader creates only after it has replied.
         home.execute { [self] in host.timings.slow.add(request, at: host.clock.wallMilliseconds) }
     }
 
-    /// Logs what became slow since the last look.
+    /// Logs the slowest requests since the previous call.
     func logSlowRequests() {
         let fresh = host.timings.slow.after(health.lastSlowID)
         let (picked, omittedCount) = health.pickSlowest(of: fresh)

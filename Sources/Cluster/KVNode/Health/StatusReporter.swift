@@ -5,7 +5,7 @@ import KVReplication
 
 /// Fills in the `NodeStatus` that `kvctl status` shows.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class StatusReporter: @unchecked Sendable {
     private let settings: NodeSettings
     private let identity: NodeIdentity
@@ -56,9 +56,7 @@ final class StatusReporter: @unchecked Sendable {
         home.perform { [self] in completion(currentStatus) }
     }
 
-    /// How the node stands now.
-    ///
-    /// Home scheduler.
+    /// Read this on the home scheduler.
     var currentStatus: NodeStatus {
         var status = NodeStatus(
             node: settings.node,
@@ -113,7 +111,7 @@ final class StatusReporter: @unchecked Sendable {
         }
     }
 
-    /// Who serves which slots, neighbours of one group put together.
+    /// The group of each slot range; adjacent ranges of one group are merged.
     private var slotRanges: [NodeStatus.SlotRange] {
         var ranges: [NodeStatus.SlotRange] = []
         for number in 0..<cluster.shardMap.shardCount {
@@ -128,7 +126,6 @@ final class StatusReporter: @unchecked Sendable {
         return ranges
     }
 
-    /// What an operator should look at.
     private var currentAlarms: [String] { alarms.standingAlarms.map { "\($0.alarm.rawValue): \($0.text)" } }
 
     private func status(of group: GroupReplica) -> NodeStatus.Group {
@@ -141,7 +138,7 @@ final class StatusReporter: @unchecked Sendable {
         }
         let role: NodeStatus.Role =
             switch group.role {
-            // One that stopped leads nobody.
+            // A stopped replica is shown as a follower, even if its last role was leader.
             case .leader: group.isLeader ? .leader : .follower
             case .candidate, .preCandidate: .candidate
             case .follower: .follower
@@ -162,7 +159,7 @@ final class StatusReporter: @unchecked Sendable {
         )
     }
 
-    /// The shards that are a group's and that its replica here has taken over.
+    /// The shards that a group owns and its local replica has adopted.
     private func shards(heldBy group: GroupReplica) -> [ShardID] {
         group.tablets.filter { hosted in
             let owner = cluster.shardMap.owner(of: hosted.shard)

@@ -1,6 +1,7 @@
-/// Tells a lasting write stall from the short waits for a flush that any burst of writes causes.
+/// Distinguishes a lasting write stall from the short waits that any burst of writes causes.
 ///
-/// Stalled time adds up, and other time takes half as much away. So a series of stalls with short breaks counts too.
+/// Stalled time accumulates, and drains at half that rate between stalls. A series of stalls with short breaks
+/// therefore counts too.
 struct WriteStall {
     private static let alarmNanoseconds: UInt64 = 1_000_000_000
 

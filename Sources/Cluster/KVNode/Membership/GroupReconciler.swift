@@ -54,7 +54,7 @@ struct GroupReconciler {
         }.map { ControllerCommand.Replica(group, $0) }
     }
 
-    /// The report that is due to group 0 with placement on; it may be sent only after a seal.
+    /// The command that reports finished changes to group 0; send it only after `Seals` has proven it.
     var fact: ControllerCommand? {
         guard !configuration.isJoint else { return nil }
         let arrived = replicas { $1.isArriving && hasRole($0, $1) }.map { ControllerCommand.Replica(group, $0) }
@@ -80,7 +80,7 @@ struct GroupReconciler {
                 && !isNeededInGroupZero(id)
         }
         var demoted = replicas { !$1.isLeaving && !$1.isVoter && configuration.voters.contains($0) }
-        // A leaving node gives up group 0 early, because it hears nothing more from the groups that it has left.
+        // A leaving node hands over group 0 early, because it gets no more updates from the groups that it has left.
         if (removed + demoted).contains(leader) || (group == .controller && placements[leader]?.isLeaving == true) {
             if let next = successor(Set(placements.values.filter { !$0.keepsVote }.map(\.node))) {
                 return .handOver(to: next)
@@ -121,7 +121,8 @@ struct GroupReconciler {
         return state.groups.contains { $0 != .controller && $1.values.contains { $0.isSameLife(as: placement) } }
     }
 
-    /// Whether a replacement in group 0 must wait, so that it gains its vote in the change that removes its predecessor.
+    /// Whether a replacement in group 0 must wait, so that it gains its vote in the change that removes its
+    /// predecessor.
     private func isEarly(_ placement: ControllerState.Placement, leader: ReplicaID) -> Bool {
         // A leaving leader may need its replacement as the next leader.
         guard let old = placement.replaces, old != leader else { return false }

@@ -7,10 +7,11 @@ import Logging
 
 /// Keeps this node connected to the members, and decides when it starts and stops taking part.
 ///
-/// A node stops serving when it learns that `kvctl recover` has replaced its cluster. A file in its data directory keeps it stopped after a
-/// restart. Nothing else on the disk changes, so the operator can choose this side by deleting the file.
+/// A node stops serving when it learns that `kvctl recover` has replaced its cluster. A file in its data directory
+/// keeps it stopped after a restart. Nothing else on the disk changes, so the operator can choose this side by deleting
+/// the file.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Membership: @unchecked Sendable {
     private let settings: NodeSettings
     private let identity: NodeIdentity
@@ -77,7 +78,7 @@ final class Membership: @unchecked Sendable {
         let introduced = introducedVoters
         for (id, node) in state.nodes.ordered(by: { $0.key < $1.key })
         where id != settings.node && introduced[id] == nil {
-            // Another life than group 0 knows now: it must introduce itself again.
+            // The connected incarnation is not the one that group 0 records, so force a new handshake.
             if let hello = cluster.connected[id], let incarnation = node.incarnation, incarnation != hello.incarnation {
                 transport.removePeer(id)
             }
@@ -89,7 +90,7 @@ final class Membership: @unchecked Sendable {
         introduceVoters()
     }
 
-    /// Group 0's state is here, so that from now on the node finds the others without being told.
+    /// Records that the join is complete: the node has group 0's state, and no longer needs --join to find its peers.
     private func noteJoined() {
         lifecycle.participation.beginForming()
         log.notice("joined", metadata: ["cluster": "\(identity.cluster)"])
@@ -99,7 +100,7 @@ final class Membership: @unchecked Sendable {
         }
     }
 
-    /// The cluster removed this node: it says so, takes no part any more, and remembers that.
+    /// Stops all groups, raises an alarm and records durably that the cluster has removed this node.
     private func becomeRemoved(_ reason: String) {
         guard !lifecycle.isRemoved, !lifecycle.isStopping else { return }
         lifecycle.participation.markRemoved()
@@ -163,7 +164,7 @@ final class Membership: @unchecked Sendable {
         peers.receivedIntroduction.viewIndex > controller.appliedIndex ? peers.receivedIntroduction.voters : [:]
     }
 
-    /// Names the voters to all peers if they have changed, and otherwise only to a newly connected `peer`.
+    /// Sends the list of voters to all peers if it has changed, and otherwise only to a newly connected `peer`.
     func introduceVoters(to peer: NodeID? = nil) {
         guard cluster.isPlaced else { return }
         let introduction = Introduction(controller.state, viewIndex: controller.appliedIndex)
@@ -174,7 +175,7 @@ final class Membership: @unchecked Sendable {
         }
     }
 
-    /// Connects to the introduced voters, unless this node knows better.
+    /// Connects to the introduced voters, unless this node's own information is at least as new.
     func meet(_ introduction: Introduction) {
         guard introduction.viewIndex > max(controller.appliedIndex, peers.receivedIntroduction.viewIndex),
             lifecycle.retirement == nil
@@ -209,7 +210,7 @@ final class Membership: @unchecked Sendable {
         }
     }
 
-    /// Keeps a node stopped that was superseded before this start.
+    /// At startup, stops serving if an earlier process recorded that this node was superseded.
     func resumeSuperseded() {
         guard environment.fileSystem.exists(settings.supersededPath) else { return }
         becomeSuperseded("\(settings.supersededPath) names the recovered cluster")
@@ -232,7 +233,7 @@ final class Membership: @unchecked Sendable {
 }
 
 extension PeerHello {
-    /// The addresses by which group 0 is to know this node; nil where they are nothing that it could store.
+    /// The addresses to record in group 0; nil if they exceed the limits of its format.
     func announcedAddresses(known: [String: String]) -> [String: String]? {
         var announced = addresses
         announced["peer"] = addresses["peer"] ?? known["peer"]

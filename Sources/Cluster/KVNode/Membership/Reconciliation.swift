@@ -7,7 +7,7 @@ import Logging
 
 /// Carries out the steps that `GroupReconciler` decides, and reports finished changes to group 0.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Reconciliation: @unchecked Sendable {
     /// How many entries a learner may be behind when it is promoted.
     private static let lagMax: UInt64 = 256
@@ -76,7 +76,7 @@ final class Reconciliation: @unchecked Sendable {
         if cluster.isPlaced { relieveStaleLeaders() }
     }
 
-    /// Offers to lead the groups that need group 0 now, because a leader that is cut off from it would block them.
+    /// Offers to take over groups whose leader may be cut off from group 0 and so cannot make progress.
     private func relieveStaleLeaders() {
         let now = clock.monotonicNanoseconds
         guard let index = takeOverdueView(current: controller.appliedIndex, now: now), cluster.reachesController else {
@@ -133,7 +133,8 @@ final class Reconciliation: @unchecked Sendable {
         let caughtUp = group.progress.filter { $0.state == .replicate && $0.match + Self.lagMax >= group.lastIndex }
         let lacking = group.shortfalls?.map(\.replica)
         let fit = group.replicaNodes.filter { replica, node in
-            // No operator's roll call precedes the driver's moves, so each replica must have answered this leader.
+            // The driver's moves have no quorum check beforehand, so count only replicas that have answered this
+            // leader.
             if cluster.isPlaced { return cluster.isReachable(node) && lacking?.contains(replica) == false }
             return group.configuration.isLearner(replica)
                 ? cluster.isReachable(node) : cluster.couldTakeOver(node, group)
@@ -211,7 +212,7 @@ final class Reconciliation: @unchecked Sendable {
         return nil
     }
 
-    /// The order to raise the feature level, if all members are connected and support more.
+    /// The command to raise the feature level, if all members are connected and support a higher one.
     private func risenLevel() -> ControllerCommand? {
         var levels = cluster.connected.mapValues(\.featureLevel)
         levels[settings.node] = settings.featureLevel

@@ -4,10 +4,10 @@ import KVReplication
 
 /// Decides when a leader's fact about its group's configuration is proven.
 ///
-/// A fact is proven by a *seal*: an empty configuration change, stamped with a view of group 0 in which the fact was due.
-/// See docs/design/placement.md, "Changing the nodes of a group".
+/// A fact is proven by a *seal*: an empty configuration change, stamped with a view of group 0 in which the fact was
+/// due. See docs/design/placement.md, "Changing the nodes of a group".
 struct Seals {
-    /// The fact that is due for each group, and the view in which this node first found it due.
+    /// Each group's pending report, and the index of group 0 at which it first became pending.
     private var due: [GroupID: (fact: ControllerCommand, since: LogIndex)] = [:]
 
     /// Whether `stamp`, of the group's last applied change, proves this fact; if not, the leader must propose a seal.

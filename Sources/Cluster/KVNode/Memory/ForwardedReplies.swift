@@ -8,19 +8,19 @@ import KVTransport
 ///
 /// Home scheduler only.
 final class ForwardedReplies {
-    /// Reads are turned back while this much waits for their node; heartbeats share that queue.
+    /// Reads are refused while this many bytes are queued for their node, because heartbeats share that queue.
     private static let linkBytesMax = 4 << 20
     private static let busy = ServiceError(.unavailable, "the leader's link is busy with large replies; try again")
 
     private let budget: ReplyBudget
     /// The bytes that were admitted since the outbox was last flushed.
     private var admitted: [NodeID: Int] = [:]
-    /// Replies for which a link had no room; those to writes cannot be asked for again.
+    /// Replies that did not fit into a link's queue; they are kept because a write cannot be repeated.
     private var unsent: [NodeID: Deque<ProxiedReplies>] = [:]
 
     init(_ budget: ReplyBudget) { self.budget = budget }
 
-    /// The answer that makes the sender repeat a read, once it has memory for so many bytes.
+    /// A reply that tells the sender to reserve `bytes` of memory and repeat the read.
     static func refusal(bytes: Int) -> Reply { Reply(.failed, integer: Int64(bytes), error: busy) }
 
     /// The size in a `refusal`; nil for other replies.

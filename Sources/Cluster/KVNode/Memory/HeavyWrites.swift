@@ -3,12 +3,12 @@ import KVBase
 import KVReplication
 import KVRequests
 
-/// Holds back writes that touch large values until there is memory for them, and their clients' later writes with them.
+/// Delays writes that touch large values until memory is available.
 ///
-/// Home scheduler only.
+/// Later writes of the same client wait behind them. Home scheduler only.
 final class HeavyWrites {
     private static let weightMin = 64 << 10
-    /// The guess for a value whose group has no replica on this node.
+    /// The assumed size of a value whose group has no replica on this node.
     private static let remoteValueBytes = 256 << 10
 
     /// Each batch is one write, or several that are atomic together.
@@ -42,7 +42,7 @@ final class HeavyWrites {
         return true
     }
 
-    /// Routes a client's writes until one must wait; `paid` is for the first.
+    /// Routes a client's writes until one must wait; `paid` is memory already reserved for the first write.
     private func proceed(_ sink: any ReplySink, paid: ReplyCharge?, _ gate: MemoryGate, at router: Router) {
         let id = ObjectIdentifier(sink)
         var (scale, paid) = (WriteScale(), paid)
@@ -91,7 +91,8 @@ final class HeavyWrites {
     private func weight(of batch: RequestBatch, on scale: inout WriteScale, at router: Router) -> Int {
         batch.bytes.withUnsafeBytes { bytes in
             var weight = 0
-            // EXPIRE is frequent and has a short reply, so it is enough that the leader divides its entries.
+            // EXPIRE is skipped: it is frequent, its reply is short, and the leader limits its memory by splitting
+            // entries.
             for item in batch.items where item.isWrite && item.operation != .expire {
                 let request = UnsafeRawBufferPointer(rebasing: bytes[Int(item.offset)..<Int(item.offset + item.length)])
                 var written = request.count

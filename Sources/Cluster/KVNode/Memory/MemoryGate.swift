@@ -54,7 +54,7 @@ final class MemoryGate: @unchecked Sendable {
         if let charge = grant(claim) { start(charge) } else { wait(claim, start) }
     }
 
-    /// Charges end on any thread and without notice, so the queue is polled; a long one less often.
+    /// Polls the queue, because memory is released on any thread without notice; a long queue is polled less often.
     private func setTimer() {
         guard !isTimerSet, queue.count > 0 else { return }
         isTimerSet = true
@@ -64,7 +64,7 @@ final class MemoryGate: @unchecked Sendable {
         }
     }
 
-    /// Saves the wait for the timer, if that is cheap.
+    /// Checks the queue without waiting for the timer, unless the queue is long.
     func lookSoon() {
         guard !isLookQueued, (1...64).contains(queue.lineCount) else { return }
         isLookQueued = true
@@ -100,7 +100,7 @@ final class MemoryGate: @unchecked Sendable {
         mustQueue: Bool = false,
         at router: Router
     ) -> Bool {
-        // A later part was paid for before it was asked for, and may not be available twice.
+        // Memory for these reads was reserved in advance, and a continued read may not be repeatable.
         if item.operation == .readOn || origin.sink is PaidRead { return true }
         let (sink, tag) = Self.client(origin.sink, origin.tag)
         guard !mustQueue, let charge = grant(MemoryQueue.Claim(kind: .read, bytes: bytes, sink: sink, tag: tag)) else {
@@ -137,7 +137,7 @@ final class MemoryGate: @unchecked Sendable {
         }
     }
 
-    /// The sink that will hold a reply in the end.
+    /// The client's own sink and tag, looking through a `JoinedReads`.
     private static func client(_ sink: any ReplySink, _ tag: UInt64) -> (sink: any ReplySink, tag: UInt64) {
         (sink as? JoinedReads)?.nextReader ?? (sink, tag)
     }

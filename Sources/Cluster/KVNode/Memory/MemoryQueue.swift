@@ -8,11 +8,11 @@ struct MemoryQueue {
     struct Claim {
         let kind: Kind
         let bytes: Int
-        /// Nil for a page, whose reader asks only when it is ready.
+        /// Nil for a page of keys or changes, whose client is always ready to receive it.
         var sink: (any ReplySink)?
         var tag: UInt64 = 0
 
-        /// Modest results may use more than the budget, so that they need not wait for huge ones.
+        /// Small results may exceed the budget, so that they need not wait behind huge ones.
         fileprivate var isModest: Bool { bytes <= MemoryQueue.modestBytesMax }
         fileprivate var demand: ReplyDemand { sink?.demand(for: tag, bytes: bytes) ?? .ready }
         fileprivate var line: Line {
@@ -29,9 +29,9 @@ struct MemoryQueue {
     }
 
     static let modestBytesMax = 64 << 10
-    /// More reads would only be turned back by their leader's link.
+    /// The limit on reads in flight; the leader would refuse more, because its link would be full.
     static let readingBytesMax = 16 << 20
-    /// After such a shortage, clients that do not read are disconnected.
+    /// If memory has been short for this long, clients that do not read their replies are disconnected.
     static let starvedNanoseconds: UInt64 = 1_000_000_000
     /// After this long without progress, one request may exceed the budget.
     static let stuckNanoseconds: UInt64 = 5_000_000_000
@@ -43,7 +43,7 @@ struct MemoryQueue {
     private var readingBytes = 0
     private var shortSince: UInt64?
     private var progressAt: UInt64 = 0
-    /// The one sink that may exceed the budget to finish its reply, for as long as its first such charge lives.
+    /// The only sink that may exceed the budget to finish its reply, until `debt` is released.
     private var debtor: ObjectIdentifier?
     private weak var debt: ReplyCharge?
 
@@ -51,7 +51,7 @@ struct MemoryQueue {
 
     var lineCount: Int { order.count }
 
-    /// A charge if the claim need not wait.
+    /// Reserves the memory immediately; nil if the claim must wait.
     func grant(_ claim: Claim) -> ReplyCharge? {
         let fits = claim.isModest ? !budget.isOverrun : shortSince == nil && budget.bytes < budget.bytesMax
         guard claim.bytes < ReplyBudget.chargedBytesMin || (fits && claim.demand != .later) else { return nil }

@@ -2,7 +2,9 @@ import KVReplication
 import KVRequests
 
 extension Router {
-    /// A group sends only one large value in a turn; after this long, the others leave its queue and take turns.
+    /// A large GET that has waited this long moves to the memory queue, where clients take turns.
+    ///
+    /// A group's own queue sends only one large value per turn.
     private static let queueNanosecondsMax: UInt64 = 100_000_000
 
     var replyBudget: ReplyBudget? { memory?.budget }

@@ -3,13 +3,14 @@ import KVEnvironment
 import KVRequests
 import KVService
 
-/// Carries the hub's batches to the peers, and theirs to the hub. docs/formats/peer-call.md, topic 50
+/// Exchanges batches of messages between the hub and the peers.
 ///
-/// Each batch is a numbered question. The answer confirms it and makes room for the next, so messages never pile up in front of
-/// heartbeats. A batch is never sent twice: after a failure, the link starts anew with this node's whole interest.
+/// Each batch is a numbered call, and its answer makes room for the next batch, so messages never pile up in front of
+/// heartbeats. A batch is never sent twice: after a failure, the link restarts by sending all of this node's
+/// subscriptions.
 ///
-/// A *relayed* link has no connection whose end would reset both sides. Each side drops it at its first failure, and empty
-/// batches reveal that to the other side.
+/// A *relayed* link has no connection whose end would reset both sides. Each side drops the link at its first failure,
+/// and the other side finds out by sending empty batches. See docs/formats/peer-call.md, topic 50.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class MessageLinks: @unchecked Sendable {
@@ -40,7 +41,7 @@ final class MessageLinks: @unchecked Sendable {
     private var links: [NodeID: Link] = [:]
     /// Batches of peers that saw the connection complete before this node did.
     private var early: [NodeID: [(payload: [UInt8], reply: CallCompletion)]] = [:]
-    /// For each peer whose direct link has ended, the count of published messages up to which it certainly missed none.
+    /// For each disconnected peer, the value of the publish counter up to which the peer missed no message.
     private var publishedBeforeBreak: [NodeID: UInt64] = [:]
     private var searchCount = 0
     private var isDue = false
@@ -55,7 +56,7 @@ final class MessageLinks: @unchecked Sendable {
     }
 
     func connect(_ node: NodeID, through relay: NodeID? = nil) {
-        // Notifications are not counted, because none are made without a known subscriber.
+        // The publish counter cannot reveal missed notifications, because they are created only for known subscribers.
         let mayLackNotifications = (relay ?? self.relay(to: node)) != nil && hub.keyspaceFlags.publishes && leadsKeys()
         disconnect(node)
         let hasMissed = mayLackNotifications || publishedBeforeBreak[node, default: 0] != hub.statistics.published
@@ -78,7 +79,7 @@ final class MessageLinks: @unchecked Sendable {
 
     func relay(to node: NodeID) -> NodeID? { links[node]?.relay }
 
-    /// Picks each of some nodes in turn.
+    /// Picks a relay round-robin.
     func nextRelay(among nodes: [NodeID]) -> NodeID? {
         searchCount += 1
         return nodes.isEmpty ? nil : nodes[searchCount % nodes.count]
@@ -143,7 +144,7 @@ final class MessageLinks: @unchecked Sendable {
         receive(payload, over: link, reply)
     }
 
-    /// Takes a batch that another node has passed on; an empty payload only asks whether that would work.
+    /// Receives a relayed batch; an empty payload is a probe of the route.
     func receive(_ payload: [UInt8], from node: NodeID, through relay: NodeID, reply: CallCompletion) {
         guard links[node] == nil || self.relay(to: node) != nil else {
             return reply(.failure(ServiceError(.conflict, "node \(node) is connected directly; use that connection")))
@@ -176,7 +177,8 @@ final class MessageLinks: @unchecked Sendable {
         link.nextReceived = number &+ 1
     }
 
-    /// The sender of a batch that is dropped here runs into its timeout and starts anew.
+    /// Buffers a batch that arrived before its link opened; if it is dropped, the sender times out and restarts the
+    /// link.
     private func keepEarly(_ payload: [UInt8], from node: NodeID, _ reply: @escaping CallCompletion) {
         if early[node] == nil {
             _ = home.schedule(afterNanoseconds: Self.earlyNanoseconds) { [weak self] in self?.early[node] = nil }

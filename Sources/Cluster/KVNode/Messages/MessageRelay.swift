@@ -8,7 +8,7 @@ import Logging
 ///
 /// See docs/formats/peer-call.md, topics 50 and 51.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class MessageRelay: @unchecked Sendable {
     private let settings: NodeSettings
     private let log: Logger
@@ -34,7 +34,7 @@ final class MessageRelay: @unchecked Sendable {
 
     var messageHub: MessageHub? { messages }
 
-    /// Follows a peer's connection, which has just opened or closed.
+    /// Opens or closes the link to a peer whose connection has changed.
     func updateMessageLink(to node: NodeID) {
         let understands = { (hello: PeerHello) in hello.featureLevel >= FeatureLevel.applications }
         if cluster.connected[node].map(understands) == true {
@@ -47,12 +47,12 @@ final class MessageRelay: @unchecked Sendable {
 
     func sendMessages() { messageLinks.flush { send($0, to: $1, completion: $2) } }
 
-    /// Invalidates the caches of tracking clients, because an entry that no leader applied has caused no event.
+    /// Invalidates the caches of tracking clients, because key events can be lost during a change of leader.
     func noteLeadersForTracking(of groups: [GroupID]) {
         if groups.contains(where: { $0 != .controller }) { messages.invalidateAll() }
     }
 
-    /// Sends a batch by the route of its link.
+    /// Sends a batch directly, or through the link's relay.
     private func send(_ batch: [UInt8], to target: NodeID, completion: @escaping CallCompletion) {
         guard let relay = messageLinks.relay(to: target) else {
             return calls.call(target, .messages, batch, completion: completion)
@@ -60,9 +60,9 @@ final class MessageRelay: @unchecked Sendable {
         calls.call(relay, .relayedMessages, header(to: target) + batch, completion: completion)
     }
 
-    /// Checks the relayed links, and looks for a route to each member without a link if clients listen here.
+    /// Checks the relayed links and, if this node has subscribers, looks for a relay to each member without a link.
     ///
-    /// A link opens only once the member has answered, so a dead member changes nothing.
+    /// A link opens only after the member has answered, so a dead member gets none.
     func maintain() {
         messageLinks.checkRelayedLinks(send)
         guard settings.relaysMessages, messages.statistics.subscriptions.values.contains(where: { $0 > 0 })
@@ -83,7 +83,7 @@ final class MessageRelay: @unchecked Sendable {
         }
     }
 
-    /// Passes a question on, or takes it if this node is its target.
+    /// Relays a batch, or delivers it if this node is its target.
     func receive(_ payload: [UInt8], from sender: NodeID, reply: @escaping CallCompletion) throws {
         let (origin, target, start) = try payload.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)

@@ -39,7 +39,7 @@ extension Node {
 
     /// Sends waiting requests to the new leaders of these groups.
     func leadersChanged(of changed: [GroupID]) {
-        // A client whose write has just succeeded must not be refused as a subscriber.
+        // Clear `isCutOff` first, or a client could write successfully and still have its SUBSCRIBE refused.
         if contactWatch.isCutOff { contactWatch.followContact(clock.monotonicNanoseconds) }
         messageRelay.noteLeadersForTracking(of: changed)
         router.noteNewLeaders(of: changed)

@@ -81,7 +81,8 @@ extension Node: GroupObserver {
         let wanted = messages.wantedEvents
         var demand: EventDemand = wantsKeyEvents ? .changes : []
         if wanted.contains(.new) { demand.insert(.newKeys) }
-        // Tracking clients hear of the SET itself, so only notifications need to know what it replaced.
+        // Only notifications need to know that a write replaced an expired key; the write itself invalidates tracking
+        // clients.
         if wanted.contains(.expired), wanted.publishes { demand.insert(.expiries) }
         return demand
     }
@@ -91,7 +92,7 @@ extension Node: GroupObserver {
         waitServer.hasWaiters || messages.wantsKeyEvents
     }
 
-    /// Takes the events of one entry, in the order of each shard, after the entry's writers have been answered.
+    /// Receives the key events of one entry, ordered within each shard, after the entry's writes were answered.
     package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {
         messages.report(events)
         waitServer.wakeWaiters(after: events)

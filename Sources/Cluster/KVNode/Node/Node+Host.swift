@@ -20,7 +20,7 @@ extension Node {
         if isShort { storage.shared.releaseIdleMemory() }
     }
 
-    /// Lets this node's leaders run programs.
+    /// Sets the interpreter with which this node's leaders run scripts.
     package func setProgramRunner(_ runner: any ProgramRunner) {
         home.perform { [self] in host.programRunner = runner }
     }
@@ -33,14 +33,15 @@ extension Node {
     /// Any thread.
     package var steadyClock: any Clock { clockKeeper.steadyClock }
 
-    /// Makes an administrator as soon as this node leads group 0: where there is none, or in a recovery in any case.
+    /// Creates an administrator once this node leads group 0, if the cluster has none or `isRecovery` is set.
     ///
     /// Any thread.
     package func makeAdministrator(_ name: String, hash: String, isRecovery: Bool) {
         users.makeAdministrator(name, hash: hash, isRecovery: isRecovery)
     }
 
-    /// Hands the leadership of every group over and waits until others lead, so that the node can stop without a client noticing.
+    /// Hands the leadership of every group over and waits until others lead, so that the node can stop without a client
+    /// noticing.
     ///
     /// `completion` is called on the home scheduler, at the latest after two seconds.
     package func handOver(completion: @escaping @Sendable () -> Void) { leadership.handOver(completion: completion) }
@@ -50,14 +51,15 @@ extension Node {
     /// Any thread.
     package func setPlacementSettings(_ new: PlacementSettings) { placementRunner.setPlacementSettings(new) }
 
-    /// Rewrites this node's own tablets, one shard's where named; `completion` is called once, on any thread, when that is done or has
-    /// failed.
+    /// Compacts this node's tablets, or only those of `shard`.
+    ///
+    /// `completion` is called once, on any thread.
     package func compact(
         _ shard: ShardID?,
         completion: @escaping @Sendable (Result<[CompactedShard], ServiceError>) -> Void
     ) { tabletJobs.compact(shard, completion: completion) }
 
-    /// Whether every group knows a leader, works here and is level with it, and nobody else lays claim to this node.
+    /// Whether the replicas are healthy, have leaders and are caught up, and no other cluster claims this node.
     ///
     /// Home scheduler.
     package var isReady: Bool { readinessWatch.isReady }
@@ -67,29 +69,29 @@ extension Node {
     /// Any thread.
     package func setHostAlarm(_ alarm: NodeAlarm, _ text: String?) { alarms.setHostAlarm(alarm, text) }
 
-    /// Takes what the host found on the node's disks, for its status.
+    /// Records the disk usage that the host has measured.
     ///
     /// Any thread.
     package func setHostDisks(_ disks: [NodeStatus.Disk]) { alarms.setHostDisks(disks) }
 
-    /// All alarms that stand, with what to do.
+    /// The active alarms with their remedies.
     ///
     /// Home scheduler.
     package var standingAlarms: [(alarm: NodeAlarm, text: String)] { alarms.standingAlarms }
 
-    /// What storage did since the process started.
+    /// The storage counters since the process started.
     ///
     /// Home scheduler.
     package var storageCounters: NodeStatus.Storage { statusReporter.storageCounters }
 
-    /// Gathers all numbers.
+    /// Gathers the node's metrics.
     ///
     /// Any thread; `completion` is called on the home scheduler.
     package func measure(completion: @escaping @Sendable (NodeMeasurements) -> Void) {
         metrics.measure(completion: completion)
     }
 
-    /// All numbers now: a walk over the groups' tablets, without I/O.
+    /// The current metrics; this visits every tablet, but does no I/O.
     ///
     /// Home scheduler.
     package var measurements: NodeMeasurements { metrics.measurements }

@@ -27,29 +27,27 @@ extension Node {
         groups.sorted.filter(\.isLeader).map { ($0.id, $0.term) }
     }
 
-    /// What this node serves as leader: each shard with its epoch, and the group.
-    ///
-    /// Home scheduler.
+    /// The shards that this node serves as leader.
     package var servedShards: [(shard: ShardID, epoch: Epoch, group: GroupID)] {
         groups.sorted.filter { $0.isLeader && $0.id != .controller }.flatMap { group in
             group.tablets.filter { !$0.isFrozen }.map { ($0.shard, $0.presentEpoch, group.id) }
         }
     }
 
-    /// Whether a shard is on its way, or what it left behind is not let go yet.
+    /// Whether a shard is moving, or its old tablet has not been released yet.
     package var hasMovingShards: Bool { groups.mayHaveMovingShards }
 
-    /// What each group's log holds, and its vote in that term: between `open` and `start` what was found on the disk.
+    /// Each group's term, vote and last index; before `start`, these are the values recovered from disk.
     package var logs: [(group: GroupID, term: Term, vote: ReplicaID?, lastIndex: LogIndex)] {
         groups.sorted.map { ($0.id, $0.term, $0.vote, $0.lastIndex) }
     }
 
-    /// Groups whose state here is void until a snapshot took its place, and why.
+    /// The groups whose local replica waits to be rebuilt from a snapshot, with the reasons.
     package var quarantines: [(group: GroupID, reason: String)] {
         groups.sorted.compactMap { group in group.quarantine.map { (group.id, $0) } }
     }
 
-    /// Groups that take no further part on this node before it is started anew, and why.
+    /// The groups whose local replica has stopped until the node restarts, with the reasons.
     package var stops: [(group: GroupID, reason: String)] {
         groups.sorted.compactMap { group in group.stopReason.map { (group.id, $0) } }
     }
@@ -57,10 +55,9 @@ extension Node {
     /// Whether opening the log truncated a torn write.
     package var hasTruncatedTornTail: Bool { storage.hasTruncatedTornTail }
 
-    /// The feature level that the cluster uses.
     package var clusterFeatureLevel: UInt32 { controller.state.featureLevel }
 
-    /// How often leadership was given away since the own disk did not follow.
+    /// How often this node gave up leadership because of its own health, such as a slow disk.
     package var stepsAway: Int { groups.sorted.reduce(0) { $0 + Int($1.stepsAway) } }
 
     /// How many reads were served by lease since the process started.
@@ -69,7 +66,7 @@ extension Node {
     /// How many jobs the groups gave to their loops since the process started.
     package var loopJobs: Int { groupLoops?.counters.reduce(0) { $0 + Int($1.jobs) } ?? 0 }
 
-    /// How many blocks came from the system's cache since the process started.
+    /// How many blocks were read from the page cache without a worker since the process started.
     package var inlineReads: Int { Int(storage.shared.blockCache.inlineReads) }
 
     /// How many replicas were rebuilt since the process started.
@@ -84,7 +81,7 @@ extension Node {
     /// The commit index of each group, in the order of ids.
     package var commitIndexes: [LogIndex] { groups.sorted.map(\.commitIndex) }
 
-    /// One line for a failed test.
+    /// The state of all replicas on one line, for the message of a failed test.
     package var summary: String {
         groups.sorted.map { group in
             "group \(group.id) \(group.role) term \(group.term) leader \(group.leaderNode.map { "\($0)" } ?? "-")"

@@ -38,9 +38,10 @@ extension Node {
             + " backup, or from the output of the same tool's 'salvage' command"
     }
 
-    /// What a data directory could go on with; nothing is changed that a start would not change.
+    /// Reports the data that a recovery would keep; it changes the directory no more than a normal start does.
     ///
-    /// Blocks like `open`; the process ends after it.
+    /// Blocks like `open`. The process must exit afterwards.
+    ///
     /// - Throws: `NodeError`.
     package static func inspectForRecovery(
         _ settings: NodeSettings,

@@ -6,9 +6,9 @@ extension Node {
 
     private static let drainCheckNanoseconds: UInt64 = 2_000_000
 
-    /// Stops taking requests, lets the writes that were taken finish, and closes log and tablets.
+    /// Refuses new requests, lets accepted writes finish, and closes the log and the tablets.
     ///
-    /// `completion` is called on the home scheduler when all is closed. Call `handOver` before, so that clients notice nothing.
+    /// `completion` is called on the home scheduler. Call `handOver` first, so that clients see no interruption.
     package func stop(completion: @escaping @Sendable () -> Void) {
         home.execute { [self] in
             guard lifecycle.shutdown.advance(to: .draining) else { return completion() }

@@ -30,7 +30,7 @@ extension Node {
         scheduleTick(from: now)
     }
 
-    /// How many ticks after the last one the next work is due.
+    /// The number of ticks that the node may sleep, counted from the last tick.
     private var ticksUntilDue: Int {
         guard lifecycle.isFormed, readinessWatch.hasCaughtUp, router.isIdle,
             snapshots.transferCount == 0,
@@ -90,7 +90,7 @@ extension Node {
 
     // MARK: Turns
 
-    /// How many blocks a loop takes from the system's cache in one turn: a few milliseconds of work.
+    /// How many blocks a loop may read from the page cache in one turn: a few milliseconds of work.
     private static let inlineReadsPerLoop = 256
 
     /// Ends a turn: groups propose, messages leave, groups apply, answers leave.

@@ -6,11 +6,12 @@ import Logging
 
 /// Inspects and prepares a data directory before its node is opened, above all for joining a cluster.
 package enum DataDirectory {
-    /// How far the node of this data directory is with joining.
+    /// The progress of this data directory in joining a cluster.
     ///
-    /// One that was begun as one of a cluster's first nodes and never took part has not begun: so starts a host that lost its data before
-    /// somebody tells it whom to ask.
-    /// - Throws: `NodeError` where it is another node's or damaged.
+    /// A founder's directory that never took part counts as `fresh`. A host has such a directory if it lost its data
+    /// and was restarted without --join.
+    ///
+    /// - Throws: `NodeError` if the directory is damaged or belongs to another node.
     package static func joinProgress(_ settings: NodeSettings, _ fileSystem: any FileSystem) throws -> JoinProgress {
         let found: NodeIdentity?
         do {
@@ -30,8 +31,9 @@ package enum DataDirectory {
         return found.isJoined ? .begun(found) : .fresh
     }
 
-    /// Whether a data directory is that of a member of a formed cluster.
-    /// - Throws: `NodeError` where it cannot be read.
+    /// Whether a data directory belongs to a member of a formed cluster.
+    ///
+    /// - Throws: `NodeError` if the directory cannot be read.
     package static func isFormed(_ settings: NodeSettings, _ fileSystem: any FileSystem) throws -> Bool {
         do {
             return try IdentityStore.stored(in: settings.dataDirectory, fileSystem)?.isFormed == true
@@ -40,10 +42,12 @@ package enum DataDirectory {
         }
     }
 
-    /// Draws the incarnation with which a node joins this cluster, durably; the same where it began before.
+    /// Creates and stores the identity with which a node joins, or returns the identity of an earlier attempt.
     ///
-    /// What it holds as a first node that never took part is removed: it has neither voted nor acknowledged anything.
-    /// - Throws: `NodeError` where the directory is in use, damaged, or began to join another cluster.
+    /// The files of a founder that never took part are removed. This is safe, because it has neither voted nor
+    /// acknowledged anything.
+    ///
+    /// - Throws: `NodeError` if the directory is in use, is damaged, or began to join another cluster.
     package static func beginJoin(
         _ settings: NodeSettings,
         cluster: ClusterID,
@@ -93,14 +97,14 @@ package enum DataDirectory {
         return store.identity
     }
 
-    /// Whether a data directory holds nothing that anybody counts on: its node never took part in its cluster, or asked to join one and was
-    /// given no replica.
+    /// Whether a data directory can be discarded, because its node never took part and got no replica by joining.
     private static func isBlank(_ found: NodeIdentity, _ settings: NodeSettings, _ fileSystem: any FileSystem) -> Bool {
         !found.isFormed && !found.isRemoved
             && (!found.isJoined || !fileSystem.exists(settings.dataDirectory + "/groups"))
     }
 
-    /// Why a node that is configured so would not start on its data directory, as a sentence; nil where it would, or where that cannot be told.
+    /// Why these settings do not match their data directory; nil if they match, or if the directory is blank or
+    /// unreadable.
     package static func directoryFault(_ settings: NodeSettings, _ fileSystem: any FileSystem) -> String? {
         guard let found = try? IdentityStore.stored(in: settings.dataDirectory, fileSystem),
             !isBlank(found, settings, fileSystem)
@@ -112,10 +116,9 @@ package enum DataDirectory {
         ).map { "data directory \(settings.dataDirectory) \($0)" }
     }
 
-    /// Has a directory that holds nothing follow the configuration, where that names another node or other first nodes than when it was made.
+    /// Resets a blank directory if the configured node id or cluster has changed since its creation.
     ///
-    /// It keeps its incarnation: whoever met it under that one meets the same again where the configuration is put back.
-    /// - Throws: what the file system says.
+    /// The incarnation is kept, so peers still recognize the node if the configuration is changed back.
     static func correctIdentity(
         _ settings: NodeSettings,
         _ fileSystem: any FileSystem,
@@ -136,7 +139,8 @@ package enum DataDirectory {
         )
     }
 
-    /// Empties a data directory; its identity goes last, so that nobody takes what a crash leaves for a damaged one.
+    /// Empties a data directory; the identity is removed last, so that the directory does not look damaged after a
+    /// crash.
     private static func discard(_ directory: String, log: String, _ fileSystem: any FileSystem) throws(FileError) {
         try empty(directory, log: log, fileSystem)
         try fileSystem.remove(directory + "/node.yaml")
@@ -156,7 +160,7 @@ package enum DataDirectory {
         try fileSystem.synchronizeDirectory(directory)
     }
 
-    /// What a node says of itself when it asks to join; `identity` is nil until it knows the cluster.
+    /// The hello of a join request; `identity` is nil until the node knows the cluster.
     package static func joinHello(_ settings: NodeSettings, _ identity: NodeIdentity?) -> PeerHello {
         PeerHello(
             cluster: identity?.cluster ?? ClusterID(high: 0, low: 0),
@@ -170,12 +174,12 @@ package enum DataDirectory {
     }
 }
 
-/// How far a data directory's node is with joining.
+/// The progress of a node in joining a cluster.
 package enum JoinProgress: Sendable, Equatable {
-    /// It has not begun.
+    /// The node has not started to join.
     case fresh
-    /// It has drawn its incarnation.
+    /// The node has stored its incarnation.
     case begun(NodeIdentity)
-    /// It is a member.
+    /// The node is a member.
     case done
 }

@@ -3,20 +3,17 @@ import KVLog
 import KVReplication
 import KVStorage
 
-/// Why a node does not start: what was found, and what to do.
+/// The reason why a node cannot start, with the remedy.
 package struct NodeError: Error, Sendable, CustomStringConvertible {
-    /// One line for a person.
     package let description: String
 
-    /// An error that says this.
     package init(_ description: String) {
         self.description = description
     }
 }
 
 extension NodeError {
-    /// What to do where a node cannot open its files because an operation on one of them failed; nil for other errors, and for those that
-    /// say it themselves.
+    /// The remedy for a file error at startup; nil for other errors, and if there is no advice to add.
     package static func remedy(forFileErrorIn error: any Error) -> String? {
         let failed: FileError
         switch error {

@@ -39,15 +39,15 @@ extension NodeOpener {
     ) throws -> OpenedGroup {
         let membership = try GroupMembership(decoding: store.state.membership)
         let stored = store.state.replica
-        // A founder's replica has the node's number. A removed replica runs until a member tells it to stop, because its vote may
-        // be needed until all others know of the removal.
+        // A founder's replica has the node's number. A removed replica runs until a member tells it to stop, because
+        // its vote may be needed until all others know of the removal.
         let replica =
             stored > 0
             ? ReplicaID(stored) : membership.replica(on: settings.node) ?? ReplicaID(settings.node.rawValue)
         let truncation = TruncationPoint(index: store.state.truncatedIndex, term: store.state.truncatedTerm)
         var hard = found?.hardState ?? HardState()
         hard.term = max(hard.term, truncation.term, store.state.recoveryTerm)
-        // The commit may be recorded past entries that a torn tail took: it is learned again from the leader.
+        // The stored commit index may point past entries that a torn write lost; the leader will send it again.
         hard.commit = max(truncation.index, min(hard.commit, found?.lastIndex ?? truncation.index))
         for hosted in machine.tablets
         where hosted.tablet.mark.appliedIndex > max(found?.lastIndex ?? 0, truncation.index) {
@@ -59,8 +59,8 @@ extension NodeOpener {
         }
         // Every entry that a tablet holds durably was committed.
         let held = machine.tablets.map(\.tablet.mark.appliedIndex).max() ?? 0
-        // So was the stored membership. A leader that forgot this could send no snapshot until it commits again, and it may
-        // need the snapshot's receiver for that.
+        // The stored membership was committed too. Without knowing that, a leader could send no snapshot before its
+        // next commit, which may itself need the snapshot's receiver.
         hard.commit = max(hard.commit, held, min(store.state.membershipIndex, found?.lastIndex ?? 0))
         var tail = RecoveredTail(truncation: truncation, bytesMax: settings.group.logBytesInMemoryMax)
         try nodeLog.forEachEntry(id, from: truncation.index + 1) { entry in

@@ -43,7 +43,8 @@ extension NodeOpener {
 
     /// Creates the directory of a group that was added at run time; blocks, so call it on a worker.
     ///
-    /// A founding voter starts with the group's first configuration. Any later replica starts empty and gets a snapshot.
+    /// A founding voter starts with the group's first configuration. Any later replica starts empty and gets a
+    /// snapshot.
     /// - Throws: `GroupStore.Failure`.
     func makeStore(
         _ id: GroupID,

@@ -35,7 +35,7 @@ extension NodeOpener {
 
     /// Opens a tablet, or creates it if the node stopped before it was set up.
     ///
-    /// Creating it is safe only if the group's log was never cut, so that every entry can be applied again.
+    /// Creating it is safe only if the group's log was never truncated, so that every entry can be replayed.
     func openOrCreate(
         _ directory: String,
         _ name: GroupManifestState.TabletName,

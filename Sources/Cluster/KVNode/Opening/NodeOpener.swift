@@ -208,7 +208,7 @@ struct NodeOpener {
 
     /// Opens the disk reserve, and borrows the space that starting needs if the disk is full.
     private func openReserve(_ directory: String) throws(FileError) -> DiskReserve {
-        // Earlier versions kept one file.
+        // Earlier versions kept the reserve in this single file.
         let former = directory + "/room"
         if fileSystem.exists(former) { try fileSystem.remove(former) }
         let reserve = try DiskReserve(fileSystem, directory: directory + "/reserve")

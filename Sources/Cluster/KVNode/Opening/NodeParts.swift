@@ -5,7 +5,7 @@ import KVRaft
 import KVReplication
 import KVStorage
 
-/// What a node is made of once its data directory is open.
+/// The resources of an opened data directory, from which a node is built.
 struct NodeParts {
     let locks: [any FileLock]
     let identityStore: IdentityStore

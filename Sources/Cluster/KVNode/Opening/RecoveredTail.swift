@@ -3,7 +3,7 @@ import KVBase
 import KVRaft
 import KVReplication
 
-/// The end of a recovered log: the newest entries up to a bound of bytes, and of those before only the terms.
+/// Keeps the newest entries of a recovered log up to a size limit, and only the terms of older entries.
 struct RecoveredTail {
     private(set) var entries: Deque<Entry> = []
     private(set) var terms: [TermRun] = []

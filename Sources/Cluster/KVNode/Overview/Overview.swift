@@ -4,11 +4,11 @@ import KVEnvironment
 import KVReplication
 import KVService
 
-/// Describes the cluster for the console, and answers the peers that do so.
+/// Describes the cluster for the console, and gives peers this node's summary.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Overview: @unchecked Sendable {
-    /// A page that asks every second shows a frozen node within two.
+    /// Short enough that a console that polls every second shows a frozen node within two seconds.
     private static let summaryTimeoutNanoseconds: UInt64 = 700_000_000
     private static let sizeLifeNanoseconds: UInt64 = 5_000_000_000
 

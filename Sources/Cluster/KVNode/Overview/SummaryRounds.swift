@@ -1,9 +1,9 @@
 import KVBase
 import KVService
 
-/// Decides which peers to ask for their pulse, and keeps the answers.
+/// Decides which peers to ask for their node summary, and keeps the answers.
 ///
-/// All callers share one round, and a round asks a bounded number of peers. So the work between nodes grows neither with the
+/// All callers share one round, and a round asks a bounded number of peers. So the traffic grows neither with the
 /// number of open consoles nor with the cluster.
 struct SummaryRounds {
     typealias Waiter = @Sendable () -> Void
@@ -25,11 +25,11 @@ struct SummaryRounds {
 
     static let askedMax = 32
     static let waitersMax = 256
-    /// No round begins this soon after the previous one.
+    /// The minimum time between the starts of two rounds.
     static let pauseNanoseconds: UInt64 = 500_000_000
 
     private(set) var known: [NodeID: Known] = [:]
-    /// This node's own size, which takes a walk over all tablets, and the time until which it may be reused.
+    /// The size of this node's data, cached because computing it visits every tablet.
     var ownSize: (bytes: UInt64, validUntil: UInt64) = (0, 0)
     private var begunAt: UInt64?
     private var missingCount = 0

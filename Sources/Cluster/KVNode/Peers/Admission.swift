@@ -24,11 +24,11 @@ enum Admission: Equatable {
         case featureLevelTooLow(needed: UInt32)
         /// The peer is known under another incarnation.
         case lostData(known: Incarnation)
-        /// The peer is being replaced by itself, but was started as a founder.
+        /// The peer is being replaced under its own id, but was started without --join.
         case mustJoin
     }
 
-    /// What this node knows when a hello arrives.
+    /// This node's knowledge at the time a hello arrives.
     struct Facts {
         var identity: NodeIdentity
         var participation: Participation
@@ -56,7 +56,7 @@ enum Admission: Equatable {
         }
         if !hello.protocolRange.overlaps(PeerProtocol.supported) { return .refused(.noCommonProtocol) }
         if hello.featureLevel < state.featureLevel { return .refused(.featureLevelTooLow(needed: state.featureLevel)) }
-        // Group 0's record counts. Until there is one, the incarnation that this node met counts.
+        // Expect the incarnation that group 0 records or, without a record, the one that this node met before.
         let replacesItself = state.nodes[hello.node]?.replaces == hello.node
         let met = replacesItself ? nil : own.peers[hello.node]
         if let known = facts.introduced ?? state.nodes[hello.node]?.incarnation ?? met, known != hello.incarnation,
@@ -64,15 +64,15 @@ enum Admission: Equatable {
         {
             return .refused(.lostData(known: known))
         }
-        // It would take part as the replica that lost its log, not as the new replica.
+        // Without --join, the peer would act as the old replica, whose log is lost.
         if replacesItself, hello.isBlank { return .refused(.mustJoin) }
         return .admitted
     }
 
     /// Whether a new incarnation may replace the one that this node met, because neither node has taken part yet.
     ///
-    /// A host that was first started under a wrong id thus does not lock out the right one. If the earlier incarnation did take part, then a
-    /// majority met it. That majority refuses the new incarnation, which must be met by all.
+    /// A host that was first started under a wrong id thus does not lock out the right one. If the earlier incarnation
+    /// did take part, then a majority met it. That majority refuses the new incarnation, which must be met by all.
     private static func mayMeetAgain(_ hello: PeerHello, _ facts: Facts) -> Bool {
         facts.participation.isBlank && hello.isBlank && facts.controller.cluster == nil && !facts.isConnected
     }

@@ -5,7 +5,7 @@ import KVTransport
 
 /// Exchanges clock readings with peers, and sets the time that this node's groups use.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class ClockKeeper: @unchecked Sendable {
     private let settings: NodeSettings
     private let clock: any Clock

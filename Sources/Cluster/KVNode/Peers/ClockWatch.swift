@@ -2,7 +2,7 @@ import KVBase
 import KVReplication
 import KVTransport
 
-/// Compares the hosts' wall clocks, decides what this node takes for real time, and says which clock is wrong.
+/// Compares the hosts' wall clocks, estimates the real time, and identifies wrong clocks.
 ///
 /// Every clock is kept as an offset: its reading minus this host's monotonic time, in milliseconds.
 struct ClockWatch {
@@ -13,7 +13,7 @@ struct ClockWatch {
     private var compared: [NodeID: Int64] = [:]
     private var comparison = ClockComparison([:], memberCount: 1)
 
-    /// A later reading is clamped, so that sums of readings cannot overflow.
+    /// Readings are clamped to this value, so that their sums cannot overflow.
     private static let millisecondsMax: UInt64 = 1 << 60
 
     init(node: NodeID, own: Int64, now: UInt64) {
@@ -21,7 +21,7 @@ struct ClockWatch {
         steady = SteadyTime(own: own, now: now)
     }
 
-    /// The offset of what this node takes for real time.
+    /// The estimated real time minus this host's monotonic time, in milliseconds.
     var offset: Int64 { steady.offset }
 
     var confidence: TimeConfidence { steady.confidence }
@@ -29,15 +29,16 @@ struct ClockWatch {
     /// The nodes whose clocks differ from the majority's.
     var wrongNodes: Set<NodeID> { Set(comparison.wrong.keys) }
 
-    /// Notes a reading that a peer took during a round trip that ends `now`.
+    /// Records a reading that a peer took during a round trip that ends `now`.
     ///
-    /// The peer's time is taken to be as near to the own as the round trip allows. A slow answer thus moves nothing.
+    /// The peer's time is assumed to be as close to this node's as the round trip allows, so a slow answer does not
+    /// shift the estimate.
     mutating func note(_ peer: NodeID, shows reading: ClockReading, roundTripNanoseconds: UInt64, now: UInt64) {
         let shown = Int64(min(reading.steadyMilliseconds, Self.millisecondsMax))
         let earliest = shown - Int64(now / 1_000_000)
         let latest = earliest + Int64(roundTripNanoseconds / 1_000_000)
         var estimate = min(max(offset, earliest), latest)
-        // A time that is taken over must not be ahead, because keys would expire early.
+        // When adopting a peer's time, use the earliest estimate, so that keys never expire early.
         if reading.confidence > confidence, estimate != offset { estimate = earliest }
         let time = SteadyTime.Peer(offset: estimate, confidence: reading.confidence)
         peers[peer] = (estimate + Int64(min(reading.wallMilliseconds, Self.millisecondsMax)) - shown, time)

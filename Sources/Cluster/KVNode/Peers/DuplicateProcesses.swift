@@ -1,20 +1,20 @@
 import KVBase
 import KVTransport
 
-/// Processes that say they are a node of which another process is connected: its host was started anew, or there are two of it.
+/// Decides whether a second process with a connected node's id is a restart or a copy.
 ///
-///     calls while the other is connected ──▶ waits: the other may be gone without its connection having noticed
-///     … and the other is still connected when that would have been noticed long ago ──▶ a copy, which is told so
+/// The new process must wait at first, because the old connection may be dead. If that connection outlasts
+/// `proofNanoseconds`, the new process is a copy.
 ///
-/// A copy is refused for as long as it calls, so that it never takes the place of the original while that one is restarted.
+/// A copy is refused for as long as it keeps connecting, so it cannot replace the original during a restart.
 struct DuplicateProcesses {
-    /// What becomes of a process that calls.
+    /// The decision about a connecting process.
     enum Judgement: Equatable {
-        /// It is the only one.
+        /// No other process is connected as this node.
         case alone
-        /// The other one may be gone: it is to call again.
+        /// The connected process may be dead, so the new process must try again.
         case waits
-        /// It is a copy of a node that runs.
+        /// The new process is a copy of a running node.
         case copy
     }
 
@@ -25,28 +25,31 @@ struct DuplicateProcesses {
 
     private struct Caller {
         var hello: PeerHello
-        /// The process that is connected meanwhile.
+        /// The process that is already connected under the same id.
         var original: PeerHello
         var calledAt: UInt64
-        /// For how long it has called while that one was connected, in nanoseconds.
+        /// How long the caller has been trying while `original` was connected, in nanoseconds.
         var calledFor: UInt64 = 0
         var isCopy = false
     }
 
-    /// It calls again within a second: what is longer was a pause, of this node perhaps, in which no connection was watched.
+    /// The most time that counts between two attempts.
+    ///
+    /// Callers retry within a second. A longer gap may be a pause of this node, during which dead connections go
+    /// unnoticed.
     private static let stepNanosecondsMax: UInt64 = 1_000_000_000
     private static let memoryNanoseconds: UInt64 = 30_000_000_000
-    /// Callers say themselves who they are.
+    /// Bounds the table, because callers can claim any id.
     private static let countMax = 64
 
-    /// How long a connection may stand whose other end is gone, and as long again.
+    /// More than twice the time that the transport needs to detect a dead connection.
     let proofNanoseconds: UInt64
     private var callers: [Key: Caller] = [:]
 
-    /// Nobody called; connections on which nothing arrives are closed after `idleNanoseconds`.
+    /// `idleNanoseconds` is the time after which the transport closes a silent connection.
     init(idleNanoseconds: UInt64) { proofNanoseconds = 2 * idleNanoseconds + 1_000_000_000 }
 
-    /// A process calls as a node; `connected` is what the one said that is connected as that node.
+    /// Judges a connecting process; `connected` is the hello of the process that already uses the same node id.
     mutating func judge(_ hello: PeerHello, connected: PeerHello?, now: UInt64) -> Judgement {
         callers = callers.filter { now < $0.value.calledAt + Self.memoryNanoseconds }
         let key = Key(node: hello.node, process: hello.process)
@@ -62,13 +65,13 @@ struct DuplicateProcesses {
         var caller = known ?? Caller(hello: hello, original: connected, calledAt: now)
         caller.calledFor += min(now - caller.calledAt, Self.stepNanosecondsMax)
         caller.calledAt = now
-        // Those of older versions all look the same: one that was told so could never come back.
+        // Older versions all send process id 0, so marking one as a copy would also lock out its restarts.
         caller.isCopy = caller.calledFor >= proofNanoseconds && hello.process != 0
         if callers[key] != nil || callers.count < Self.countMax { callers[key] = caller }
         return caller.isCopy ? .copy : .waits
     }
 
-    /// The nodes that run twice, with where the one is that goes on and where its copy.
+    /// The nodes that run twice, with the addresses of the original and the copy.
     func copies(now: UInt64) -> [(node: NodeID, original: String, copy: String)] {
         callers.values.filter { $0.isCopy && now < $0.calledAt + Self.memoryNanoseconds }
             .ordered { ($0.hello.node.rawValue, $0.hello.process) < ($1.hello.node.rawValue, $1.hello.process) }
@@ -78,7 +81,7 @@ struct DuplicateProcesses {
             }
     }
 
-    /// Where two processes are, by what tells them apart: a copy of a machine may say the same of itself as the original.
+    /// Describes two processes by an address that differs; a cloned machine may announce the same peer address.
     private static func locations(_ one: PeerHello, _ other: PeerHello) -> (String, String) {
         let (here, there) = (one.addresses["peer"] ?? "?", other.addresses["peer"] ?? "?")
         if here != there { return (here, there) }

@@ -6,7 +6,7 @@ import Logging
 
 /// Answers the nodes that want to connect or to join; `Admission` has the rules.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Handshakes: @unchecked Sendable {
     private let settings: NodeSettings
     private let identity: NodeIdentity
@@ -92,8 +92,8 @@ final class Handshakes: @unchecked Sendable {
 
     /// Hands group 0 to the voter that has been a member longest.
     ///
-    /// A member that was down when this incarnation joined does not know it. That member can catch up only from a leader that it knows.
-    /// With placement on, the other members introduce this node instead.
+    /// A member that was down when this incarnation joined does not know it. That member can catch up only from a
+    /// leader that it knows. With placement on, the other members introduce this node instead.
     func peerRefuses(_ node: NodeID, reason: String) {
         peers.noteRefusal(by: node, reason: reason)
         guard !cluster.isPlaced, let control = groups[.controller], control.isLeader, !control.isTransferring,
@@ -106,7 +106,7 @@ final class Handshakes: @unchecked Sendable {
         try? control.transferLeadership(to: elder)
     }
 
-    /// Answers a node that wants to join; the leader of group 0 writes down who it is, and so gives it its replicas.
+    /// Answers a join request; the leader of group 0 also records the node's incarnation, which assigns its replicas.
     func join(_ hello: PeerHello, completion: @escaping @Sendable (JoinAnswer) -> Void) {
         completion(answer(to: hello))
     }
@@ -167,14 +167,14 @@ final class Handshakes: @unchecked Sendable {
             return answer
         }
         guard cluster.isAwaited(hello.node), !known.isLeaving else {
-            // Only who leads group 0 knows that no order changed this a moment ago.
+            // Only the leader of group 0 can be sure that no replacement has just been ordered.
             guard groups[.controller]?.hasAppliedItsTerm == true else {
                 answer.text =
                     "node \(settings.node) knows node \(hello.node) under another incarnation; waiting for the leader of group 0"
                 return answer
             }
             peers.noteOtherIncarnation(hello, now: clock.monotonicNanoseconds)
-            // No refusal: whoever starts the new host before giving the order finds it waiting.
+            // Do not refuse the host: it keeps asking, so an operator can start it before running `member replace`.
             answer.text =
                 "node \(hello.node) is already a member, with another data directory: choose another node.id, or run"
                 + " 'kvctl member replace \(hello.node) \(hello.node) HOST:PORT' if that directory is lost"

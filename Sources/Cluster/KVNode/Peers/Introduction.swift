@@ -1,9 +1,10 @@
 package import KVBase
 import KVController
 
-/// The voters of group 0, as one member names them to another. docs/formats/peer-call.md
+/// The list of group 0's voters that one member sends to another.
 ///
-/// A node that was away may know none of the current voters. It would refuse them as strangers, and so never catch up.
+/// A node that was offline may know none of the current voters. It would refuse them as unknown nodes, and never catch
+/// up. See docs/formats/peer-call.md.
 package struct Introduction: Equatable {
     struct Voter: Equatable {
         let incarnation: Incarnation
@@ -27,7 +28,6 @@ package struct Introduction: Equatable {
         }
     }
 
-    /// The introduction in the payload of a notice.
     package init(decoding payload: [UInt8]) throws(DecodingError) {
         self = try ByteReader.decode(payload) { (reader) throws(DecodingError) in
             var read = Introduction()
@@ -44,7 +44,6 @@ package struct Introduction: Equatable {
         }
     }
 
-    /// The bytes that are sent.
     package var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(varint: viewIndex)

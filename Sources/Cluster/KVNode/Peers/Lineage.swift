@@ -16,13 +16,14 @@ enum Lineage: Equatable {
     static func of(_ hello: PeerHello, _ own: NodeIdentity, _ state: ControllerState) -> Lineage? {
         let other = hello.cluster
         guard other != own.cluster else { return nil }
-        // The log and group 0 keep the id under which they began.
+        // After a recovery, the log and group 0 still carry the original cluster id.
         if other == own.logCluster || other == state.cluster || own.cluster.descends(from: other) {
             return .predecessor
         }
         if other.descends(from: own.cluster) { return .successor }
         if other.sharesAncestor(with: own.cluster) { return .sibling }
-        // The first release drew the id at random. But a data directory that has taken part changes its cluster only by a recovery.
+        // The first release gave recovered clusters random ids. Recognize those by a known incarnation, since only a
+        // recovery moves a used data directory to another cluster.
         guard state.cluster != nil, !hello.isBlank else { return nil }
         if own.peers[hello.node] == hello.incarnation { return .successor }
         guard

@@ -15,13 +15,13 @@ struct Participation {
     /// Whether the file that records `isSuperseded` is written, or being written.
     private var hasMarker = false
 
-    /// `hasSeenElection` overrules `isNewlyRestored`, which the first release neither heeds nor clears.
+    /// `hasSeenElection` overrides `isNewlyRestored`, because the first release never clears that flag.
     init(_ identity: NodeIdentity, hasSeenElection: Bool) {
         // Group 0 knows the incarnation of a joining node before it gives the node a replica.
         isFormed = identity.isNewlyRestored ? hasSeenElection : identity.isFormed || identity.isJoined
     }
 
-    /// Whether the node has neither taken part nor decided to.
+    /// Whether the node is neither formed nor about to be.
     var isBlank: Bool { !isFormed && !isForming }
 
     /// Whether the node has stopped serving for the rest of this process's life.
@@ -46,6 +46,6 @@ struct Participation {
         return !hasMarker
     }
 
-    /// The file could not be written.
+    /// Allows another attempt after the marker file could not be written.
     mutating func releaseMarker() { hasMarker = false }
 }

@@ -2,11 +2,11 @@ import KVBase
 import KVReplication
 import KVTransport
 
-/// What handshakes have told this node about other nodes: which are connected, which refuse it, and which it refuses.
+/// The results of handshakes: the connected peers, and the refusals in both directions.
 final class Peers {
-    /// The least time between two handovers of group 0 that refusals cause.
+    /// The minimum time between two handovers of group 0 that are caused by a peer's refusal.
     private static let handoverPauseNanoseconds: UInt64 = 10_000_000_000
-    /// How long a member has to connect while a recovered copy of it calls from another address.
+    /// How long to wait for the original member before believing a recovered copy that connects from another address.
     private static let originalWaitNanoseconds: UInt64 = 5_000_000_000
 
     /// The hello of each connected member.
@@ -37,15 +37,15 @@ final class Peers {
 
     func noteRefusal(by node: NodeID, reason: String) { refusals[node] = reason }
 
-    /// A host calls under a member's id, but with another data directory.
+    /// Records a host that connects under a member's id, but with another data directory.
     func noteOtherIncarnation(_ hello: PeerHello, now: UInt64) {
         unknownCallers.asksToJoin(hello.node, hello.incarnation, now: now)
     }
 
     /// Records a node of a related cluster, and returns whether that cluster has replaced this one.
     ///
-    /// It has if a successor answers at a member's address. A call proves less, since it may come from a practice copy, or from anybody. A call
-    /// counts only if it shows the incarnation of a member that this process has never seen running.
+    /// A successor that answers at a member's address proves the replacement. An incoming connection may come from a
+    /// practice copy, so it counts only with the incarnation of a member that this process has never seen running.
     func noteRelated(
         _ hello: PeerHello,
         _ lineage: Lineage,

@@ -1,9 +1,9 @@
 import KVBase
 import KVTransport
 
-/// The running nodes of clusters that a recovery has split off from this one, or this one from them.
+/// Tracks running nodes of clusters that are related to this cluster by a recovery.
 ///
-/// Refused nodes call again within seconds, so a node that has been silent for longer is gone.
+/// Refused nodes reconnect within seconds, so a node that stays silent is forgotten.
 struct RelatedClusters {
     private struct Sighting {
         let hello: PeerHello
@@ -13,7 +13,7 @@ struct RelatedClusters {
     }
 
     private static let memoryNanoseconds: UInt64 = 30_000_000_000
-    /// Callers choose their own ids.
+    /// Bounds the list, because callers can claim any id.
     private static let countMax = 64
 
     private var sightings: [Sighting] = []
@@ -60,6 +60,6 @@ struct RelatedClusters {
 }
 
 extension PeerHello {
-    /// The sender, for messages.
+    /// Describes the sender in log lines and alarms.
     var nodeAndAddress: String { "node \(node)" + (addresses["peer"].map { " at \($0.prefix(300))" } ?? "") }
 }

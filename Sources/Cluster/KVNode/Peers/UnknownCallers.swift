@@ -1,35 +1,35 @@
 import KVBase
 
-/// Hosts that call this node and are not whom it knows: what they say of themselves tells an administrator what happened.
+/// Remembers hosts that connect with an unexpected incarnation or cluster id, for alarms and membership checks.
 ///
-/// They call again within seconds, so who has not called for a while is gone.
+/// Such hosts retry within seconds, so a host that stays silent is forgotten.
 struct UnknownCallers {
     private static let memoryNanoseconds: UInt64 = 30_000_000_000
-    /// Callers choose their ids themselves.
+    /// Bounds the tables, because callers can claim any id.
     private static let countMax = 64
 
     private var others: [NodeID: (incarnation: Incarnation, at: UInt64)] = [:]
     private var foreign: [NodeID: UInt64] = [:]
 
-    /// A host asks to join under the id of a member, with another data directory.
+    /// Records a host that asks to join under a member's id, but with another data directory.
     mutating func asksToJoin(_ node: NodeID, _ incarnation: Incarnation, now: UInt64) {
         guard others[node] != nil || others.count < Self.countMax else { return forget(now) }
         others[node] = (incarnation, now)
     }
 
-    /// A node of another cluster takes this one for a member of its own.
+    /// Records a node of another cluster that treats this node as a member.
     mutating func callsAsMember(_ node: NodeID, now: UInt64) {
         guard foreign[node] != nil || foreign.count < Self.countMax else { return forget(now) }
         foreign[node] = now
     }
 
-    /// Whether a host waits to join as `node` with another data directory than that of the life that is known.
+    /// Whether a host recently asked to join as `node` with an incarnation other than `known`.
     func hasOtherIncarnation(of node: NodeID, than known: Incarnation?, now: UInt64) -> Bool {
         guard let other = others[node], other.incarnation != known else { return false }
         return now < other.at + Self.memoryNanoseconds
     }
 
-    /// The nodes of other clusters that take this one for a member of theirs.
+    /// The nodes of other clusters that treat this node as a member.
     func foreignNodes(now: UInt64) -> [NodeID] {
         foreign.filter { now < $0.value + Self.memoryNanoseconds }.keys.ordered()
     }

@@ -2,7 +2,7 @@ import KVBase
 
 /// Decides when the placement driver runs: often while the cluster changes, and rarely while it is at rest.
 struct DriverPace {
-    /// The facts whose change makes the driver run soon.
+    /// If one of these values changes, the driver runs soon.
     struct Trigger: Equatable {
         var appliedIndex: LogIndex = 0
         var connectedCount = 0
@@ -13,7 +13,7 @@ struct DriverPace {
     private static let restingNanoseconds: UInt64 = 5_000_000_000
     /// For how long after a change the driver stays at its fastest pace.
     private static let alertNanoseconds: UInt64 = 2_000_000_000
-    /// The driver takes at most one part in this many of the home scheduler's time.
+    /// The driver uses at most 1 / `dutyDivisor` of the home scheduler's time.
     private static let dutyDivisor: UInt64 = 20
 
     private var isRunning = false
@@ -38,7 +38,7 @@ struct DriverPace {
         latest = now + (isAtRest ? Self.restingNanoseconds : isAlert ? 0 : Self.waitingNanoseconds)
     }
 
-    /// Lets an operator's order go first.
+    /// Suspends the driver, so that an operator's change can run first.
     mutating func pause(until time: UInt64) { pausedUntil = time }
 
     /// Makes the next run begin as soon as possible.

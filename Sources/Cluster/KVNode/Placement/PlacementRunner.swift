@@ -12,7 +12,7 @@ import Logging
 ///
 /// Each run and each request begins with a new round of reports.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class PlacementRunner: @unchecked Sendable {
     /// The leader may have to wait for two rounds of reports.
     private static let statusTimeoutNanoseconds: UInt64 = 2_500_000_000
@@ -133,7 +133,7 @@ final class PlacementRunner: @unchecked Sendable {
         return decision.status.isAtRest
     }
 
-    /// Lets an operator's order go first.
+    /// Suspends the driver, so that an operator's change can run first.
     func pauseDriver(until time: UInt64) { placing.pace.pause(until: time) }
 
     /// Asks a group's leader, which may be this node, to hand the group to `target`; there is no answer.
@@ -180,7 +180,7 @@ final class PlacementRunner: @unchecked Sendable {
         return status
     }
 
-    /// Nodes of an older release send no reports, although they are reachable.
+    /// Marks connected nodes of older releases as reachable, although they send no reports.
     private func withOlderNodes(_ reported: ClusterPlacement) -> ClusterPlacement {
         var status = reported
         let ids = status.nodes.map { NodeID(reported: $0.id) }
@@ -205,7 +205,7 @@ final class PlacementRunner: @unchecked Sendable {
             guard !isDryRun, let last = commands.last else { return forecast(before, after: commands, completion) }
             log.notice("changing the placement", metadata: ["change": "\(change)"])
             placing.driver.endRests()
-            // Group 0 is idle and the commands were checked together, so the outcome of the last one stands for all.
+            // Group 0 is idle and the commands were checked together, so only the last outcome needs to be awaited.
             for command in commands.dropLast() { control.proposeControl(command.encoded) }
             controllerClient.order(last, control) { [self] error in
                 if let error { return completion(.failure(error)) }
@@ -242,7 +242,7 @@ final class PlacementRunner: @unchecked Sendable {
         }
     }
 
-    /// The forecast of a large cluster takes too long for the home scheduler.
+    /// Computes the plan on a worker, because a large cluster would block the home scheduler for too long.
     private func forecast(
         _ situation: Situation,
         after commands: [ControllerCommand],

@@ -11,7 +11,7 @@ struct PlacementWork {
     private(set) var problems: [PlacementDriver.Problem: String] = [:]
     private(set) var numbers = NodeMeasurements.Placement()
 
-    /// Starts or ends the time as leader of group 0; nothing but the counters carries over.
+    /// Resets everything except the counters when this node gains or loses the leadership of group 0.
     mutating func lead(in term: Term?) {
         self.term = term
         (driver, pace) = (PlacementDriver(), DriverPace())

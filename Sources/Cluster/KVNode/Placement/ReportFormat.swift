@@ -7,7 +7,6 @@ extension NodeReport {
     /// A bound on a shard's size, so that sums of sizes cannot overflow.
     fileprivate static let shardBytesMax: UInt64 = 1 << 48
 
-    /// The report's bytes.
     package var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(text: zone)

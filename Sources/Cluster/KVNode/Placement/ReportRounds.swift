@@ -7,7 +7,7 @@ import KVPlacement
 struct ReportRounds {
     typealias Waiter = @Sendable () -> Void
 
-    /// Older reports are ignored, and so are the failures that they showed.
+    /// Reports older than this are ignored, including the failures that they showed.
     private static let lifeNanoseconds: UInt64 = 15_000_000_000
     private static let waitersMax = 1_024
 

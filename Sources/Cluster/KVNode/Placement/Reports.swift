@@ -6,7 +6,7 @@ import KVService
 
 /// Makes this node's report, and collects the reports of all members.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Reports: @unchecked Sendable {
     private static let reportTimeoutNanoseconds: UInt64 = 1_000_000_000
     /// The most disk space that is left out of the capacity, for the log and for compactions.
@@ -71,7 +71,7 @@ final class Reports: @unchecked Sendable {
 
     /// Asks every member for its report, and calls `completion` when all have answered or timed out.
     func collectReports(then completion: @escaping @Sendable () -> Void) {
-        // With that many callers, the last round is recent.
+        // If the queue is full, rounds are running constantly, so the last reports are recent enough.
         guard rounds.enqueue(completion) else { return completion() }
         beginRoundOfReports()
     }
@@ -115,7 +115,9 @@ final class Reports: @unchecked Sendable {
         return report
     }
 
-    /// The files of other programs are left out, so a large disk that is mostly in use still takes a little data.
+    /// The space for this node's data: its current size plus the free space, less a reserve.
+    ///
+    /// The disk's total size would mislead if other programs use most of it.
     private func capacityBytes(holding used: UInt64) -> UInt64 {
         let offered = placementSettings.capacityBytes
         guard let disk = health.disks.first(where: { $0.place == "data" }), disk.sizeBytes > 0 else {
@@ -168,7 +170,7 @@ final class Reports: @unchecked Sendable {
         handedAt.filter { now - $0.value < Self.handedNanoseconds }.keys.ordered()
     }
 
-    /// Notes the time if the count has grown, which spares the request path a look at the clock.
+    /// Records the time if the count has grown, so that the request path need not read the clock.
     func noteMultiSlotRequests(now: UInt64) {
         let count = router.multiSlotRequests.values.reduce(0, +)
         if count > multiSlot?.count ?? 0 { multiSlot = (count, now) }

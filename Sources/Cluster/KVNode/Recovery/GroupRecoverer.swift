@@ -5,9 +5,9 @@ import KVEnvironment
 import KVReplication
 import KVRequests
 
-/// `kvctl group recover`: the leader of group 0 asks the group's nodes for their replicas, and logs its choice.
+/// Serves `kvctl group recover`: the leader of group 0 chooses the best surviving replica and logs the choice.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class GroupRecoverer: @unchecked Sendable {
     private let settings: NodeSettings
     private let home: any Scheduler

@@ -5,7 +5,7 @@ import KVReplication
 
 /// Moves the data directory of a stopped node to a new cluster, after a majority was lost permanently.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class OfflineRecovery: @unchecked Sendable {
     typealias Completion = @Sendable (Result<RecoveryTicket, any Error>) -> Void
 
@@ -139,26 +139,23 @@ final class OfflineRecovery: @unchecked Sendable {
     }
 }
 
-/// What a data directory holds that a cluster is to go on with alone.
+/// Describes a data directory from which a cluster could be recovered.
 package struct RecoveryReport: Sendable {
-    /// One group.
     package struct Group: Sendable {
-        /// The group.
         package let id: GroupID
-        /// The last entry of its log, and the term of its leader.
+        /// The index and term of the last log entry.
         package let lastIndex: LogIndex
         package let lastTerm: Term
-        /// Through where the directory knows that a majority held it.
+        /// The highest index that this replica knows to be committed.
         package let commit: LogIndex
-        /// The nodes of its voters, as far as this directory knows.
+        /// The group's voters according to this replica.
         package let voters: [NodeID]
-        /// Why its state is not to be believed; nil where nothing is known against it.
+        /// Why the replica's state cannot be trusted; nil if no fault is known.
         package let fault: String?
     }
 
-    /// The cluster that was.
+    /// The cluster's id before the recovery.
     package let cluster: ClusterID
-    /// Each group.
     package let groups: [Group]
     /// The groups with shards that only other nodes hold.
     package let absentGroups: [GroupID]

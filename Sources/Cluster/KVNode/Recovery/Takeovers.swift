@@ -5,7 +5,7 @@ import Logging
 
 /// The survivor of a recovered group takes over once the view leases of the lost nodes have expired.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Takeovers: @unchecked Sendable {
     /// The extra second covers clocks that run at different rates.
     private static let takeoverNanoseconds = ViewLease.nanoseconds + 1_000_000_000
@@ -41,7 +41,8 @@ final class Takeovers: @unchecked Sendable {
     }
 
     func startWatchingRecoveries() {
-        // A removed replica can be chosen until group 0 forgets it. A view older than the configuration may not list it.
+        // A recovery can choose a removed replica as long as group 0 lists it. A view of group 0 that is older than the
+        // group's configuration may miss such a replica.
         host.includesPossibleSurvivors = { [weak controller] group in
             guard let controller, controller.appliedIndex >= group.membershipStamp?.viewIndex ?? 0 else { return false }
             return controller.state.groups[group.id]?.keys.allSatisfy(group.configuration.contains) == true
@@ -65,7 +66,7 @@ final class Takeovers: @unchecked Sendable {
     func tickRecoveries(now: UInt64) {
         if let control = groups[.controller], host.viewLease.tick(now: now) {
             control.barrier { [self] error in
-                // The new view may delete replicas in a job that is already queued, and the lease must not cover them.
+                // Deferred, so that an already queued deletion of replicas runs before the lease is renewed.
                 home.execute { self.host.viewLease.barrierEnded(askedAt: now, hasPassed: error == nil) }
             }
         }

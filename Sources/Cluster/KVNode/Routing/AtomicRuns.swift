@@ -15,7 +15,8 @@ extension [RequestBatch.Item] {
 
     /// Splits runs of atomic requests into one run for each group.
     ///
-    /// A group's requests become neighbours, because queues let a joined request share the fate of the one before.
+    /// A group's requests are made adjacent, because queues accept or refuse a joined request together with its
+    /// predecessor.
     mutating func joinByGroup(_ group: (Slot) -> GroupID) {
         for run in chains(where: { _ in true }) {
             let sorted = self[run].map { (item: $0, group: group($0.slot)) }.sorted { $0.group < $1.group }

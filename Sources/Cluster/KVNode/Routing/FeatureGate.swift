@@ -1,7 +1,7 @@
 import KVRequests
 
-// An older program cannot apply a log entry with newer requests. So the first such write waits here until every member has
-// confirmed its version and group 0 has raised the feature level.
+// An older program cannot apply a log entry with newer requests. So the first such write waits here until every member
+// has confirmed its version and group 0 has raised the feature level.
 
 /// Batches that wait for a higher feature level, with the later batches of the same clients behind them.
 struct FeatureGate {

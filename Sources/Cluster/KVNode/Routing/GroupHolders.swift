@@ -3,8 +3,8 @@ import KVController
 
 /// The complete replicas of each group, as one node derives them from group 0's state.
 ///
-/// A replica is *complete* unless it is arriving or leaving. An arriving one may be empty, and a leaving one may no longer
-/// receive writes, so neither answers reads as a follower.
+/// A replica is *complete* unless it is arriving or leaving. An arriving one may be empty, and a leaving one may no
+/// longer receive writes, so neither answers reads as a follower.
 struct GroupHolders {
     /// Whether some node lacks a complete replica of some data group.
     private(set) var isScattered = false

@@ -2,13 +2,13 @@ import KVBase
 import KVReplication
 import KVRequests
 
-/// Joined reads of one group, such as those of an MGET, on their way as a single request: a `GroupView`.
+/// Routes joined reads of one group, such as those of an MGET, as a single `GroupView` request.
 ///
-/// No queue, retry or change of leader can separate them. Each read still gets a reply of its own.
+/// No queue, retry or change of leader can separate them. Each read still gets its own reply.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class JoinedReads: ReplySink, @unchecked Sendable {
-    /// Nodes that support only lower feature levels would log a group view, or could not decode it.
+    /// Nodes below this feature level would treat a `GroupView` as a write, or fail to decode it.
     private static let supportedLevelMin = UInt32(FeatureLevel.largeWrites)
     /// The pause before reads are divided again, if two nodes disagree about the owner of a shard.
     private static let retryNanoseconds: UInt64 = 5_000_000

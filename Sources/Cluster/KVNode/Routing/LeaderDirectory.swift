@@ -7,7 +7,7 @@ import KVRequests
 /// Each node sends its peers the complete list of the groups that it leads: on a change, on a new connection, and every
 /// second in case a list was lost. Nothing is sent while every node has every group.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class LeaderDirectory: @unchecked Sendable {
     private let settings: NodeSettings
     private let controller: ControllerStateMachine
@@ -54,7 +54,8 @@ final class LeaderDirectory: @unchecked Sendable {
 
     /// Another node to ask for a stale read; nil if the read should go to the leader.
     ///
-    /// The first attempt goes to the nearest replica. Retries go to the leader or, if there is none, to each replica in turn.
+    /// The first attempt goes to the nearest replica. Retries go to the leader or, if there is none, to each replica in
+    /// turn.
     func staleSource(of id: GroupID, isRetry: Bool) -> NodeID? {
         guard isRetry else { return cluster.holders.others(of: id).first(where: cluster.isConnected) }
         let candidates = cluster.holders.others(of: id).filter(cluster.isConnected)

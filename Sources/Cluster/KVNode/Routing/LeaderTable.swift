@@ -8,7 +8,6 @@ struct LeaderClaims: Equatable {
 
     init(_ terms: [GroupID: Term] = [:]) { self.terms = terms }
 
-    /// The claims in the payload of a notice.
     init(decoding payload: [UInt8]) throws(DecodingError) {
         terms = try ByteReader.decode(payload) { (reader) throws(DecodingError) in
             var terms: [GroupID: Term] = [:]
@@ -20,7 +19,6 @@ struct LeaderClaims: Equatable {
         }
     }
 
-    /// The bytes that are sent.
     var encoded: [UInt8] {
         var bytes: [UInt8] = []
         for (group, term) in terms.ordered(by: { $0.key < $1.key }) {

@@ -5,7 +5,7 @@ import KVRequests
 
 /// Requests that cannot be served yet, in one bounded queue for each cause.
 struct ParkedRequests {
-    /// What a request waits for.
+    /// The event that a request waits for.
     enum Cause: CaseIterable {
         /// A leader that this node can reach.
         case leader
@@ -59,7 +59,7 @@ struct ParkedRequests {
         return true
     }
 
-    /// When a queue's last request gives up, if it came in the same batch as that of `origin`.
+    /// The deadline of a queue's last request; nil unless that request came in the same batch as `origin`.
     mutating func deadlineOfLast(_ cause: Cause, sentWith origin: Origin) -> UInt64? {
         guard let last = withQueue(cause, { $0.last }) else { return nil }
         return last.origin.sink === origin.sink && last.origin.deadline == origin.deadline ? last.until : nil

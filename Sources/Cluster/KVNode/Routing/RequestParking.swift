@@ -5,7 +5,7 @@ import KVRequests
 
 /// Keeps the requests that cannot be served yet, until the router retries them or their time is up.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class RequestParking: @unchecked Sendable {
     private let settings: NodeSettings
     private let clock: any Clock
@@ -38,7 +38,7 @@ final class RequestParking: @unchecked Sendable {
     ) -> Bool {
         let shard = cluster.shardMap.shard(of: item.slot)
         let group = cluster.shardMap.owner(of: shard).group
-        // Joined requests must give up together, or a leader that appears between their deadlines gets only some.
+        // Joined requests share one deadline, or a new leader could receive only some of them.
         let isJoined = item.joinsPrevious && !settings.plantedBugs.contains(.partsWaitApart)
         let until = isJoined ? parked.deadlineOfLast(cause, sentWith: origin) ?? until : until
         return parked.add(bytes, item: item, origin: origin, shard: shard, group: group, for: cause, until: until)
@@ -53,8 +53,8 @@ final class RequestParking: @unchecked Sendable {
 
     /// Empties a queue for a retry.
     ///
-    /// A request that a leader returned may stand behind later ones. With placement, moves make that common, so the order of
-    /// arrival is restored.
+    /// A request that a leader returned may be queued behind later ones. With placement, moves make that common, so the
+    /// order of arrival is restored.
     func takeInOrder(_ cause: ParkedRequests.Cause) -> [WaitingRequests.Request] {
         var requests = Array(parked.takeAll(cause))
         guard cluster.routesByPlacement else { return requests }
@@ -138,6 +138,7 @@ extension ServiceError {
 extension NodeSettings {
     /// How long a request waits for a moving shard while placement is on.
     ///
-    /// The rest of the timeout lets the refusal reach a forwarding node, which would otherwise report an unknown outcome.
+    /// The rest of the timeout lets the refusal reach a forwarding node, which would otherwise report an unknown
+    /// outcome.
     var shardWaitNanoseconds: UInt64 { group.requestTimeoutNanoseconds / 5 * 4 }
 }

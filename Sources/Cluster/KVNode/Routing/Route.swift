@@ -1,16 +1,16 @@
 import KVBase
 
-/// What a node does with one request.
+/// The action that a node takes for one request.
 enum Route: Equatable {
-    /// Hand it to the local replica, which leads.
+    /// Submit the request to the local replica, which leads.
     case submit
     /// Read from the local replica, whatever its role.
     case readStale
-    /// Send it to the leader or, for a stale read, to any replica, and relay the answer.
+    /// Forward the request to the leader or, for a stale read, to any replica, and relay the answer.
     case forward(to: NodeID)
     /// Tell the client which node leads.
     case redirect(to: NodeID)
-    /// Return it to the node that forwarded it, so that requests never travel in circles.
+    /// Return the request to the node that forwarded it, so that requests never travel in circles.
     case sendBack
     /// Wait until a leader is known and connected.
     case awaitLeader
@@ -24,9 +24,9 @@ enum Route: Equatable {
     case awaitGroup
     /// Wait until the shard's move has ended.
     case awaitShard
-    /// Refuse it, because this node serves no more requests.
+    /// Refuse the request, because this node has stopped serving.
     case refuseRetired
-    /// Refuse it, because the group has no replica on this node.
+    /// Refuse the request, because the group has no replica on this node.
     case refuseNoReplica
 
     /// The state of the group's replica on this node.

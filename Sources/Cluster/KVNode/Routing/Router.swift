@@ -8,7 +8,7 @@ import Logging
 
 /// Takes each request to the group that owns its shard, on this node or another; `Route` has the rules.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Router: @unchecked Sendable {
     let settings: NodeSettings
     let environment: NodeEnvironment
@@ -141,9 +141,7 @@ final class Router: @unchecked Sendable {
         }
     }
 
-    /// Routes one request.
-    ///
-    /// The caller must ask for the end of the turn.
+    /// Routes one request; the caller must then call `turnEnd.ask()`.
     func route(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, isRetry: Bool = false) {
         let shard = cluster.shardMap.shard(of: item.slot)
         let owner = cluster.shardMap.owner(of: shard)
@@ -172,7 +170,7 @@ final class Router: @unchecked Sendable {
         }
     }
 
-    /// Gathers what the route depends on.
+    /// Gathers the inputs of `Route.decide`.
     ///
     /// Every request passes here, so each lookup is guarded by a flag that is usually false.
     @inline(__always)
@@ -219,9 +217,10 @@ final class Router: @unchecked Sendable {
             || groups.shardMachine(of: group.id)?.serves(request.shard, request.epoch) == true
     }
 
-    /// Whether a forwarded request is for a shard that is moving to a group led here, and its sender has seen the move end.
+    /// Whether the sender of a forwarded request has seen a shard move end before this node, which leads the target
+    /// group.
     ///
-    /// Such a request must wait here. If it were returned, the sender's next write might be accepted before it.
+    /// Such a request must wait here. If it were returned, the sender's next write might overtake it.
     private func isAheadOfMove(_ shard: ShardID, _ origin: Origin) -> Bool {
         guard let target = controller.state.moves[shard]?.target, groups[target]?.isLeader == true else { return false }
         return (origin.sink as? IncomingProxy)?.group == target
@@ -358,13 +357,13 @@ final class Router: @unchecked Sendable {
         for (node, requests) in proxies.takeFilled(leaders.leader(of:)) { outbox.add(.requests(requests), to: node) }
     }
 
-    /// Makes each client's further writes wait until a group has answered or returned those that are on their way to it.
+    /// Holds back each client's new writes until the group has answered or returned that client's forwarded writes.
     func expectRefusals(from group: GroupID) {
         sendForwarded()
         proxies.expectRefusals(from: group)
     }
 
-    /// Hands the answers of a leader to those who wait for them.
+    /// Delivers a leader's replies to the waiting clients.
     func receive(_ replies: ProxiedReplies) {
         var refuser: (node: NodeID, group: GroupID)?
         let parkedBefore = parking.parkedCount(.leader) + parking.parkedCount(.shard)
@@ -399,7 +398,7 @@ final class Router: @unchecked Sendable {
             return memory.read(proxies.bytes(id, item), item, replyBytes: bytes, for: origin.sink, origin.tag, at: self)
         }
         if reply.error?.code == .notLeader || reply.error?.code == .unavailable {
-            // Refused before anything was done, as it leads no more or is about to stop: safe to try again, writes too.
+            // The target no longer leads or is stopping, and executed nothing. Even a write is safe to retry.
             return proxies.noteReturned(id, position)
         }
         guard let (origin, item) = proxies.answer(id, position) else { return }
@@ -409,8 +408,8 @@ final class Router: @unchecked Sendable {
         } else if reply.error?.code == .tooLarge && item.operation == .get
             || reply.error?.code == .unknownOutcome && !item.isWrite && clock.monotonicNanoseconds < origin.deadline
         {
-            // The answers to all that was sent together were too long for one message: the rest is asked for again. So is a view whose leader
-            // took it for a write.
+            // Retry a GET whose reply did not fit into its batch's replies, or a read that the leader treated as a
+            // write.
             proxies.bytes(id, item).withUnsafeBytes { route($0, item: item, origin: origin, isRetry: true) }
             turnEnd.ask()
         } else if reply.error?.code == .moving {
@@ -425,16 +424,16 @@ final class Router: @unchecked Sendable {
         }
     }
 
-    /// Ends what was sent to a node that went away.
+    /// Ends the requests that were forwarded to a disconnected node.
     ///
-    /// A write may have been done there: its outcome is unknown. A read is tried again.
+    /// Reads are retried. Writes fail with an unknown outcome, because they may have been applied.
     func failProxies(to node: NodeID) {
         for id in proxies.sent(to: node) { failProxied(id, because: "the connection to node \(node) was lost") }
         releaseFollowing()
         retryWaiting()
     }
 
-    /// Ends one batch that gets no (further) answer.
+    /// Gives up on a batch: retries its unanswered reads, and fails its unanswered writes.
     private func failProxied(_ id: UInt64, because reason: String) {
         guard let batch = proxies.remove(id), !failPositions(batch) else { return }
         batch.requests.bytes.withUnsafeBytes { bytes in
@@ -459,7 +458,7 @@ final class Router: @unchecked Sendable {
         }
     }
 
-    /// Ends questions for places of scans, which only the asked node can answer; returns whether these were such.
+    /// Fails a batch of cursor lookups, which no other node could answer; returns false for any other batch.
     private func failPositions(_ batch: OutgoingProxies.Batch) -> Bool {
         guard batch.group == .scanPositions else { return false }
         for origin in batch.origins {
@@ -470,7 +469,7 @@ final class Router: @unchecked Sendable {
         return true
     }
 
-    /// Takes back what the transport did not take: nothing was delivered, so everything may be tried again.
+    /// Parks the requests that the transport refused; none was delivered, so all are safe to retry.
     func takeBack(_ requests: ProxiedRequests) {
         guard let batch = proxies.remove(requests.id), !failPositions(batch) else { return }
         batch.requests.bytes.withUnsafeBytes { bytes in
@@ -516,7 +515,7 @@ final class Router: @unchecked Sendable {
         return false
     }
 
-    /// Whether the batch was kept, or handled here.
+    /// Queues or refuses a batch that must wait for a feature level; returns false if the caller should route it.
     private func stopsAtGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) -> Bool {
         guard gate.holds(sink) || mustWait(batch) else { return false }
         guard gate.requestCount < settings.leaderWaitersMax else {

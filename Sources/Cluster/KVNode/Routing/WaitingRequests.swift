@@ -11,7 +11,9 @@ struct WaitingRequests {
     private let countMax: Int
     private let bytesMax: Int
     private var byteCount = 0
-    /// True at first, because a joined request can come alone if only its shard is moving.
+    /// Whether the previous request was accepted.
+    ///
+    /// Initially true, because a joined request can arrive without its predecessor if only its own shard is moving.
     private var tookLast = true
 
     init(countMax: Int, bytesMax: Int = .max) {

@@ -4,7 +4,7 @@ import KVRequests
 
 /// Says whether the node takes part in its cluster and serves requests.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Lifecycle: @unchecked Sendable {
     private static let pollNanoseconds: UInt64 = 2_000_000
 

@@ -28,7 +28,7 @@ struct TickSchedule {
         return span
     }
 
-    /// Whether ticks and heartbeats explain all turns since the previous call.
+    /// Whether the turns since the previous call were few enough to come from ticks and heartbeats alone.
     ///
     /// A busy node wakes for every tick, because rescheduling a long sleep would cost more than it saves.
     mutating func takeIsIdle() -> Bool {

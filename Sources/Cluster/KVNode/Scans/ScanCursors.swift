@@ -8,10 +8,10 @@ import KVService
 ///
 /// The node that issues a SCAN cursor stores it. Any other node accepts the cursor too, by asking that node.
 ///
-/// The question is a proxied `get` of the cursor's eight bytes, addressed to a group that no node has. The answer is the key at
-/// which the scan resumes. The question is never routed by slot or retried automatically.
+/// The question is a proxied `get` of the cursor's eight bytes, addressed to a group that no node has. The answer is
+/// the key at which the scan resumes. The question is never routed by slot or retried automatically.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class ScanCursors: @unchecked Sendable {
     private let settings: NodeSettings
     private let home: any Scheduler
@@ -97,7 +97,7 @@ final class ScanCursors: @unchecked Sendable {
 }
 
 extension GroupID {
-    /// Stands for the asked node itself, which is to look into its table of cursors.
+    /// A pseudo-group that addresses the receiving node's table of cursors.
     static let scanPositions = GroupID(UInt32.max)
 }
 

@@ -10,12 +10,12 @@ import KVStorage
 /// A node reads its own tablets once they hold every write that was committed when the request came.
 /// If placement is on, `ScatteredQuery` divides the shards among the nodes.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Scans: @unchecked Sendable {
     /// Takes the result of a query, on any thread.
     typealias FindingsCompletion = @Sendable (Result<ShardFindings, ServiceError>) -> Void
     private typealias Pinned = Result<[PinnedShard<Tablet>], ServiceError>
-    /// Pins shards of a query at a moment that its consistency allows.
+    /// Pins a query's shards once they are current enough for its consistency level.
     private typealias Pinning = @Sendable (ShardQuery, @escaping @Sendable (Pinned) -> Void) -> Void
     /// The memory that is reserved for a row without its value.
     private static let usualKeyBytes = 128
@@ -113,8 +113,8 @@ final class Scans: @unchecked Sendable {
 
     /// Runs a query on a worker.
     ///
-    /// Only a group's logged time hides expired keys, so that all replicas hide the same ones. If the query meets keys that
-    /// have expired by the clock alone, their groups log the time and the query runs once more.
+    /// Only a group's logged time hides expired keys, so that all replicas hide the same ones. If the query meets keys
+    /// that have expired by the clock alone, their groups log the time and the query runs once more.
     private func read(
         _ query: ShardQuery,
         _ pin: @escaping Pinning,
@@ -139,7 +139,7 @@ final class Scans: @unchecked Sendable {
         }
     }
 
-    /// Has the groups of these keys log the time, if their leaders find the keys expired as well.
+    /// Reads these keys at their leaders, which then log the current time if they also find the keys expired.
     private func logTime(for overdue: [ShardID: [UInt8]], _ completion: @escaping @Sendable () -> Void) {
         home.perform { [self] in
             var asked: Set<GroupID> = []
@@ -163,7 +163,8 @@ final class Scans: @unchecked Sendable {
 
     // MARK: With placement
 
-    /// A tablet that is not frozen after its group's barrier holds all of its shard, even if this node's shard map is old.
+    /// A tablet that is not frozen after its group's barrier holds all of its shard, even if this node's shard map is
+    /// old.
     private func pinAvailableShards(_ query: ShardQuery, _ completion: @escaping @Sendable (Pinned) -> Void) {
         let wanted = Set(query.shards.filter { $0.rawValue < cluster.shardMap.shardCount })
         let owners = Set(wanted.map { cluster.shardMap.owner(of: $0).group }).ordered().compactMap { groups[$0] }

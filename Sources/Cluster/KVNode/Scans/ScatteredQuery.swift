@@ -52,7 +52,7 @@ final class ScatteredQuery: @unchecked Sendable {
         }
     }
 
-    /// The node to ask: this one if it can answer, and after a failure the leader, which is the most likely to succeed.
+    /// The node to ask for a shard; the first attempt prefers this node, and retries prefer the leader.
     private func source(of shard: ShardID) -> NodeID? {
         let group = scans.cluster.shardMap.owner(of: shard).group
         let (leader, isRetry) = (scans.leaders.reachableLeader(of: group), deadline != nil)

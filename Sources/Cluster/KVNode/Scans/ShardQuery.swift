@@ -10,12 +10,12 @@ struct ShardQuery: Sendable, Equatable {
     var consistency: Consistency
     /// Ascending, without repeats.
     var shards: [ShardID]
-    /// Counts the keys with this prefix by database; without it, a count is only a total, as earlier versions know it.
+    /// If set, keys with this prefix are counted per database; nil asks for one total, which earlier versions support.
     var censusPrefix: [UInt8]?
 
-    /// How long ago a key must have expired, without its group logging that, for the query to run again.
+    /// A query runs again if it meets a key that expired this long ago, but not yet by its group's logged time.
     ///
-    /// A count nearly always meets a key that has just expired, so it repeats only for an idle group.
+    /// Counts get a margin, because they nearly always meet a key that has just expired.
     var overdueMilliseconds: UInt64 { scan == nil ? 100 : 0 }
 
     /// The query for some of the shards.

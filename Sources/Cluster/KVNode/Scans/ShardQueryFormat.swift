@@ -17,7 +17,6 @@ extension ShardQuery {
         static let census = Flags(rawValue: 16)
     }
 
-    /// The bytes that are sent.
     var encoded: [UInt8] {
         var bytes = [consistency.rawValue]
         bytes.append(shards: shards)
@@ -39,7 +38,6 @@ extension ShardQuery {
         return bytes
     }
 
-    /// The query in the payload of a question.
     init(decoding payload: [UInt8]) throws(DecodingError) { self = try ByteReader.decode(payload, Self.read) }
 
     private static func read(_ reader: inout ByteReader) throws(DecodingError) -> ShardQuery {
@@ -101,7 +99,6 @@ extension ShardFindings {
         return bytes
     }
 
-    /// The findings in the payload of an answer.
     init(decoding payload: [UInt8]) throws(DecodingError) { self = try ByteReader.decode(payload, Self.read) }
 
     private static func read(_ reader: inout ByteReader) throws(DecodingError) -> ShardFindings {

@@ -2,7 +2,7 @@ import KVEnvironment
 import KVReplication
 import Logging
 
-/// The constants that any component of a node may use; it leads to no other component.
+/// The settings, identity and schedulers that any component may use; it gives no access to other components.
 struct NodeContext {
     let settings: NodeSettings
     /// The identity with which the node was opened.

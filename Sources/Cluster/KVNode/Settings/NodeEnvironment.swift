@@ -1,33 +1,30 @@
 package import KVEnvironment
 
-/// Where a node runs: the real machine, or the simulator's.
+/// The disk, threads, clock and randomness of a node, either real or simulated.
 package struct NodeEnvironment: Sendable {
-    /// Files.
     package var fileSystem: any FileSystem
-    /// Where all state is touched.
+    /// The scheduler that owns all of the node's mutable state.
     package var home: any Scheduler
-    /// Where the log is written and synced.
+    /// The thread that writes and syncs the log.
     package var logThread: any Scheduler
     /// Threads for block reads.
     package var readers: any WorkerPool
-    /// For reads of many rows, which nothing else may have to wait for.
+    /// Threads for long scans, kept apart so that they delay no other work.
     package var scanners: any WorkerPool
-    /// Where leaders search for expired rows, which must not wait behind long scans.
+    /// Threads that search for expired rows, which must not wait behind long scans.
     package var sweepers: any WorkerPool
-    /// Threads for short work with files, behind no compaction: manifests, segments of the log that come and go, pieces of snapshots.
+    /// Threads for short file operations that must not wait behind compactions: manifests, log segments and snapshot
+    /// chunks.
     package var errands: any WorkerPool
     /// Threads for compaction and checkpoints; lower priority.
     package var background: any WorkerPool
-    /// Threads for flushes, which writers wait for where memtables are full: behind no compaction.
+    /// Threads for flushes, kept apart from compactions because full memtables block writers.
     package var flushers: any WorkerPool
     /// The loops on which groups apply entries and look up keys; nil if the home scheduler does all of that.
     package var groupLoops: (any ParallelLoops)?
-    /// Time.
     package var clock: any Clock
-    /// Chance.
     package var randomness: any Randomness
 
-    /// An environment with these parts.
     package init(
         fileSystem: any FileSystem,
         home: any Scheduler,

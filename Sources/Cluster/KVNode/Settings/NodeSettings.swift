@@ -4,16 +4,14 @@ package import KVRequests
 package import KVService
 package import KVTransport
 
-/// Everything a node is told before it starts.
+/// The settings with which a node is opened.
 package struct NodeSettings: Sendable {
     /// A member of the cluster as the configuration names it.
     package struct Member: Sendable, Equatable {
-        /// The host's id.
         package var id: NodeID
-        /// Where its peers reach it, `host:port`.
+        /// The address for peer connections, as `host:port`.
         package var peerAddress: String
 
-        /// A member with these parts.
         package init(id: NodeID, peerAddress: String) {
             self.id = id
             self.peerAddress = peerAddress
@@ -24,7 +22,7 @@ package struct NodeSettings: Sendable {
     package var node: NodeID
     /// A name that tells this cluster from another with the same hosts; part of the cluster id.
     package var clusterName: String
-    /// What a member of the cluster told this node, which joins it; nil where the node is one of its first or joined before.
+    /// The answer to this node's join request; nil if the node is a founder or has already joined.
     package var join: JoinAnswer?
     /// All members that the cluster starts with, this node among them.
     package var members: [Member]
@@ -34,13 +32,10 @@ package struct NodeSettings: Sendable {
     package var zone = ""
     /// The placement settings that the node starts with.
     package var placement = PlacementSettings()
-    /// Where the node keeps its data.
     package var dataDirectory: String
-    /// Where the log goes; nil for `log` in the data directory.
+    /// Nil means `log` in the data directory.
     package var logDirectory: String?
-    /// How big a segment of the log is, in bytes.
     package var logSegmentBytes: UInt64
-    /// The bounds of each group.
     package var group: GroupSettings
     /// The bounds of each tablet; paths are filled in by the node.
     package var tablet: TabletSettings
@@ -52,13 +47,13 @@ package struct NodeSettings: Sendable {
     package var logBytesInMemory = Int.max
     /// The least work, in bytes of entries, for which a group's loop is woken.
     package var loopWorkMin = GroupLoops.usualWorkMin
-    /// Sizes that edges enforce.
+    /// The size limits that the protocol servers enforce.
     package var limits: RequestLimits
-    /// How long a request waits for a leader before it hears "no leader", in nanoseconds.
+    /// How long a request waits for a leader before it fails.
     package var leaderWaitNanoseconds: UInt64
     /// How many requests may wait for a leader.
     package var leaderWaitersMax: Int
-    /// How many unfinished SCANs are remembered; the oldest goes first.
+    /// How many unfinished SCANs are remembered; the oldest is evicted first.
     package var scanPositionsMax = 16_384
     /// The keyspace notifications that are published until CONFIG SET chooses others.
     package var keyspaceFlags: KeyspaceFlags = []
@@ -72,15 +67,15 @@ package struct NodeSettings: Sendable {
     package var replyBytesMax: Int?
     /// How many bytes of large values one atomic write may read and write, if `replyBytesMax` is set.
     package var touchedBytesMax = Int.max
-    /// From how many nanoseconds on a request is kept and logged as slow; 0 for never.
+    /// Requests that take at least this long are logged as slow; 0 turns the slow log off.
     package var slowRequestNanoseconds: UInt64
     /// Whether requests are timed stage by stage.
     package var timesRequests = true
-    /// What tells this process from any other that has its identity; 0 where nothing does.
+    /// Distinguishes this process from others with the same node identity; 0 if unset.
     package var process: UInt64 = 0
-    /// After how long a connection between nodes is closed on which nothing arrives, in nanoseconds.
+    /// A peer connection is closed after this long without incoming data.
     package var peerIdleNanoseconds: UInt64 = 2_000_000_000
-    /// Addresses for clients that this node announces, by edge.
+    /// The addresses that this node announces, by protocol.
     package var addresses: [String: String]
     /// Bugs that a test switched on; empty in production.
     package var plantedBugs: PlantedBugs { group.plantedBugs }
@@ -88,13 +83,13 @@ package struct NodeSettings: Sendable {
     package var checkedBytesPerSecond: UInt64 = 4 << 20
     /// The program's version, for `status`.
     package var softwareVersion: String
-    /// The newest feature level that this node supports: that of the program, or less where a test stands for an older one.
+    /// The highest feature level that this node supports; tests lower it to imitate an older version.
     package var featureLevel = PeerProtocol.featureLevel
-    /// The level to which the cluster rises by itself; one beyond it is taken when an order needs it.
+    /// The level to which the cluster rises automatically; higher levels are enabled on first use.
     package var usualFeatureLevel = PeerProtocol.usualFeatureLevel
-    /// How long a shard that moves may be frozen before it stays where it was, in nanoseconds.
+    /// A move is aborted if its shard stays frozen for longer than this.
     package var moveFreezeNanosecondsMax: UInt64 = 2_000_000_000
-    /// Whether clients must prove who they are, whatever group 0 says.
+    /// Whether clients must authenticate, regardless of the setting in group 0.
     package var demandsAuthentication: Bool
 
     /// The defaults for a node of a cluster.
@@ -120,12 +115,13 @@ package struct NodeSettings: Sendable {
         demandsAuthentication = false
     }
 
-    /// The id of a cluster that starts with these members under this name: every member computes the same without asking, and
-    /// clusters with other hosts, ports or names get another. (FNV-1a twice, 128 bits; it tells clusters apart, it is no secret.)
+    /// The id of a new cluster, which every founder derives from the name, shard count and members.
+    ///
+    /// It consists of two FNV-1a hashes, and is not a secret.
     package var clusterID: ClusterID {
         var text = clusterName + "\n" + String(shardCount) + "\n"
         for member in members.ordered(by: { $0.id < $1.id }) {
-            // A dot at the end of a full host name makes no other host.
+            // A host name means the same host with or without a trailing dot.
             text += "\(member.id) \(member.peerAddress.replacing(".:", with: ":"))\n"
         }
         return ClusterID(

@@ -2,28 +2,26 @@ import KVEnvironment
 import KVShard
 import KVStorage
 
-/// The bounds of every tablet of a node; what each means stands at `TabletOptions`.
+/// The limits for every tablet of a node; `TabletOptions` has the details.
 package struct TabletSettings: Sendable {
-    /// When a memtable is full, in bytes.
+    /// The size at which a memtable is full.
     package var memtableBytes = 16 << 20
     /// How many bytes all memtables of the node may take.
     package var memoryBudgetBytes = 512 << 20
-    /// How many bytes a table has.
+    /// The target size of a table.
     package var tableBytes: UInt64 = 32 << 20
-    /// How many bytes level 1 has before more go down.
+    /// The size above which level 1 is compacted into the next level.
     package var baseLevelBytes: UInt64 = 256 << 20
-    /// Whether blocks are compressed.
     package var isCompressed = true
-    /// From how many tables in level 0 on they are compacted.
+    /// The number of level 0 tables that starts a compaction.
     package var levelZeroCompactAt = 4
-    /// From how many on writers feel it.
+    /// The number of level 0 tables at which writes are slowed.
     package var levelZeroSlowAt = 8
-    /// From how many on writers must stop.
+    /// The number of level 0 tables at which writes stop.
     package var levelZeroStopAt = 20
     /// How many tables may be open.
     package var tablesOpenMax = 512
 
-    /// The defaults.
     package init() {}
 
     func options(
@@ -62,12 +60,12 @@ package struct TabletSettings: Sendable {
 }
 
 extension Tablet {
-    /// What is wrong with it, in words; nil while all is well.
+    /// A description of the tablet's fault; nil if it is healthy.
     var problem: String? { state.problem(isOutOfInodes: isOutOfInodes) }
 }
 
 extension TabletState {
-    /// What is wrong, in words; nil while all is well.
+    /// A description of the fault; nil if the tablet is healthy.
     func problem(isOutOfInodes: Bool) -> String? {
         switch self {
         case .healthy: nil

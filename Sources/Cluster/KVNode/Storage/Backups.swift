@@ -10,7 +10,7 @@ import Logging
 ///
 /// See docs/operations/backup.md.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Backups: @unchecked Sendable {
     private static let shardIsMoving = ServiceError(
         .moving,
@@ -109,7 +109,8 @@ final class Backups: @unchecked Sendable {
         return wanted == [] ? ServiceError(.badRequest, "a snapshot needs at least one group") : nil
     }
 
-    /// Captures the replicas in this turn, so that every part has the writes that were answered before, and no later one.
+    /// Captures all replicas in one turn, so that the snapshot has every write answered before that turn and none
+    /// after.
     private func capture(
         _ replicas: [GroupReplica],
         _ consistency: BackupConsistency,
@@ -209,7 +210,7 @@ final class Backups: @unchecked Sendable {
         completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void
     ) {
         home.perform { [self] in
-            // group/shard/file, nothing else: the path comes from outside.
+            // The path is untrusted, so accept only the form group/shard/file.
             let parts = path.split(separator: "/", omittingEmptySubsequences: false)
             guard parts.count == 3, let group = UInt32(parts[0]), let shard = UInt32(parts[1]), !parts[2].isEmpty,
                 parts[2].utf8.allSatisfy({ Self.isPlain($0) }), parts[2] != ".", parts[2] != "..",
@@ -269,7 +270,7 @@ final class Backups: @unchecked Sendable {
 
     func endBackup(_ id: String, completion: @escaping @Sendable (ServiceError?) -> Void) {
         home.perform { [self] in
-            // Asking again is no error: the first answer may have been lost.
+            // An unknown id is not an error, because the client may be retrying after a lost answer.
             removeBackupFolders(openBackups.remove(id) ?? [])
             completion(nil)
         }
@@ -295,7 +296,8 @@ final class Backups: @unchecked Sendable {
                     )
                 )
             }
-            // A follower may be far behind: who reads up to `applied` has every write that was answered before it asked.
+            // A follower may lag. After the barrier, `applied` covers every write that was acknowledged before this
+            // request.
             replica.barrier { error in
                 if let error { return completion(.failure(error)) }
                 let applied = replica.appliedIndex

@@ -14,7 +14,7 @@ struct DeletedWork {
 }
 
 extension NodeMeasurements.Storage {
-    /// Adds those numbers of a tablet that only grow.
+    /// Adds a tablet's cumulative counters.
     mutating func addCounters(_ statistics: TabletStatistics) {
         flushedBytes += statistics.flushedBytes
         trivialMoves += statistics.trivialMoves

@@ -6,7 +6,7 @@ struct OpenBackups {
     struct Backup {
         /// Each group's folder.
         var folders: [GroupID: String]
-        /// When it was made or read last.
+        /// When the snapshot was created or last read.
         var lastUsed: UInt64
     }
 

@@ -2,17 +2,14 @@ import KVBase
 import KVEnvironment
 import KVStorage
 
-/// Reads every table of the node now and then and holds it against its checksums, so that a byte that decayed on the disk is found
-/// while other replicas still have it, and not when the last of them is gone.
+/// Verifies the checksums of all tables in the background, to find disk corruption while other replicas are intact.
 ///
-/// 1. `tick` begins one table on a worker where the last one is done and has had its time: as long as it would take at the rate
-///    that is allowed.
-/// 2. Tablets follow each other by group and shard, tables by their number; what is written meanwhile waits for its turn.
-/// 3. After the last table it rests, so that a node with little data is not always at it.
+/// A worker checks one table at a time, paced to `bytesPerSecond`. Tablets are visited by group and shard, and their
+/// tables by number. A pause follows each pass, so that a node with little data is not checking constantly.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class SSTableChecker: @unchecked Sendable {
-    /// How long it waits after the start, and after each pass over all tables.
+    /// The pause after startup, and after each pass over all tables.
     private static let restNanoseconds: UInt64 = 300_000_000_000
 
     private let bytesPerSecond: UInt64
@@ -20,9 +17,8 @@ final class SSTableChecker: @unchecked Sendable {
     private let home: any Scheduler
     private var isBusy = false
     private var dueAt: UInt64
-    /// The tablet that is being looked at, by its index among all, and the last table of it that was.
+    /// The index of the current tablet, and the number of its last checked table.
     private var position = (tablet: 0, table: UInt64(0))
-    /// How many bytes were read.
     private(set) var checkedBytes: UInt64 = 0
 
     init(bytesPerSecond: UInt64, workers: any WorkerPool, home: any Scheduler, now: UInt64) {
@@ -32,7 +28,7 @@ final class SSTableChecker: @unchecked Sendable {
         dueAt = now + Self.restNanoseconds
     }
 
-    /// Begins the next table where it is time; `tablets` in an order that stays.
+    /// Starts to check the next table if one is due; the order of `tablets` must be stable.
     func tick(_ tablets: [Tablet], now: UInt64) {
         guard bytesPerSecond > 0, !isBusy, now >= dueAt else { return }
         guard position.tablet < tablets.count else {

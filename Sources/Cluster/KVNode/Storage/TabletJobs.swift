@@ -9,7 +9,7 @@ import KVShard
 ///
 /// Tablets are compacted one at a time, so that the background work of the others continues.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class TabletJobs: @unchecked Sendable {
     private let settings: NodeSettings
     private let environment: NodeEnvironment
@@ -62,7 +62,6 @@ final class TabletJobs: @unchecked Sendable {
         }
     }
 
-    /// Home scheduler.
     private func compactNext(
         _ rest: ArraySlice<(group: GroupID, hosted: HostedTablet)>,
         _ done: [CompactedShard],

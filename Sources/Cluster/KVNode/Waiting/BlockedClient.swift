@@ -2,10 +2,10 @@ import KVBase
 import KVRequests
 import KVService
 
-/// One blocking command at its client's node: asks leaders until one serves it, and finds out what a lost leader did.
+/// One blocking command at its client's node; it sends `WaitOrder`s through the router until a leader serves one.
 ///
-/// At most one order that can take an element is open. If its outcome is unknown, its claim is settled in the shards of all its keys
-/// before the next order is sent. An element is therefore neither lost nor taken twice.
+/// At most one open order can take an element. If that order's outcome is unknown, its claim is settled in the shards
+/// of all its keys before the next order is sent. An element is therefore neither lost nor taken twice.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class BlockedClient: @unchecked Sendable {
@@ -41,7 +41,8 @@ final class BlockedClient: @unchecked Sendable {
     private var now: UInt64 { waits.clock.monotonicNanoseconds }
 
     func begin() {
-        // Settling is a write of the new level, so it raises the level or says why it cannot.
+        // Settling a claim is a write that needs this feature level, so the router raises the level or returns the
+        // reason.
         if waits.cluster.featureLevel < FeatureLevel.applications {
             settle(Array(request.sources.prefix(1)), since: now)
         } else {
@@ -74,16 +75,16 @@ final class BlockedClient: @unchecked Sendable {
         dismiss(because: outcome(after: waits.messages.isCutOff ? .cutOff : session.noLeaderError(of: group)))
     }
 
-    /// Stops waiting for a node that another has replaced as the leader; it may be paused or cut off.
+    /// Stops waiting for a former leader, which may be paused or cut off.
     func leadersChanged() {
         guard session.awaitsFormerLeader else { return }
-        // A former leader that is alive answers by itself, which saves the settling.
+        // Wait briefly: if the former leader still answers, the claim need not be settled.
         session.later { self.recover() }
     }
 
     // MARK: Asking
 
-    /// Asks the groups in the order of the keys; with a single group, that order also waits there.
+    /// Tries the groups in the order of the keys; if one group has all keys, the client also waits there.
     private func sweep() {
         guard !isWithdrawn else { return finish(.success(nil)) }
         if let retirement = waits.lifecycle.retirement { return finish(.failure(retirement)) }
@@ -107,7 +108,7 @@ final class BlockedClient: @unchecked Sendable {
         take(from: run, mayHold: false) { $0.sweep(runs.dropFirst()) }
     }
 
-    /// Waits at several groups, none of which may take an element by itself.
+    /// Waits at several groups; their leaders only signal an element, so that no two of them pop one.
     private func awaitSignal() {
         guard !isWithdrawn, now < deadline else { return finish(.success(nil)) }
         session.beginStep()
@@ -265,10 +266,10 @@ final class BlockedClient: @unchecked Sendable {
         waits.router.submit(batch, to: sink)
     }
 
-    /// Whether a shard may soon forget a claim or a token of that moment.
+    /// Whether shards may soon forget a claim or an idempotency token that was created at `began`.
     private func isTooLate(since began: UInt64) -> Bool { now - began > ClaimStamp.keptMilliseconds / 2 * 1_000_000 }
 
-    /// Tells the leaders that their orders are void.
+    /// Cancels this client's orders at the leaders.
     private func recall() {
         session.tellLeaders(.withdraw) { group in
             var payload: [UInt8] = []

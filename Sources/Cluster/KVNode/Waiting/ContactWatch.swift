@@ -6,7 +6,7 @@ import Logging
 ///
 /// See docs/design/scripts.md.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class ContactWatch: @unchecked Sendable {
     private let settings: NodeSettings
     private let log: Logger
@@ -69,7 +69,7 @@ final class ContactWatch: @unchecked Sendable {
         }
         guard !contact.lostGroups.isEmpty else { return }
         waits.giveUp(ifWaitingFor: contact.lostGroups)
-        // Outside a minority, a peer that reaches the leader can still serve the change stream.
+        // Watches end only in a minority; otherwise a peer that reaches the leader can still supply the changes.
         if contact.isInMinority { changeServer.endWatches(with: lifecycle.retirement ?? .cutOff) }
     }
 }

@@ -1,6 +1,6 @@
 import KVBase
 
-/// Tells an election, which waiting clients sit out, from a loss of contact, after which they must go elsewhere.
+/// Distinguishes a brief election from a lasting loss of contact, after which waiting clients must use another node.
 struct LeaderContact {
     /// The groups that have had no reachable leader for longer than an election takes.
     private(set) var lostGroups: Set<GroupID> = []

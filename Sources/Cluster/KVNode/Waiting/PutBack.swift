@@ -2,7 +2,8 @@ import KVBase
 import KVRequests
 
 extension RequestBatch {
-    /// The write that undoes a blocking pop whose client did not get the reply; it takes effect once, however often it is sent.
+    /// The write that undoes a blocking pop whose client did not get the reply; it takes effect once, however often it
+    /// is sent.
     ///
     /// Nil for moves and reads of streams, whose elements are still stored.
     init?(puttingBack reply: OwnedReply, of request: BlockingRequest) {

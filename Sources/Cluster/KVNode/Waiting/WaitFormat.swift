@@ -42,9 +42,9 @@ struct WaitOrder: Sendable, Equatable {
 
 /// A leader's answer to a `WaitOrder`; after a failed call, an element may have been taken.
 enum WaitAnswer: Sendable, Equatable {
-    /// Nothing was taken.
+    /// No element was taken.
     case nothing
-    /// Nothing was taken, and this node does not lead all the keys.
+    /// No element was taken, because this node does not lead all the keys.
     case elsewhere
     /// One of the keys has an element for the client.
     case signal
@@ -128,6 +128,6 @@ extension WaitAnswer {
 }
 
 extension BlockingRequest.Source {
-    /// Whether the command uses up what it finds, unlike XREAD.
+    /// Whether the command consumes the element that it finds, unlike XREAD.
     var consumes: Bool { take.first != Operation.collectionRead.rawValue }
 }

@@ -12,7 +12,8 @@ import KVRequests
 ///    └───────────── a key has enough for it ─────┘
 /// ```
 ///
-/// A waiter joins its queues before its keys are read, and every later change of a key causes a probe. No push can fall between.
+/// A waiter joins its queues before its keys are read, and every later change of a key causes a probe. No push can fall
+/// between.
 struct WaitQueues {
     enum Effect: Equatable {
         /// Read all probes of a new waiter, linearizably, and call `looked`.
@@ -41,7 +42,7 @@ struct WaitQueues {
     private enum State: Equatable {
         case looking, waiting
         case taking(source: Int)
-        /// It has its answer, and holds its place until its next order comes.
+        /// The waiter was answered, and keeps its place until its next order arrives.
         case expected
     }
 
@@ -50,11 +51,11 @@ struct WaitQueues {
         let node: NodeID
         var order: WaitOrder
         var state = State.looking
-        /// Whether a queue reached it while it was busy, so that its queues must be probed again.
+        /// Whether the waiter was busy when its turn came, so that its queues must be probed again.
         var wasPassed = false
-        /// Whether it is taking behind a push whose outcome is not known yet.
+        /// Whether the waiter's pop was queued behind a push that is not applied yet.
         var isEarly = false
-        /// The answer to give instead of waiting on; only `nothing` after its time is up still lets the first look take an element.
+        /// The answer to give if the running read or pop finds nothing, because the wait was ended meanwhile.
         var ending: (answer: WaitAnswer, isTimeUp: Bool)?
 
         var place: Place { Place(since: order.since, id: ticket.id) }
@@ -74,7 +75,7 @@ struct WaitQueues {
         /// Whether the key has changed since the running probe began.
         var isStale = false
 
-        /// The first index whose place is not before this one.
+        /// The index at which `place` is, or would be inserted.
         func index(of place: Place) -> Int {
             var (low, high) = (0, places.count)
             while low < high {
@@ -99,7 +100,8 @@ struct WaitQueues {
 
     // MARK: Orders
 
-    /// Whether the client has sent a later order, which may be taking an element; a broken connection can deliver an order late.
+    /// Whether the client has sent a later order, which may be taking an element; a broken connection can deliver an
+    /// order late.
     func isOutdated(_ order: WaitOrder) -> Bool {
         waiters[order.id].map { $0.order.claim.sequence >= order.claim.sequence } ?? false
     }
@@ -109,7 +111,7 @@ struct WaitQueues {
         var order = order
         if let earlier = waiters[order.id] {
             if !order.flags.contains(.isFirst) { order.since = earlier.order.since }
-            // The client's node sends no order while it still waits for an element of an earlier one.
+            // Replacing is safe: a client sends no new order while it still expects an element from an earlier one.
             remove(earlier, earlier.state == .expected ? nil : .success(.nothing))
         }
         if order.flags.contains(.isFirst) { order.since = max(order.since, latestSince + 1) }
@@ -157,7 +159,7 @@ struct WaitQueues {
 
     // MARK: Results
 
-    /// Takes the counts of a new waiter's keys.
+    /// Handles the element counts that were read for a new waiter's keys.
     mutating func looked(_ ticket: Ticket, _ counts: [Result<Int, ServiceError>]) {
         guard let waiter = waiter(ticket), waiter.state == .looking else { return }
         var wasPassed = waiter.wasPassed
@@ -177,16 +179,17 @@ struct WaitQueues {
         for probe in queues[key]?.map(\.probe) ?? [] { probeSoon(QueueID(key: key, probe: probe)) }
     }
 
-    /// Serves the waiters at the front from a push that is not applied yet.
+    /// Serves the first waiters from a push that is not applied yet.
     ///
-    /// This is only a shortcut: if the push fails they wait on, and the probe after a push serves whoever is left.
+    /// This is only a shortcut. If the push fails they keep waiting, and the probe after a push serves the remaining
+    /// waiters.
     mutating func pushQueued(to key: [UInt8], count: Int, countedBy command: CollectionCommand) {
         for queue in queues[key] ?? [] where Self.command(of: queue.probe) == command {
             var left = count
             for place in queue.places {
                 guard left > 0, let waiter = waiters[place.id] else { break }
                 if case .taking = waiter.state { continue }
-                // The lane would run a pop before the push.
+                // Only plain pops qualify: the leader executor would run its commands before the push.
                 guard waiter.state == .waiting, !waiter.order.flags.contains(.signals),
                     let source = waiter.order.sources.firstIndex(where: { $0.key == key && $0.probe == queue.probe }),
                     waiter.order.sources[source].take.first == Operation.collectionWrite.rawValue
@@ -261,7 +264,7 @@ struct WaitQueues {
         return left > 0
     }
 
-    /// Whether one element of a queue's key counts as this waiter's.
+    /// Whether one element of a queue's key is reserved for this waiter.
     private func holdsElement(_ waiter: Waiter, of id: QueueID) -> Bool {
         guard waiter.order.sources[0].consumes else { return false }
         guard case .taking(let source) = waiter.state else { return true }
@@ -289,7 +292,7 @@ struct WaitQueues {
         effects += [.answer(waiter.ticket, .success(answer)), .keepPlace(waiter.ticket)]
     }
 
-    /// Removes a waiter; elements that counted as its own go to those behind it.
+    /// Removes a waiter, and offers its reserved elements to the waiters behind it.
     private mutating func remove(_ waiter: Waiter, _ answer: Result<WaitAnswer, ServiceError>?) {
         waiters[waiter.ticket.id] = nil
         if let answer { effects.append(.answer(waiter.ticket, answer)) }
@@ -330,6 +333,6 @@ extension BlockingRequest.Source {
 }
 
 extension ServiceError {
-    /// Whether a blocked client waits this error out instead of hearing it.
+    /// Whether the error is transient, so that a blocked client retries instead of failing.
     var isPassing: Bool { code == .unknownOutcome || (isRetryable && code != .diskFull) }
 }

@@ -8,9 +8,9 @@ import KVService
 ///
 /// See docs/design/scripts.md.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class WaitServer: @unchecked Sendable {
-    /// A new leader lets the waiters of its predecessor come back for this long, so that the oldest is served first.
+    /// How long a new leader waits for its predecessor's clients to return, so that it can serve the oldest first.
     private static let gatheringNanoseconds: UInt64 = 250_000_000
 
     private let settings: NodeSettings
@@ -120,7 +120,7 @@ final class WaitServer: @unchecked Sendable {
         carryOutWaits()
     }
 
-    /// Replies can arrive while their requests are submitted; their effects wait for this loop, which keeps the order.
+    /// Runs the pending effects in order; effects of a reentrant call are left to the outer loop.
     private func carryOutWaits() {
         guard !isCarryingOut else { return }
         isCarryingOut = true
@@ -153,7 +153,7 @@ final class WaitServer: @unchecked Sendable {
         }
     }
 
-    /// A look can take an element immediately, so the longest waiting client must look first.
+    /// Reads the keys of the gathered waiters, oldest waiter first, because a read can lead directly to a pop.
     private func lookForGathered() {
         let waiters = exchange(&gathered, with: []).compactMap { waiter in
             waitQueues.since(waiter.ticket).map { (since: $0, waiter: waiter) }
@@ -173,7 +173,7 @@ final class WaitServer: @unchecked Sendable {
     ) {
         var batch = RequestBatch()
         for (index, request) in requests.enumerated() {
-            // `WaitOrder` has decoded them before.
+            // This cannot fail, because `WaitOrder` has validated the requests.
             try? request.withUnsafeBytes {
                 try batch.append(encoded: $0, tag: UInt64(index), consistency: consistency, joinsPrevious: false)
             }

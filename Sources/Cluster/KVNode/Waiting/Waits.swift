@@ -7,7 +7,7 @@ import Logging
 
 /// Runs the blocking commands of this node's clients; `WaitServer` is the leader's side.
 ///
-/// SENDABLE: its state is touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only.
 final class Waits: @unchecked Sendable {
     let settings: NodeSettings
     let home: any Scheduler
