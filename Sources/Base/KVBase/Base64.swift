@@ -13,7 +13,7 @@ package enum Base64 {
         encode(bytes, urlSafe, isPadded: false)
     }
 
-    /// What `encodeURLSafe` wrote, or nil where `text` is not that.
+    /// Decodes the output of `encodeURLSafe`; nil if `text` is malformed.
     package static func decodeURLSafe(_ text: some StringProtocol) -> [UInt8]? {
         var bytes: [UInt8] = []
         var bits: UInt32 = 0
@@ -31,7 +31,7 @@ package enum Base64 {
         return count < 6 && bits & ((1 << UInt32(count)) - 1) == 0 ? bytes : nil
     }
 
-    /// The bytes of `text` in the standard alphabet, padded or not; nil where it is not that.
+    /// Decodes the standard alphabet, with or without padding; nil if `text` is malformed.
     package static func decode(_ text: String) -> [UInt8]? {
         let body = text.utf8.reversed().drop { $0 == UInt8(ascii: "=") }.reversed()
         let padding = text.utf8.count - body.count

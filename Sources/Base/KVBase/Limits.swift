@@ -20,12 +20,13 @@ package enum Limits {
     ///
     /// This includes long values that short commands rewrite.
     package static let stagedBytesMax = 3 * batchBytesMax
-    /// How many further bytes one entry writes to one tablet for commands on collections, at most.
+    /// The most bytes that an entry's collection commands write to one tablet, in addition to `stagedBytesMax`.
     package static let stagedCollectionBytesMax = 64 << 20
     /// The most bytes that a script or a request over several slots can be configured to write.
     package static let atomicBytesMax = 512 << 20
-    /// The longest batch of one entry for one tablet: the rows of the largest atomic write, and the history, which
-    /// repeats its keys.
+    /// The longest batch that one entry writes to one tablet, in bytes.
+    ///
+    /// It holds the rows of the largest atomic write, and the change history that repeats their keys.
     package static let appliedBytesMax = 4 * atomicBytesMax + stagedBytesMax
     /// The default number of shards in a new cluster.
     package static let shardCountDefault = 16

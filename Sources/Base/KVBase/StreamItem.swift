@@ -47,7 +47,7 @@ package struct StreamID: Hashable, Comparable, Sendable, CustomStringConvertible
 
 /// One part of a stream; times are in milliseconds since 1970.
 package enum StreamItem: Equatable, Sendable {
-    /// `fields` has each field followed by its value, and at least one of them.
+    /// `fields` alternates names and values, and has at least one pair.
     case entry(StreamID, fields: [ArraySlice<UInt8>])
     case state(lastID: StreamID, lastDeletedID: StreamID, addedCount: Int64)
     /// `readCount` is nil if it is unknown.

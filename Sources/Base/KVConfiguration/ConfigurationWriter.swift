@@ -116,7 +116,7 @@ package enum ConfigurationWriter {
         return text + "\(indent)\(mark)\(key):\(value)\(note)\n"
     }
 
-    /// Texts and addresses in quotes, everything else as it is.
+    /// Formats a value as a YAML scalar; texts and addresses are quoted and escaped.
     private static func scalar(_ value: String, _ kind: SettingKind) -> String {
         switch kind {
         case .flag, .count, .bytes, .duration, .choice: return value

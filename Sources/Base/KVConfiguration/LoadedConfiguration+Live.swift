@@ -6,7 +6,7 @@ package struct ShownSetting: Sendable, Equatable {
     package let path: String
     /// In command-line syntax; nil if the setting is unset and has no default.
     package let value: String?
-    /// Where it comes from.
+    /// The source of the value, such as a file position or a flag.
     package let origin: String
     /// Whether it can change while the process runs.
     package let isLive: Bool

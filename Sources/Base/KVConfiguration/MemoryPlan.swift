@@ -5,11 +5,11 @@
 package struct MemoryPlan: Sendable, Equatable {
     /// The smallest limit; its buffers still hold a command of the greatest size.
     package static let limitBytesMin = 256 << 20
-    /// The program, its stacks and its small tables.
+    /// The memory set aside for the program's code, stacks and small tables.
     private static let baseBytes = 64 << 20
-    /// The block cache without a configured limit; it is small because the system's cache holds blocks, too.
+    /// The block cache's size if `memory.limit` is not set; small, because the page cache also holds blocks.
     private static let usualCacheBytes = 96 << 20
-    /// The block cache within `storage.memory_budget`.
+    /// The block cache's default share of `storage.memory_budget`.
     private static let budgetedCacheBytes = 256 << 20
     private static let usualMemtableBytes = 512 << 20
     private static let cacheBytesMin = 1 << 20
@@ -66,7 +66,7 @@ package struct MemoryPlan: Sendable, Equatable {
         let queueBytes = limit.map { $0 / 12 } ?? .max
         uncommittedBytes = min(configuration.raft.uncommittedBytesMax, queueBytes)
         peerQueueBytes = min(configuration.peerLinks.queueBytesMax, queueBytes)
-        // The data is copied several times on its way. A sixteenth of the smallest limit still holds the longest value.
+        // An atomic write is copied several times. A sixteenth of the smallest limit still holds the longest value.
         atomicBytes = configuration.limits.atomicBytes ?? min(limitBytes / 16, 128 << 20)
         scriptBytes = configuration.limits.scriptMemoryBytes ?? max(4 * atomicBytes, 128 << 20)
     }
@@ -77,7 +77,7 @@ package struct MemoryPlan: Sendable, Equatable {
         return (baseBytes + bytes + max(bytes / 2, 128 * mebibyte) + mebibyte - 1) / mebibyte * mebibyte
     }
 
-    /// The resident memory at which the block cache gives way; the margin absorbs growth until the next measurement.
+    /// Above this resident memory, the block cache shrinks; the margin absorbs growth until the next measurement.
     package var targetBytes: Int { limitBytes - limitBytes / 8 }
 
     /// The capacity of the block cache, if it holds `cachedBytes` of the process's `residentBytes`.
@@ -85,10 +85,11 @@ package struct MemoryPlan: Sendable, Equatable {
         min(blockCacheBytes, max(Self.cacheBytesMin, cachedBytes + targetBytes - residentBytes))
     }
 
-    /// The capacity of the buffers, if they hold `bufferedBytes` and the process has `uncachedBytes` outside the cache.
+    /// The capacity of the buffers, if they hold `bufferedBytes` and the process uses `uncachedBytes` outside the
+    /// cache.
     ///
-    /// A buffered request is copied on its way to a memtable, so buffers give way while a quarter of the limit is still
-    /// free. Their smallest capacity holds the longest write.
+    /// A buffered request is copied on its way to a memtable, so the capacity shrinks before the process reaches three
+    /// quarters of the limit. It always holds the longest write.
     package func bufferCapacity(uncachedBytes: Int, bufferedBytes: Int) -> Int {
         let free = limitBytes / 4 * 3 - uncachedBytes
         return min(bufferBytes, max(bufferBytes / 3, bufferedBytes + free / 2))

@@ -168,7 +168,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var segmentBytes = 0
         /// The value of `log.retain.bytes`.
         package var retainBytes = 0
-        /// The value of `log.retain.entries`; 0 is any number.
+        /// The value of `log.retain.entries`; 0 means no limit.
         package var retainEntries = 0
         /// The value of `log.retain.time`; zero is forever.
         package var retainTime = Duration.zero

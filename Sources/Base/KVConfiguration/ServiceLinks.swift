@@ -35,7 +35,7 @@ struct ServiceLinks {
         }
     }
 
-    /// `PORT_6400_TCP`, and that with `_PROTO`, `_PORT` or `_ADDR`.
+    /// Matches names such as `PORT_6400_TCP`, optionally followed by `_PROTO`, `_PORT` or `_ADDR`.
     private static func isPort(_ text: Substring) -> Bool {
         let words = text.split(separator: "_", omittingEmptySubsequences: false)
         guard (3...4).contains(words.count), words[0] == "PORT", !words[1].isEmpty, words[1].utf8.allSatisfy(isDigit)

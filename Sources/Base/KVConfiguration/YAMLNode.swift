@@ -8,7 +8,7 @@ struct YAMLNode: Equatable, Sendable {
     }
 
     enum Content: Equatable, Sendable {
-        /// A text; plain ones may be numbers and booleans, quoted ones may not.
+        /// A text; `isPlain` means that it was written without quotes or a block indicator.
         case scalar(String, isPlain: Bool)
         case mapping([Pair])
         case sequence([YAMLNode])

@@ -7,9 +7,9 @@ package enum KeepAlive {
     package static let usualDelay = Duration.seconds(300)
     private static let probeCount = 3
 
-    /// Probes after `delay`, and gives up after twice that time; zero sends no probes.
+    /// Starts probing after `delay` of silence, and drops the connection after twice that time.
     ///
-    /// On the channel's event loop.
+    /// A delay of zero disables probes. Call this on the channel's event loop.
     package static func start(on channel: any Channel, after delay: Duration) throws {
         guard delay > .zero, channel is any SocketOptionProvider, let options = channel.syncOptions else { return }
         let seconds = Int(clamping: max(1, delay.components.seconds))

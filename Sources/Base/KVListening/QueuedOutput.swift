@@ -1,7 +1,7 @@
 import Glibc
 package import NIOCore
 
-/// Counts the large writes that a socket has not taken, and closes a connection that stalls while memory is needed.
+/// Tracks the bytes queued for a socket, and closes a stalled connection when memory is short.
 ///
 /// It must be the handler next to the socket.
 package final class QueuedOutput: ChannelOutboundHandler {

@@ -1,12 +1,12 @@
 import Glibc
 package import NIOCore
 
-/// Writes straight to a channel's socket while the channel has nothing queued, which saves the pipeline's work.
+/// Writes directly to a channel's socket while the channel has nothing queued, bypassing the pipeline.
 ///
-/// The channel gets whatever the socket does not take, so it still handles slow readers and reports errors. All writes
-/// of the channel must go through this object, and no handler may change them, as TLS does.
+/// Bytes that the socket does not accept go to the channel, which still handles slow readers and reports errors. All
+/// writes must go through this object. Do not use it if a handler, such as TLS, transforms the bytes.
 ///
-/// On the channel's event loop only.
+/// Confined to the channel's event loop.
 package final class SocketWriter {
     private let channel: any Channel
     /// The pipeline's `withUnsafeTransportIfAvailable` would repeat this cast for each write, at a cost of

@@ -86,7 +86,7 @@ package struct PosixFileSystem: FileSystem {
         guard Glibc.rename(from, to) == 0 else { throw FileError(.rename, path: from) }
     }
 
-    /// Removes a file; the space of a long one comes back in steps.
+    /// Removes a file, and frees a large file's space in steps.
     ///
     /// Removing a 64 MB file in one step delays every sync on that disk by 30 to 40 ms (docs/design/core.md, Storage).
     package func remove(_ path: String) throws(FileError) {

@@ -110,7 +110,6 @@ package final class ThreadScheduler: Scheduler, @unchecked Sendable {
     }
 }
 
-/// A job that waits for its time.
 // SENDABLE: `job` and `heapIndex` are touched under the owner's gate only.
 private final class ThreadTimer: ScheduledJob, @unchecked Sendable {
     let deadline: UInt64

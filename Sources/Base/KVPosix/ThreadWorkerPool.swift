@@ -14,9 +14,9 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
     private var isJoined = false
     private var threads: [pthread_t] = []
 
-    /// Starts `count` threads, named `name`.
+    /// Starts `count` threads, named `NAME-0`, `NAME-1` and so on.
     ///
-    /// `niceness` (0 … 19) lowers their priority, each thread's own on Linux.
+    /// `niceness` (0 … 19) lowers the priority of these threads only.
     /// - Precondition: `count > 0`.
     package init(name: String, count: Int, niceness: Int32 = 0) {
         precondition(count > 0, "a pool of \(count) threads runs nothing")

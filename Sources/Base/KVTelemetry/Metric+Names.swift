@@ -1,4 +1,4 @@
-// The names of all metrics: each is written once, here. docs/operations/metrics.md maps other systems' synonyms.
+// The basic metrics. docs/operations/metrics.md lists their names in other systems.
 
 extension Metric {
     // MARK: Protocol servers

@@ -7,7 +7,7 @@ package struct LabelName: Hashable, Sendable, RawRepresentable {
     package init(rawValue: String) { self.rawValue = rawValue }
     package init(_ rawValue: String) { self.rawValue = rawValue }
 
-    /// The protocol: `resp`, `http`, `peer`.
+    /// The protocol, such as `resp`, `http` or `grpc`.
     package static let transport = LabelName("transport")
     /// The requested operation, such as `get` or `set`.
     package static let operation = LabelName("operation")

@@ -102,7 +102,7 @@ package final class MetricRegistry: Sendable {
         state.withLock { $0.families[metric.name]?.series ?? [] }
     }
 
-    /// Runs the collectors, then hands out all families by name.
+    /// Runs the collectors, then returns all families, sorted by name.
     func families() -> [MetricFamily] {
         // Scrapes are serialized, because a collector may temporarily remove instruments. Lock order: `scrape`, then
         // `state`.

@@ -49,7 +49,7 @@ package enum CollectionEngine {
         }
     }
 
-    /// Gives a spread collection another key of its slot, or copies it to a key of any slot.
+    /// Renames a spread collection within its slot, or, with `keepsSource`, copies it to a key of any slot.
     package static func move(
         _ row: KeyRow,
         from source: Bytes,

@@ -30,9 +30,10 @@ package protocol KeyValueService: ChangeService {
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     )
 
-    /// Stores the key at which a SCAN resumes in a bounded table, and returns a cursor that works on every node.
+    /// Remembers the key at which a SCAN resumes, and returns a cursor that works on every node.
     ///
     /// `previous` is the cursor of the current page, or 0 for the first page. It stays valid, but older cursors do not.
+    /// The table of cursors is bounded, so any cursor can be evicted.
     func keepScanPosition(_ key: [UInt8], after previous: UInt64) -> UInt64
 
     /// Asks the node that owns a cursor for the key at which to resume; fails with `cursorExpired` if it is unknown.

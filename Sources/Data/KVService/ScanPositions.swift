@@ -47,7 +47,7 @@ package final class ScanPositions: Sendable {
     private let capacity: Int
     private let state: Mutex<State>
 
-    /// An empty table of at most `capacity` positions; `random` seeds the cursor counter.
+    /// Each of the two tables holds at most `capacity` positions; `random` seeds the cursor counter.
     package init(node: NodeID, capacity: Int, random: UInt64) {
         self.node = Self.bits(node)
         self.capacity = max(1, capacity)

@@ -18,7 +18,7 @@ package enum LogEnd: Equatable, Sendable {
     private static let version: UInt32 = 1
     private static let byteCount = 24
 
-    /// Reads what is noted in `directory`.
+    /// Reads the END file in `directory`.
     package init(_ fileSystem: any FileSystem, directory: String) throws(FileError) {
         let path = directory + "/" + Self.name
         guard fileSystem.exists(path) else {

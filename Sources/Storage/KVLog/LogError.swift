@@ -38,9 +38,9 @@ package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
 /// A location in a log.
 package struct LogLocation: Equatable, Sendable, CustomStringConvertible {
     package var path: String
-    /// The byte in the file.
+    /// The byte offset within the file.
     package var offset: UInt64
-    /// The byte counted over the whole log.
+    /// The byte offset from the start of the whole log.
     package var position: UInt64
 
     package init(path: String, offset: UInt64, position: UInt64) {

@@ -178,7 +178,7 @@ final class LogFrames {
     /// The most bytes that a record of `count` bytes takes in the file, wherever it starts.
     static func sizeMax(_ count: Int) -> Int {
         let perBlock = LogFormat.blockBytes - LogFormat.chunkHeaderBytes
-        // A chunk for each block it fills, two more at its ends, and the zeros that end a block.
+        // One header for each full block, two for the partial blocks at the ends, and padding of less than one header.
         return count + (count / perBlock + 2) * LogFormat.chunkHeaderBytes + LogFormat.chunkHeaderBytes
     }
 }

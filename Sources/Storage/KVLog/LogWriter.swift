@@ -20,7 +20,7 @@ package final class LogWriter {
     package var position: UInt64 { start + fileOffset }
     /// The position before which everything is durable.
     package private(set) var durablePosition: UInt64
-    /// The offset in the file of the next record's first chunk, at the earliest.
+    /// The file offset after the last appended byte, including buffered bytes.
     package var fileOffset: UInt64 { writtenOffset + UInt64(frames.count) }
     /// How many records (excluding headers) the log holds.
     package private(set) var lastSequence: UInt64
@@ -426,7 +426,7 @@ package final class LogWriter {
         guard segments != nil, syncsInFile == 0, writtenOffset - hastenedThrough >= 2 * Self.writebackBytes else {
             return
         }
-        // All whole pieces but the last: one flush may have written several.
+        // One flush may have written several pieces, so include all complete pieces except the last.
         let end = (writtenOffset / Self.writebackBytes - 1) * Self.writebackBytes
         file.startWriteback(hastenedThrough..<end)
         hastenedThrough = end

@@ -87,7 +87,7 @@ extension Call {
 
     private static func bits(from start: Int, through stop: Int, isInBits: Bool, of bytes: [UInt8]) -> Range<Int> {
         let count = isInBits ? bytes.count * 8 : bytes.count
-        // Unlike in LRANGE, an end before the string counts as its first unit.
+        // Unlike in LRANGE, an end before the start of the string is clamped to the first bit or byte.
         let range = ranks(from: start, through: stop < 0 ? max(0, stop + count) : stop, count: count)
         return isInBits ? range : range.lowerBound * 8..<range.upperBound * 8
     }

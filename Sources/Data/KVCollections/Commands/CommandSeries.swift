@@ -53,7 +53,7 @@ package struct CommandSeries {
         }
         guard isWhole, case .success(let replies) = outcome.result else { return nil }
         (self.steps, self.replies, changes, workBytes) = (steps, replies, outcome.changes, outcome.workBytes)
-        // All bytes of the key's row were read, or came from arguments.
+        // `workBytes` also bounds the key's row, because all its bytes were read or came from arguments.
         changedBytesMax = workspace.changedBytesPeak + 2 * workBytes
     }
 

@@ -14,7 +14,7 @@ package struct Listing: Sendable {
 
     let key: Bytes
     let columns: Columns
-    /// The remaining ranks of a list or a sorted set.
+    /// The remaining ranks of a list, a sorted set or a stream.
     var ranks = 0..<0
     var isReversed = false
     /// The next position in a hash or a set.
@@ -77,7 +77,7 @@ extension Call {
         if let collection { try emit(Listing(key: collection.key, columns: columns), of: collection) }
     }
 
-    /// Replies with a range of a list or a sorted set.
+    /// Replies with a range of a list, a sorted set or a stream.
     func list(
         _ ranks: Range<Int>,
         of collection: StoredCollection,
@@ -182,7 +182,7 @@ extension Call {
         }
     }
 
-    /// The arguments of LMPOP and ZMPOP, with the first of their collections that exists.
+    /// Parses the arguments of LMPOP or ZMPOP, and returns the first existing collection with the ranks to pop.
     func firstToPop(
         _ type: ValueType,
         _ front: StaticString,
@@ -203,7 +203,7 @@ extension Call {
         return nil
     }
 
-    /// Removes a range of a list or a sorted set, and writes its elements to the reply.
+    /// Passes each element in a range of a list or a sorted set to `body`, then removes the range.
     func take(
         _ ranks: Range<Int>,
         of collection: StoredCollection,

@@ -49,7 +49,7 @@ package struct PackedRead {
         while !reader.isAtEnd {
             let (key, stored) = (try reader.readView(), try reader.readView())
             guard key.count == name.count, compare(key, name) == 0 else { continue }
-            // Only a field without flags has its value directly after them.
+            // The first byte holds the field's flags. If it is 0, the value follows directly.
             guard stored.first == 0 else { return nil }
             (token, valueBytes) = (.bytes(.init(rebasing: stored[1...])), stored.count)
             break

@@ -56,7 +56,7 @@ package struct PackedRemoval: PackedEdit {
             let value = try reader.readView()
             if type == .sortedSet { _ = try key.readWord() }
             if let wanted, key.rest.count != wanted.count || compare(key.rest, wanted) != 0 { continue }
-            // The first byte of a plain field has no flags.
+            // The first byte holds the field's flags. Fields with flags are left to the engine.
             guard type != .hash || value.first == 0 else { return false }
             removed = start..<reader.offset
             if wanted == nil { reply = .bytes(key.rest) }

@@ -79,7 +79,7 @@ extension Call {
     // MARK: The reply
 
     func reply(distance: Double) throws {
-        // Redis rounds the product, not the exact number.
+        // As in Redis, multiply by 10,000 before rounding. Rounding the exact distance can give a different digit.
         let rounded = (distance * 10_000).rounded(.toNearestOrEven) / 10_000
         try reply(Bytes(text: rounded.text(decimals: 4)))
     }

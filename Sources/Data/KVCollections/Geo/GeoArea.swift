@@ -83,7 +83,7 @@ struct GeoArea {
             }
         let along = (halfHeight * metersPerUnit / GeoPoint.earthRadiusMeters).degrees
         let (south, north) = (center.latitude - along, center.latitude + along)
-        // The area spans most degrees at its edge towards the pole.
+        // The area spans the most longitude along its poleward edge.
         let narrowing = Trigonometry.cosine((center.latitude < 0 ? south : north).radians)
         let across = (halfWidth * metersPerUnit / GeoPoint.earthRadiusMeters / narrowing).degrees
         return (center.longitude - across, center.longitude + across, south, north)

@@ -37,7 +37,7 @@ struct GeoPoint {
 }
 
 extension GeoPoint {
-    /// The middle of the cell that a score names; any score names some place.
+    /// The center of the cell that a score encodes; every score is accepted.
     init(score: Double) {
         let cell = GeoCell(score: score)
         self.init(

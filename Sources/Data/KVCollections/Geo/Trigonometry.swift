@@ -39,7 +39,7 @@ private struct Series {
 
     private var coefficients = [DoubleDouble(1)]
 
-    /// `ratio` gives the factor that leads to a coefficient from the one before it.
+    /// `ratio` returns the coefficient at `index` divided by the previous coefficient.
     init(count: Int, ratio: (_ index: Double) -> (numerator: Double, denominator: Double)) {
         for index in 1..<count {
             let (numerator, denominator) = ratio(Double(index))

@@ -93,7 +93,9 @@ struct HyperLogLog {
 
     // MARK: Sparse
 
-    /// Splits the register's run; returns nil, and changes nothing, if the value would become too long.
+    /// Splits the register's run, and returns whether the register changed.
+    ///
+    /// Returns nil, and changes nothing, if the encoding would outgrow `sparseSizeMax`.
     private mutating func raiseSparse(_ index: Int, to value: UInt8) throws(ServiceError) -> Bool? {
         var (previous, start, end, first) = (Format.headerSize, Format.headerSize, Format.headerSize, 0)
         while let run = SparseRun.read(bytes, at: &end) {

@@ -7,7 +7,7 @@ package struct Allowance: Sendable {
 
     package static var unlimited: Allowance { Allowance(bytes: .max) }
 
-    /// 0 allows nothing.
+    /// The raised size limit; 0 leaves the fixed limits in force.
     private let bytes: Int
     private let readBytes: Int
     package var use = Use.unused

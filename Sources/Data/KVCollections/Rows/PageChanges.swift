@@ -12,7 +12,7 @@ package struct PageChanges: Sequence, Sendable {
     private static let unindexedMax = 8
 
     private var entries: [Element] = []
-    /// One more than a position in `entries`, or 0 if vacant; at most a quarter are taken.
+    /// The hash index, at most a quarter full; each slot holds a position in `entries` plus one, or 0 if vacant.
     private var slots: [Int32] = []
 
     /// The size of the changed rows.

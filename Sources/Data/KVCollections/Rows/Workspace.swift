@@ -5,7 +5,7 @@ package import KVRequests
 package struct RowChanges {
     package var keys: [(key: Bytes, row: KeyRow?)] = []
     package var pages = PageChanges()
-    /// How many revisions became ids of collections.
+    /// How many revision numbers the command used as ids for new collections.
     package var idsUsed: UInt64 = 0
     /// Empty unless `CommandContext.recordsEvents` is set.
     package var events = KeyEvents()
@@ -59,7 +59,9 @@ final class Workspace {
         return page
     }
 
-    /// A page to be edited; if it `isLent`, the caller must set it again before anything reads it.
+    /// Returns a page for editing.
+    ///
+    /// If `isLent`, the page was moved out of `changes`, and the caller must set it again before it is read.
     func borrow(_ key: PageKey) throws -> (page: [UInt8]?, isLent: Bool) {
         let lent = changes.pages.lend(key)
         let page = if let lent { lent } else { try rows.page(key) }

@@ -9,7 +9,7 @@ extension Call {
         let stream = try existingStream()
         let countMax = try fullCountMax()
         let (entries, first) = (try stream.entries(), try stream.firstEntry())
-        // Tools read these two as a measure of size, so they count the blocks that Redis would have.
+        // Tools use the two radix-tree fields as a measure of size, so report the blocks that Redis would have.
         let blocks = (entries.count + StreamFormat.blockEntriesDefault - 1) / StreamFormat.blockEntriesDefault
         reply(.map(countMax == nil ? 10 : 9))
         try field("length").reply(entries.count)

@@ -104,7 +104,7 @@ extension Call {
             if options.expectsAcknowledgement { consumer.activeAt = current.now }
             count = ids.count
         }
-        // An empty read changes no row. The Redis server updates the consumer's seen time with a separate request.
+        // An empty read changes no row. kv's RESP server updates the consumer's seen time with a separate request.
         guard count > 0 else { return nil }
         consumer.seenAt = current.now
         try current.put(consumer)

@@ -42,7 +42,7 @@ final class StoredStream {
         try replace(old, with: record.record)
     }
 
-    /// Removes a record that is stored exactly like this.
+    /// Removes a record; both its key and its value must match the stored record.
     func remove(_ record: some StreamRecord) throws {
         try records.tree.remove(record.record, &records.space)
         records.isChanged = true
@@ -69,7 +69,7 @@ final class StoredStream {
     /// The ranks of the records under a prefix.
     func ranks(_ prefix: [UInt8]) throws -> Range<Int> { try range(rank(of: prefix), end(of: prefix)) }
 
-    /// The ranks of the records under a prefix that have ids from `first` through `last`; nil is beyond all ids.
+    /// The ranks of the records under a prefix with ids from `first` through `last`; empty if `first` is nil.
     func ranks(_ prefix: [UInt8], from first: StreamID?, through last: StreamID = .max) throws -> Range<Int> {
         guard let first, first <= last else { return 0..<0 }
         return try range(
@@ -103,7 +103,7 @@ final class StoredStream {
 
     private func end(of prefix: [UInt8]) throws -> Int {
         guard prefix[0] != StreamSection.entry.rawValue else { return records.count }
-        // A prefix ends with a section or a varint, whose last byte is below 128.
+        // The increment cannot overflow: a prefix ends with a section or a varint, whose last byte is below 128.
         return try rank(of: prefix.dropLast() + [prefix[prefix.count - 1] + 1])
     }
 

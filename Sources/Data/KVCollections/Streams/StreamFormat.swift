@@ -23,7 +23,7 @@ enum StreamFormat {
     static let deliveriesMax = 50_000
     /// Approximate trimming removes blocks of entries that have about this many bytes at most.
     static let blockBytesMax = 4_096
-    /// The entries in a block if the request has no limit.
+    /// The entries per block if the request's `packedElementsMax` is 0.
     static let blockEntriesDefault = 100
     /// The most blocks that approximate trimming removes without LIMIT.
     static let blocksMax = 100

@@ -27,7 +27,7 @@ struct CellReader {
         return UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset &- 8, as: UInt64.self))
     }
 
-    /// A number that is small enough for sums of such numbers not to overflow.
+    /// Reads a varint below 2⁴⁸, so that sums of counts cannot overflow.
     @inline(__always)
     mutating func readCount() throws -> Int {
         if offset < bytes.count, bytes[offset] < 0x80 {
@@ -47,7 +47,7 @@ struct CellReader {
         return try reader.readElementCount()
     }
 
-    /// The offsets of a field that has its length before it.
+    /// Reads a length-prefixed field, and returns its byte range.
     @inline(__always)
     mutating func readField() throws -> Range<Int> {
         let length = try readCount()
@@ -56,7 +56,7 @@ struct CellReader {
         return offset &- length..<offset
     }
 
-    /// The bytes of a field that has its length before it.
+    /// Reads a length-prefixed field, and returns a view of it.
     @inline(__always)
     mutating func readView() throws -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: bytes[try readField()])
@@ -98,7 +98,7 @@ struct CellReader {
 }
 
 extension ByteReader {
-    /// A count that is small enough for sums of counts not to overflow.
+    /// Reads a varint below 2⁴⁸, so that sums of counts cannot overflow.
     mutating func readElementCount() throws -> Int {
         let count = try readVarint()
         guard count < 1 << 48 else { throw DecodingError.inconsistent("a count of \(count)") }

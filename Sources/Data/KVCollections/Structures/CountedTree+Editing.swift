@@ -7,7 +7,8 @@ extension CountedTree {
     private struct Edit {
         /// The change in the number of elements.
         var growth: Int
-        /// If an element was added at either end of the leaf, the offset between it and the other elements.
+        /// If an element was added at either end of the leaf, the byte offset that separates it from the other
+        /// elements.
         ///
         /// Splitting there leaves full pages behind if elements arrive in order.
         var cut: Int?
@@ -161,7 +162,7 @@ extension CountedTree {
         _ change: (inout Page, inout PageSpace) throws -> Edit
     ) throws -> Edit {
         var (below, isLent) = try space.borrowNode(child.number)
-        // A branch may stay as it is, but a leaf always changes.
+        // A leaf always changes, so drop other references to edit it in place. A branch may stay unchanged.
         if height == 1, !isLent { space.workspace.release(space.key(.node, child.number)) }
         let (sizeBefore, bytesMax) = (below.size, self.bytesMax(height - 1, space))
         var edit = try change(&below, &space)
@@ -262,7 +263,7 @@ extension CountedTree {
 
     private func bytesMax(_ height: Int, _ space: PageSpace) -> Int {
         let limits = space.workspace.context.pageLimits
-        // Without separators, half the bytes hold as many children.
+        // Branches of unordered trees have no separators, so they get the same fan-out from half the bytes.
         return height == 0 ? limits.leafBytesMax : limits.branchBytesMax / (isOrdered ? 1 : 2)
     }
 }

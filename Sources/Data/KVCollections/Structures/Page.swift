@@ -127,7 +127,7 @@ struct Page {
         }
     }
 
-    /// Makes two numbers the value of a cell.
+    /// Replaces a cell's value with two varints.
     mutating func replaceValue(of cell: Cell, with first: UInt64, _ second: UInt64) {
         let count = CellWriter.size(of: first) + CellWriter.size(of: second)
         splice(cell.key.upperBound..<cell.end, count: 1 + count) { writer in

@@ -2,7 +2,7 @@ import KVBase
 import KVRequests
 
 extension StoredCollection {
-    /// Copies a spread collection with this row page by page, which reads and writes each page once.
+    /// Copies this spread collection, whose key's row is `row`, reading and writing each page once.
     func copyPages(of row: KeyRow, to destination: Bytes) throws {
         let workspace = space.workspace
         var target = PageSpace(workspace: workspace, of: destination)

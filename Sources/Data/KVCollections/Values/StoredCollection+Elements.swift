@@ -7,7 +7,7 @@ extension StoredCollection {
     /// After hitting this many vacant positions, a random draw scans the whole collection instead.
     private static let attemptsMax = 1_000
 
-    /// Adds an element, at the end of a list.
+    /// Adds an element to a collection of any type; a list appends it.
     func add(_ element: Element) throws {
         switch type {
         case .hash: try setField(element.member, to: element.value, expiresAt: element.expiresAt)
@@ -45,7 +45,7 @@ extension StoredCollection {
         return elements
     }
 
-    /// Visits a range of a list or a sorted set while `body` returns true.
+    /// Visits a range of a list, a sorted set or a stream while `body` returns true.
     func visit(_ ranks: Range<Int>, isReversed: Bool = false, _ body: (Element) throws -> Bool) throws {
         try tree.visit(ranks, isReversed: isReversed, space) { try body(element(inTree: $0)) }
     }
@@ -92,7 +92,7 @@ extension StoredCollection {
             guard let (member, stored) = try table.draw(&draws, space) else { continue }
             if let element = try element(member, stored, withValue: withValue) { return element }
         }
-        // Nearly all fields have expired.
+        // Nearly all fields have expired, so fall back to reservoir sampling.
         var (found, seen): (Element?, Int) = (nil, 0)
         try visitAll(withValues: withValue) { element in
             seen += 1
@@ -120,7 +120,7 @@ extension StoredCollection {
         return drawn
     }
 
-    /// Removes a range of a list or a sorted set.
+    /// Removes a range of a list, a sorted set or a stream.
     func remove(_ ranks: Range<Int>) throws {
         guard !ranks.isEmpty else { return }
         isChanged = true

@@ -122,7 +122,9 @@ extension StoredCollection {
         return try rank(of: SortableScore(bits: time).next)
     }
 
-    /// The first expiry of a field, and the last one if all fields expire; 0 otherwise.
+    /// The earliest and the latest field expiry.
+    ///
+    /// `first` is 0 if no field expires, and `last` is 0 unless all fields expire.
     func fieldExpiries() throws -> (first: UInt64, last: UInt64) {
         guard space.isSpread else {
             let moments = try packedExpiries().map(\.expiresAt)

@@ -84,7 +84,7 @@ package struct CollectionRequest {
 }
 
 extension CollectionCommand {
-    /// Whether a pattern of SORT can form keys outside `slot`, because it lacks a tag of that slot before its star.
+    /// Whether a SORT pattern can form keys outside `slot`, because no hash tag for that slot precedes its `*`.
     package func hasPattern(outside slot: Slot, count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> Bool {
         keyLayout == .sort
             && SortKeys(count: count, argument).patterns.contains { !SortKeys.stays(Array(argument($0)), in: slot) }

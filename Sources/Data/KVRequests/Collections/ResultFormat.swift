@@ -43,7 +43,6 @@ package enum ResultToken {
 }
 
 extension [UInt8] {
-    /// Appends the bytes of a token.
     package mutating func append(token: ResultToken) {
         switch token {
         case .null: append(0)

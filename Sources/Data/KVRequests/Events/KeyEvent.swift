@@ -28,7 +28,7 @@ package enum KeyEvent: UInt8, Sendable, CaseIterable {
     /// The name in notifications.
     package var name: String { Self.names[Int(rawValue)] }
 
-    /// By number; deriving a name takes too long to do for each event.
+    /// Names indexed by raw value; deriving a name for each event would be too slow.
     private static let names = (0...UInt8.max).map { number in
         guard let event = KeyEvent(rawValue: number) else { return "" }
         let separator = event.eventClass == "t" ? "-" : "_"

@@ -89,7 +89,7 @@ package struct GlobPattern: Sendable {
         }
     }
 
-    /// How many of the first elements of a run match the text from `start` on.
+    /// The number of leading elements of `run` that match the text at `start`.
     private func agreement(of run: Range<Int>, _ text: [UInt8], at start: Int) -> Int {
         var count = 0
         while count < run.count, accepts(text[start + count], at: run.lowerBound + count) { count += 1 }

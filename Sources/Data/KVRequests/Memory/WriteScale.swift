@@ -18,7 +18,7 @@ package struct WriteScale {
     /// Each element counts as this much, unless its collection is known to have longer ones.
     package static let elementBytesMin = 4 << 10
 
-    /// The part of all weights so far that is not a guess.
+    /// The part of the estimates so far that comes from known sizes, not from guesses.
     package private(set) var certainBytes = 0
     /// The weight of each bitmap so far; an entry writes it once, however many commands change it.
     private var bitmaps: [[UInt8]: Int] = [:]
@@ -49,7 +49,7 @@ package struct WriteScale {
         case .nothing: return command.changesBitmap
         case .one: return hasLongElements()
         case .countAfterKey:
-            // The three fields before the arguments, and the key.
+            // Skip the three header fields and the key argument.
             _ = try? (reader.readByte(), reader.readVarint(), reader.readVarint(), reader.readLengthPrefixed())
             return !reader.isAtEnd || hasLongElements()
         default: return true
@@ -103,7 +103,7 @@ package struct WriteScale {
     }
 
     private static func weigh(elements wanted: Int, of stored: Stored) -> Int {
-        // If nothing is known, the longest possible reply would be too cautious a guess.
+        // Cap a guessed size at the longest value; the longest possible reply would be too pessimistic.
         let (count, bytes, weightMax) =
             switch stored {
             case .bytes: (0, 0, 0)

@@ -18,7 +18,7 @@ package struct ServiceError: Error, Equatable, Sendable {
         package static let tooLarge = Code(rawValue: "too_large")
         /// The value is not a decimal 64-bit number.
         package static let notAnInteger = Code(rawValue: "not_an_integer")
-        /// The value is not a decimal number with or without a fraction.
+        /// The value is neither an integer nor a decimal fraction.
         package static let notANumber = Code(rawValue: "not_a_number")
         /// A number would overflow 64 bits, or a value would exceed its size limit.
         package static let outOfRange = Code(rawValue: "out_of_range")

@@ -33,7 +33,7 @@ package struct EntryLoad {
         switch request.body {
         case .get, .head, .check: return true
         case .put(let value, _, _):
-            // Values that are contained in the entry have a higher limit, which no entry reaches.
+            // A put always fits: values carried in the entry count against a higher limit, which no entry can reach.
             _ = addRow(bytes: shortRowBytesMax + value.count)
             return true
         case .delete: return addRow(bytes: 0)

@@ -69,7 +69,7 @@ package struct Request {
     package let flags: RequestFlags
     /// The slot that the sender computed from the key.
     package let slot: Slot
-    /// The user's key.
+    /// The stored key, including any database prefix; empty for a keyless operation.
     package let key: UnsafeRawBufferPointer
     package let body: Body
 

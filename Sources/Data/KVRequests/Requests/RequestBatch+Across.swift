@@ -160,7 +160,7 @@ extension Operation {
 }
 
 extension UnsafeRawBufferPointer {
-    /// This runs for every request, so the first byte is tested without a call into another module.
+    /// This runs for every request, so it tests the first byte before calling into another module.
     @inline(__always)
     var hasDatabasePrefix: Bool { first == 0xff && Database(of: self) != .first }
 }

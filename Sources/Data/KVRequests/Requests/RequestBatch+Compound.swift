@@ -41,7 +41,7 @@ extension RequestBatch {
         if destination.hasDatabasePrefix { requireForLast(FeatureLevel.applications) }
     }
 
-    /// Adds a condition of the transaction that is made next.
+    /// Adds a precondition for the transaction that this request is later joined into.
     package mutating func check(_ key: UnsafeRawBufferPointer, _ condition: Condition, tag: UInt64) {
         add(.check, key, tag: tag) { Self.append(condition, to: &$0) }
     }

@@ -39,14 +39,14 @@ package struct RequestBatch: Sendable {
         package var usesCollections = false
         /// The lowest feature level at which every node can decode the request; 0 if all releases can.
         package var featureLevel: UInt8 = 0
-        /// Whether this read has already waited for the leader's time to be logged.
+        /// Whether this read has already waited for the leader's time to be logged; never set for a get or a head.
         package var hasWaitedForTime = false
     }
 
     /// Whether any item has `joinsPrevious`.
     package internal(set) var joins = false
 
-    /// No item needs a higher feature level.
+    /// An upper bound on the feature level that any item needs.
     package internal(set) var featureLevel: UInt8 = 0
 
     /// The value of `Item.redirects` for new items.

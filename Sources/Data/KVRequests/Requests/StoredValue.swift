@@ -8,7 +8,7 @@ package struct StoredValue {
     package let version: UInt64
     /// When the key expires, in milliseconds since 1970; 0 for never.
     package let expiresAt: UInt64
-    /// The user's bytes.
+    /// The string, or the encoded collection.
     package let bytes: UnsafeRawBufferPointer
     /// Whether the bytes are a string or encode a collection.
     package let kind: ValueKind

@@ -93,7 +93,7 @@ extension SlowRequestRecord {
     package var operationText: String { operation.map { "\($0)" } ?? served?.command ?? "" }
     package var knownStages: [(name: String, nanoseconds: UInt64)] { operation == nil ? [] : stages.named }
 
-    /// The key as text; bytes other than printable ASCII appear as `\xNN`.
+    /// The key as text; spaces, backslashes and bytes other than printable ASCII appear as `\xNN`.
     package var keyText: String {
         var text = ""
         for byte in key {

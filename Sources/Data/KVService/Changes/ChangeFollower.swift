@@ -1,9 +1,10 @@
 package import KVRequests
 import Synchronization
 
-/// Reads the change stream for one client, page after page, and retries through a failover.
+/// Reads the change stream for one client, page by page, and retries through a failover.
 ///
-/// It reads only when it is asked for a page, so a slow client holds up nobody. Any thread, but one page at a time.
+/// It reads only on demand, so a slow client delays no one else. Call it from any thread, but ask for one page at a
+/// time.
 package final class ChangeFollower: Sendable {
     /// The protocol server's clock and timer, in milliseconds.
     package struct Timer: Sendable {
@@ -109,9 +110,9 @@ package final class ChangeFollower: Sendable {
     private func ask(_ attempt: Attempt) {
         let share = min(attempt.waitLeft ?? .max, ChangeLimits.waitMillisecondsMax)
         let (query, number, isAnchored) = state.withLock { state in
-            // If a query from `now` failed while it waited, its retry would skip the changes in between.
+            // A query from `now` or `oldest` must not wait: if it failed, its retry could skip the changes in between.
             let isAnchored = state.query.start != .now && state.query.start != .oldest
-            // A retry does not wait, so that its success shows that the failure is over.
+            // A retry does not wait for changes, so that recovery from the failure is noticed immediately.
             let waits = isAnchored && !state.isStopped && attempt.failingSince == nil
             state.query.waitMilliseconds = waits ? share : 0
             state.queryCount += 1

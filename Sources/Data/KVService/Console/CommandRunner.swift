@@ -25,7 +25,7 @@ package struct CommandSeries: Sendable {
     /// The words of each command; none is empty.
     package var commands: [[[UInt8]]]
     package var database = Database.first
-    /// Counts as if WATCH had seen these versions.
+    /// Keys that start out as watched, as if WATCH had seen these versions.
     package var watched: [Watched] = []
     /// The client's user; nil if authentication is off.
     package var user: Principal?

@@ -2,7 +2,7 @@ package import KVAdminModel
 
 /// One node's health and counters at one moment; rates are computed from two summaries.
 package struct NodeSummary: Sendable, Equatable {
-    /// The numbers that only the host process knows; all count from its start.
+    /// The numbers that only the host process knows; its counters start at zero when it starts.
     package struct Process: Sendable, Equatable {
         package var uptimeMilliseconds: UInt64 = 0
         package var processorMicroseconds: UInt64 = 0

@@ -14,9 +14,9 @@ package enum MessageRecord {
     /// Any key may have changed.
     case allChanged
     case setting(KeyspaceSetting)
-    /// Records were lost, so subscribers are disconnected.
+    /// Records were lost, so the receiver disconnects its subscribers.
     ///
-    /// From a peer, all its subscriptions follow.
+    /// A peer resends all its subscriptions after this record.
     case restart
 
     private enum Tag: UInt8 {

@@ -66,7 +66,9 @@ package final class MessageHub: Sendable {
         change { $0.settle(outlet, through: position) }
     }
 
-    /// Restarts a peer that may have missed the batch ending at `position`, unless it was restarted since.
+    /// Drops a peer's queue and sends it `restart`, because it may have missed the batch that ends at `position`.
+    ///
+    /// Does nothing if that position is already settled.
     package func restart(_ peer: MessageOutlet, afterLosing position: UInt64) {
         change { if position > peer.settled { $0.restart(peer) } }
     }

@@ -78,7 +78,7 @@ struct MessageRouter {
     mutating func settle(_ outlet: MessageOutlet, through position: UInt64) {
         outlet.settle(through: position)
         if let known = outlet.trackingKnownAt, outlet.settled >= known {
-            // Until now, the peer may have changed keys without saying so.
+            // The peer has only now learned that clients here track keys, so earlier changes may be unreported.
             outlet.trackingKnownAt = nil
             invalidateAll()
         }

@@ -70,7 +70,7 @@ extension ShardStateMachine {
         }
     }
 
-    /// Keeps a row that is already known, because a program notes its keys while it runs.
+    /// Adds a key to `known` without replacing an existing row, because a program adds keys while it runs.
     private func note(_ key: UnsafeRawBufferPointer) {
         known[BorrowedKey(key), default: .unread].needsValue = true
     }
@@ -103,11 +103,11 @@ extension ShardStateMachine {
         }
     }
 
-    /// The sweeper never sees a replaced row, so logged rows must report its expiry, as a plain SET does.
+    /// Reads the rows that `fields` replaces, so that expired ones are reported; the sweeper will never see them.
     private func readRowsThatMayHaveExpired(replacedBy fields: UnsafeRawBufferPointer) throws(ApplyError) {
         guard demand.contains(.expiries), mark.flags.contains(.holdsExpiries) else { return }
         var keys: [UnsafeRawBufferPointer] = []
-        // `store` reports fields that cannot be decoded.
+        // Decoding errors are ignored here, because `store` reports them.
         try? LoggedRows.forEachKey(in: fields) { keys.append($0) }
         for key in keys { _ = try present(key) }
     }

@@ -45,7 +45,8 @@ extension ShardStateMachine {
 
     /// Starts the next entry, and keeps the staged rows because the store may not have them yet.
     ///
-    /// `mark` is not advanced, so a change that depends on its hash would differ from the change on the replicas.
+    /// `mark` keeps its old chained hash. If a command uses that hash (`hasUsedHash`), the caller must discard the
+    /// result.
     func continueTrials(_ entry: EntryStamp) {
         (staged.appliedIndex, staged.loggedTime) = (entry.index, max(staged.loggedTime, entry.time))
         collections.hasUsedHash = false

@@ -16,7 +16,7 @@ package import KVStorage
 /// An entry at or below the tablet's own applied index is skipped. The outcome depends only on the entry and the rows,
 /// so every replica and every replay produces the same rows, replies and hash. Damaged rows and unreadable commands
 /// throw; they are never skipped.
-// SENDABLE: owned by the group's home scheduler; nothing else touches it.
+// SENDABLE: confined to the group's home scheduler. An overlay is instead used by one worker at a time.
 package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     package let shard: ShardID
     package let store: Store
@@ -33,7 +33,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var stagedBytes = 0
     /// Rows read or rewritten in this entry, one after the other; only grows within an entry.
     var arena: [UInt8] = []
-    /// Holds a new row until it can go into the arena, which holds the old one.
+    /// Scratch space for a new row, which cannot be built in the arena while the old row is read from there.
     var rowBuffer: [UInt8] = []
     /// Holds the reply that belongs to `rowBuffer`.
     var tokenBuffer: [UInt8] = []
@@ -221,7 +221,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         if batch.byteCount > Self.arenaBytesKept { batch = WriteBatch() }
     }
 
-    /// Moves the mark between two entries.
+    /// Writes a new mark with its batch; call it only between entries.
     func continueFrom(_ next: TabletMark, writing batch: WriteBatch) throws(StorageError) {
         try store.write(batch, mark: next)
         mark = next

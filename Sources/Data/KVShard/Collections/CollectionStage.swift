@@ -21,7 +21,7 @@ struct CollectionStage {
     /// The databases and pages that this entry has cleared; their rows in the store must be ignored.
     var cleared = DatabaseSet.none
     var arePagesCleared = false
-    /// Deferred rows from this offset of the arena on may be overwritten in place; a savepoint needs those before it.
+    /// Deferred rows at or after this arena offset may be overwritten in place; earlier ones belong to a savepoint.
     var arenaFloor = 0
     var workBytes = 0
     /// A command is interrupted if `workBytes` would exceed this; nil uses the default for the current thread.

@@ -25,7 +25,7 @@ package struct Collector: Sendable {
     private static let rangesMax = 4
 
     private var position = [CollectionFormat.headPrefix]
-    /// Whether the last round ended because it had found enough.
+    /// Whether the last round stopped at a limit, and more orphans are likely to be waiting.
     package private(set) var hasBacklog = false
 
     package init() {}

@@ -43,7 +43,7 @@ package struct LongPages {
     private func lastingBytes(of id: UInt64) -> Int { max(longest[id] ?? 0, id <= older.id ? older.bytes : 0) }
 
     private mutating func addHuge(_ page: PageKey, bytes: Int) {
-        // The pages of a deleted collection are not reported one by one.
+        // Pages of deleted collections are never reported as removed, so reset the table when it is full.
         if hugeCount == Self.hugeCountMax {
             older = (huge.keys.reduce(older.id, max), Self.lastingBytesMax)
             (huge, hugeCount) = ([:], 0)

@@ -3,7 +3,7 @@ import KVCollections
 import KVRequests
 import KVStorage
 
-// Runs consecutive commands on one large collection together, as a pipeline or many clients of one key send them.
+// Batches consecutive commands on one spread collection, which are typical of pipelines and hot keys.
 
 extension ShardStateMachine {
     /// The requests from `start` on that can run as one `CommandSeries`, which needs at least two.
@@ -59,9 +59,9 @@ extension ShardStateMachine {
     }
 }
 
-/// The rows of a series, which takes the pages that it changes out of the block cache.
+/// Row access for a `CommandSeries`; it evicts pages from the block cache so that they can be edited in place.
 ///
-/// The commit puts them back. Until then, or if the series is abandoned, readers find the old pages in the tablet.
+/// The commit caches them again. Until then, or if the series is abandoned, readers find the old pages in the tablet.
 private final class SeriesRows: CollectionRows {
     // Closures are specialized for the store, whereas a generic conformance would look up its metadata in every call.
     private let readRow: (Bytes) throws -> KeyRow?

@@ -20,7 +20,7 @@ package struct Removals: Sendable {
     }
 
     package static let batchCostMax = 32 << 10
-    /// The cost that equals one look-up in a search's budget, so that the budget also limits long keys.
+    /// This much cost is charged to a search's budget as one look-up, so that long keys use up the budget sooner.
     static let costPerWork = 64
     static let purgeCost = 128
     /// A hash gets this many purges together if one was not enough.

@@ -15,9 +15,9 @@ struct Sweeper: Sendable {
     private static let retryMilliseconds: UInt64 = 10_000
 
     private enum Past {
-        /// Everything after `end` is covered once `scan` has ended.
+        /// Searching backward; once the scan has ended, all expiry times after `end` are covered.
         case searching(ExpiryScan?, end: UInt64, period: UInt64)
-        /// Tables without an index get one, in the order of their numbers.
+        /// Building expiry indexes for the tables that lack one, in order of table number.
         case indexing(after: UInt64)
         case done
     }

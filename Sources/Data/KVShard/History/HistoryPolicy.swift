@@ -32,9 +32,9 @@ package struct HistoryPolicy: Sendable, Equatable {
             || age > retention.milliseconds + retention.milliseconds / Self.stepsOfLimit
     }
 
-    /// Finds the order that removes all rows that are too old or too many; nil if there are none.
+    /// Finds the order that trims the history to its age and size limits; nil if nothing needs trimming.
     ///
-    /// Times and byte offsets grow from row to row, so a binary search needs at most 64 seeks. For a worker thread.
+    /// Times and byte offsets grow from row to row, so a binary search needs at most 64 seeks. Runs on a worker thread.
     ///
     /// - Throws: if a row is damaged or a file cannot be read.
     package func trim<Store: RowStore>(_ shard: PinnedShard<Store>, at time: UInt64) throws(ApplyError) -> HistoryOrder?

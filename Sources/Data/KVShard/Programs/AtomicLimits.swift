@@ -26,7 +26,7 @@ package struct AtomicLimits: Sendable {
     }
     var replyBytesMax: Int { max(bytesMax, SessionLimits.transactionReplyBytesMax) }
 
-    /// A value of `bytesMax` still fits with its key.
+    /// The limit on a job's encoded writes: `bytesMax`, plus room for a key and framing.
     var writtenBytesMax: Int { bytesMax + Limits.batchBytesMax - Limits.valueBytesMax }
     /// The memory limit for a job's read values, replies and changed rows.
     var heldBytesMax: Int { min(256 << 20, working.bytesMax / 2) + 2 * bytesMax }

@@ -125,7 +125,7 @@ package final class GroupTrial<Store: RowStore> {
         guard failure != nil || writes.count > before.count else { return }
         hasUndone = true
         if isContinued { fail(Self.startsOver) }
-        // A failure can leave half a request behind.
+        // A failed request may be partly staged, so discard all overlays.
         if failure != nil { overlays = [:] }
         for write in writes[before.count...] { overlays[write.shard] = nil }
         writes.removeLast(writes.count - before.count)

@@ -213,7 +213,7 @@ package enum ShardScan {
     }
 }
 
-/// Iterates in one direction over a shard's user rows between two row keys.
+/// Iterates in one direction over a shard's rows between two row keys.
 struct ShardWalk<Store: RowStore> {
     /// Whether the cursor is at a row within the bounds.
     private(set) var isInside = false

@@ -18,7 +18,7 @@ struct BorrowedKey: Hashable {
     func hash(into hasher: inout Hasher) { hasher.combine(bytes: bytes) }
 
     // swift-format-ignore: NoLeadingUnderscores
-    /// The hash that `Dictionary` asks for; `Hasher` would take a tenth of the time to apply a command.
+    /// A fast hash for `Dictionary`; with `Hasher`, hashing would be a tenth of the cost of applying a command.
     ///
     /// This is a folded multiplication with a secret in both factors. Without this method, `hash(into:)` is used.
     func _rawHashValue(seed: Int) -> Int {

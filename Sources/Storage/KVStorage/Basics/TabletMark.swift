@@ -125,7 +125,6 @@ enum TagLength {
         bytes.append(varint: value)
     }
 
-    /// Appends bytes.
     static func append(_ tag: UInt64, _ value: [UInt8], to bytes: inout [UInt8]) {
         bytes.append(varint: tag)
         bytes.append(lengthPrefixed: value)

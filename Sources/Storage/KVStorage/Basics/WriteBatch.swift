@@ -8,9 +8,8 @@ import KVBase
 package struct WriteBatch: Sendable {
     /// The staged operations.
     package private(set) var bytes: [UInt8] = []
-    /// How many operations are staged.
     package private(set) var count = 0
-    /// How many bytes the keys and values of point operations take.
+    /// The bytes of all keys and values, including the bounds of range deletions.
     package private(set) var payloadBytes = 0
 
     /// The longest stored key: the longest user key plus its prefix.
@@ -100,7 +99,7 @@ package struct WriteBatch: Sendable {
 
     package var isEmpty: Bool { count == 0 }
 
-    /// How many bytes are staged; at most `Limits.batchBytesMax` are taken.
+    /// The encoded size of the staged operations; `Tablet.checkLength` enforces its limit.
     package var byteCount: Int { bytes.count }
 
     /// Stages an operation's header and key; the caller must append the value next.

@@ -1,10 +1,10 @@
 import KVBase
 
-/// Remembers what surveys have found out about a tablet's garbage, and decides what is worth a compaction.
+/// Tracks a tablet's garbage, and decides when it is worth a compaction.
 ///
-/// Counting deletions misses two cases. A few deletions can free most of a table's bytes, which samples of its rows
-/// show. And deletions that free little space can still slow down scans, so they are *purged*: compacted at a lower
-/// threshold.
+/// Counting deletions misses two cases. A few deletions can free most of a table's bytes; a *survey* detects this by
+/// sampling the table's rows. Deletions that free little space can still slow down scans; a *purge* compacts them at a
+/// lower threshold.
 struct GarbageLedger: Sendable {
     struct Table: Sendable {
         var samples: [RowSample]
@@ -18,7 +18,9 @@ struct GarbageLedger: Sendable {
     private static let tablesMax = 16
     /// Fewer deletions delay no scan noticeably.
     private static let deletionsMin: UInt64 = 512
-    /// A purge costs about as much as stepping over each entry a few times, but rarely touches more entries than this.
+    /// Scans trigger a purge after skipping as many deletions as the tablet has entries, or this many if that is fewer.
+    ///
+    /// A purge costs about as much as a few passes over its entries, and rarely touches more entries than this.
     private static let purgedEntriesMax: UInt64 = 4 << 20
 
     /// By the table's number.
@@ -48,9 +50,9 @@ struct GarbageLedger: Sendable {
         return Array(due.ordered { waiting($0) < waiting($1) }.prefix(Self.tablesMax))
     }
 
-    /// Judges a table by the sizes that the keys of its samples have now, which are 0 after a deletion.
+    /// Estimates a table's garbage from the current sizes of its sampled rows; a deleted row has size 0.
     ///
-    /// A row that was replaced by one of similar size does not count, since such writes bring their own compactions.
+    /// A row that was replaced by one of similar size does not count, because such writes trigger compactions anyway.
     static func judge(
         _ samples: [RowSample],
         sizesNow: [Int],
@@ -61,7 +63,7 @@ struct GarbageLedger: Sendable {
         let live = zip(samples, sizesNow).filter { $1 > $0.size / 8 }.map(\.0)
         let garbage = tableBytes * UInt64(samples.count - live.count) / UInt64(RowSample.countPerTable)
         let isWasteful = garbage >= max(1, bytesMin, tableBytes / 4)
-        // If the rewrite frees too little and the table stays, the same rows must not ask for it again.
+        // Forget the dead samples, so that they cannot trigger another rewrite if this one is abandoned.
         return Table(samples: isWasteful ? live : samples, sequence: sequence, isWasteful: isWasteful)
     }
 

@@ -79,7 +79,7 @@ package struct ExpiryScan: Sendable {
         _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
     ) throws(StorageError) -> Int {
         if blocks == nil {
-            // If the search fails, the next step leaves the table.
+            // If the search throws, the empty list makes the next step skip this table.
             blocks = []
             blocks = try table.blocks(expiringIn: steps(of: table))[...]
         }
@@ -89,7 +89,7 @@ package struct ExpiryScan: Sendable {
             return 1
         }
         var (lookups, bytes) = (1, 0)
-        // The look-up and the removal of the row need the same block.
+        // Cache the block, because looking up and removing its rows will read it again.
         try table.openReader().forEachEntry(inBlock: block, fillCache: true) { (key, tag, value) throws(StorageError) in
             bytes += key.count + value.count
             if try visit(key, tag, value, expiry, body) { lookups += 1 }

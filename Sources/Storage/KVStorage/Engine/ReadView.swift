@@ -69,7 +69,6 @@ final class SnapshotRegistry: Sendable {
 package enum GetResult {
     /// The key's value, a view over pinned memory.
     case found(UnsafeRawBufferPointer)
-    /// The key is absent.
     case absent
     /// The answer is not in memory; repeat the lookup on a worker, which may read the disk.
     case needsDisk

@@ -125,9 +125,10 @@ extension Tablet {
         if environment.obsolete.hasAny { options.workers.submit { self.removeObsoleteFiles() } }
     }
 
-    /// Closes the tablet: cancels compactions, waits for running jobs, and calls `completion` on a worker.
+    /// Closes the tablet: cancels compactions, and calls `completion` on a worker once running jobs have ended.
     ///
-    /// Unflushed writes remain only in the log. Home scheduler only; no write may follow.
+    /// A repeated call completes inline, without waiting. Unflushed writes remain only in the log. Home scheduler only;
+    /// no write may follow.
     package func close(_ completion: (@Sendable () -> Void)? = nil) {
         refusesWrites.store(true, ordering: .releasing)
         let waiters = background.withLock { state -> [FlushWaiter]? in

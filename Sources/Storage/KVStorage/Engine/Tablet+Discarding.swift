@@ -23,7 +23,7 @@ extension Tablet {
         return true
     }
 
-    /// Flushes a released tablet so that its tables can go; returns true once it holds nothing.
+    /// Flushes a released tablet so that its tables can be dropped; returns true once it holds nothing.
     ///
     /// From then on it has no share of the memory budget. Home scheduler only.
     package func discardIfReleased() -> Bool {

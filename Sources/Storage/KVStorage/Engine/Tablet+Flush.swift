@@ -217,7 +217,7 @@ extension Tablet {
                 return try manifest.append(edit)
             } catch {
                 counters.failures.add(1, ordering: .relaxed)
-                // Whether the edit is on disk is unknown; a new MANIFEST with the edit in it settles it.
+                // The edit may or may not be on disk. Starting a new MANIFEST that includes it is correct either way.
             }
         }
         let number = makeFileNumber()

@@ -54,7 +54,7 @@ extension Tablet {
         return state.garbage.tablesToSurvey(state.version, sequence: lastSequence, bytesMin: garbageBytesMin)
     }
 
-    /// Finds out how much of some tables is garbage, in place of a compaction.
+    /// Estimates the garbage in the tables that are due for a survey; runs as the tablet's compaction job.
     func surveyGarbage() {
         let files = background.withLock { tablesToSurvey($0) }
         guard !files.isEmpty else { return }

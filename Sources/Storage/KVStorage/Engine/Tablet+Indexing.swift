@@ -38,7 +38,7 @@ extension Tablet {
         return true
     }
 
-    /// Plans to bring one table's index to the disk, once all tables have one in memory.
+    /// Plans to persist one table's expiry index, once all tables have an index in memory.
     func planIndexing(_ version: Version) -> CompactionPlan? {
         guard options.expiry != nil, tableToIndex(version) == nil,
             let (level, file) = version.olderTables.first(where: { $0.file.needsExpiryIndex })

@@ -59,7 +59,7 @@ extension Tablet {
         )
         let tables = contents.tables.values.map { added in
             var table = added.table
-            // If nothing has ever expired here, the tables of an older release need not be read for their index.
+            // If no row has ever had an expiry, tables of an older release need not be read to build their index.
             if table.expirySteps == nil, options.expiry?.applies(to: contents.mark) == false {
                 table.expirySteps = 0..<0
             }

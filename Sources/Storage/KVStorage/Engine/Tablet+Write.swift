@@ -120,7 +120,7 @@ extension Tablet {
 
     /// Seals the active memtable once it is full, if another may be sealed.
     package func sealIfFull() {
-        // Closed or read-only: the log may be closing on a worker.
+        // Do not seal a closed or read-only tablet, because a worker may be closing its log.
         guard !refusesWrites.load(ordering: .acquiring) else { return }
         let isFull = active.used >= (active.isInOrder ? sealInOrderAt : sealAt) || active.rangeCount >= Self.rangesMax
         guard isFull || options.shared.shouldSeal(active.used + active.indexBytes) else { return }
@@ -174,7 +174,7 @@ extension Tablet {
         scheduleWork()
     }
 
-    /// Starts flushing all writes so far.
+    /// Starts flushing all writes so far; skips the active memtable if it cannot be sealed now.
     ///
     /// Home scheduler only.
     package func flush() {
@@ -192,9 +192,10 @@ extension Tablet {
         if let first = active.firstIndex, first <= index { flush() } else { scheduleWork() }
     }
 
-    /// Flushes all writes so far, and calls `completion` on a worker with the durable mark.
+    /// Flushes all writes so far, and calls `completion` with the durable mark.
     ///
-    /// It waits while the disk is full. Home scheduler only.
+    /// `completion` runs on a worker after the flush, or inline if there is nothing to wait for. A full disk delays it.
+    /// Home scheduler only.
     package func forceFlush(_ completion: @escaping @Sendable (Result<TabletMark, StorageError>) -> Void) {
         do throws(StorageError) {
             try seal(room: 0)

@@ -129,7 +129,7 @@ package final class Tablet: @unchecked Sendable {
     /// The health of the background work; thread-safe.
     package var state: TabletState { background.withLock { $0.state } }
 
-    /// Whether a flush waits for space on the disk.
+    /// Whether the tablet is in the state `diskFull`.
     ///
     /// Thread-safe.
     package var isDiskFull: Bool { state == .diskFull }
@@ -207,7 +207,7 @@ struct BackgroundState: Sendable {
     var isStoppedByCompaction = false
     /// When the disk first refused to read a table, by its path.
     var readRefusals: [String: UInt64] = [:]
-    /// The number of consecutive failed flushes and installs.
+    /// The number of consecutive failures of flushes, installs, and compactions that block writers.
     var failuresInRow = 0
     /// The disk's free bytes when a job last failed for lack of space.
     var freeAtFailure: UInt64 = 0

@@ -2,7 +2,7 @@ package import KVEnvironment
 
 /// The options of a tablet.
 ///
-/// They do not affect the storage format, so a tablet may be reopened with different options.
+/// A tablet may be reopened with different sizes, limits and codecs, but not with a different `expiry` rule.
 package struct TabletOptions: Sendable {
     package var fileSystem: any FileSystem
     package var directory: String
@@ -31,7 +31,7 @@ package struct TabletOptions: Sendable {
     ///
     /// While a batch is being written, other threads may read such rows only at a snapshot or through an iterator.
     package var rewrittenPrefix: UInt8?
-    /// When rows expire; nil if the tablet shall keep no index of that.
+    /// The rule that tells when a row expires; nil disables the expiry index.
     ///
     /// Tables store the index, so a tablet must never be opened with a different rule.
     package var expiry: RowExpiry?
@@ -116,15 +116,18 @@ extension TabletOptions {
     /// The arena size of a memtable: its sealing size, plus headroom for the last batch or for delayed sealing.
     static func memtableCapacity(sealedAt bytes: Int) -> Int { bytes + bytes / 4 + 4096 }
 
-    /// The size of a memtable that follows one whose rows were often overwritten; holding all those rows saves most
-    /// flushes.
+    /// The memtable size to use after a memtable with many in-place overwrites.
+    ///
+    /// If all frequently changed rows fit into one memtable, most flushes are avoided.
     var largeMemtableBytes: Int { max(memtableBytes, min(3 * memtableBytes, shared.memtableBytesMax / 8)) }
 }
 
 /// The health of a tablet's background work.
 package enum TabletState: Equatable, Sendable {
     case healthy
-    /// A flush found the disk full: it is retried, reads go on, writes go on while memtables have room.
+    /// A background job or the disk reserve is short of space.
+    ///
+    /// Failed jobs are retried. Reads continue, and so do writes while the memtables have room.
     case diskFull
     /// A flush or compaction failed and is retried.
     case retrying(StorageError)

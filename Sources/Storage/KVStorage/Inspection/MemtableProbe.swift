@@ -31,7 +31,6 @@ package final class MemtableProbe {
     /// How many bytes of the process's heap are handed out now.
     package static var heapBytes: Int { Int(kv_heap_bytes()) }
 
-    /// How many entries it holds.
     package var count: Int { memtable.entryCount }
 
     /// How many bytes of its arena are used.

@@ -13,7 +13,6 @@ final class SSTableRun {
     private var blockCount = 0
     private var pin: Block?
 
-    /// A run over the tables `range` of a level.
     init(_ level: Level, _ range: Range<Int>, fillCache: Bool) {
         self.level = level
         first = range.lowerBound

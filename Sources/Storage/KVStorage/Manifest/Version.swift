@@ -8,7 +8,7 @@ final class Version: Sendable {
     static let levelCount = 7
 
     let levels: [Level]
-    /// The tables whose expiries were unknown when they came in, with their levels.
+    /// The tables whose metadata lacks expiry steps because an older release wrote it, with their levels.
     let olderTables: [(level: Int, file: SSTableFile)]
     /// The largest `longValueBytes` of any table.
     let longValueBytes: Int

@@ -20,7 +20,7 @@ import Synchronization
 ///
 /// row r, four-byte aligned
 ///   r             u32  anchor: the newest version (0: itself) · version: the next newer one (0: none) (atomic)
-///   r +  4        u32  how much its sequence is above that of the first entry that came (atomic)
+///   r +  4        u32  sequence, relative to that of the first inserted entry (atomic)
 ///   r +  8        u32  value length; top two bits: kind (atomic)
 ///   r + 12        value
 /// ```

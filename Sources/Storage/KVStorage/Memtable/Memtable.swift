@@ -251,7 +251,7 @@ final class Memtable: @unchecked Sendable {
 
     @inline(__always)
     private func noteAnchor(_ anchor: UInt32, of key: ByteView) {
-        // In an emptier memtable, the hints would be more than half as large as the entries.
+        // Skip hints while the memtable is nearly empty, because they would add over 50 % to its memory.
         if isWorthPrefetching, used > capacity / 16 { hints.note(anchor, hash: hashKey(key)) }
     }
 
@@ -274,7 +274,7 @@ final class Memtable: @unchecked Sendable {
         isInOrder = false
         let older = list.newest(anchor)
         precondition(list.tag(older) < tag, "version \(tag) after \(list.tag(older))")
-        // The key may have come before there were hints, or have lost its slot.
+        // Refresh the hint: the key may predate the hints, or another key may have taken its slot.
         noteAnchor(anchor, of: key)
         if rewriting.covers(key), overwrite(older, tag, value) { return }
         let node = storeNode(key, tag, value, flag: KeyList.versionBit)

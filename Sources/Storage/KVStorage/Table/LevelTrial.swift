@@ -14,7 +14,7 @@ struct LevelTrial {
 
     /// The codec for the table's next block.
     ///
-    /// The dense level must save a fifth of what the fast level leaves.
+    /// The dense level is chosen if its output is at least a fifth smaller than that of the fast level.
     mutating func codec(for raw: ByteView, _ compressor: Compressor) -> BlockCodec {
         if blockCount.isMultiple(of: Self.blocksPerTrial) {
             fastBytes = fastBytes / 2 + (compressor.compress(raw, .zstd(level: Self.fastLevel)) ?? raw).count

@@ -3,7 +3,7 @@ import Synchronization
 
 /// The knowledge about a table's expiries that outlasts its reader.
 struct TableExpiries: Sendable {
-    /// Set by `indexExpiries` if the manifest does not have them.
+    /// The range of expiry steps, set by `indexExpiries` if the manifest lacks it.
     var steps: Range<UInt64>?
     /// The index of a table whose file has none, until the table is rewritten.
     var built: (index: ExpiryIndex, bytes: [UInt8])?

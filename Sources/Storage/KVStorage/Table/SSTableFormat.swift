@@ -49,7 +49,7 @@ enum SSTableFormat {
 
     enum Expiry {
         static let stepMilliseconds: UInt64 = 16
-        /// Later moments share this step.
+        /// The last step; all later expiry times map to it.
         static let stepMax: UInt64 = 1 << 40 - 1
         /// A page of the expiry index is ended at this size.
         static let pageBytes = 2 << 10

@@ -119,7 +119,7 @@ final class SSTableReader: Sendable {
             if cached == nil, memoryOnly {
                 cache.offer(blockKey, block, wasUseful: true)
             } else if cached == nil {
-                // This block may have come from the disk, so reading it again costs much more.
+                // Always cache this block: it may have come from the disk, so reading it again would be expensive.
                 cache.insert(blockKey, block)
             }
             return .found(tag: tag, value: value, pin: block)
@@ -187,7 +187,6 @@ final class SSTableReader: Sendable {
         return try handle(at: position)
     }
 
-    /// How many data blocks there are.
     var blockCount: Int { fences.count }
 
     /// The first data block whose index key is not before `key`; nil if all are.

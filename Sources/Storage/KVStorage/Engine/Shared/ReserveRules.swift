@@ -35,7 +35,6 @@ package struct ReserveRules: Equatable, Sendable {
     /// With no more free inodes than this, the reserve uses as few as it can.
     private static let scarceInodes = 2 * pieceCount
 
-    /// Rules for a disk of `totalBytes`.
     package init(totalBytes: UInt64) {
         mostBytes = max(totalBytes / 16, 16 * Self.blockBytes)
         leastBytes = min(mostBytes, Self.usualBytes)
@@ -87,8 +86,8 @@ package struct ReserveRules: Equatable, Sendable {
             return nil
         }
         guard isScarce else { return pieceBytes }
-        // One file takes all that is missing. If there are enough files, it also replaces a small one, which is then
-        // removed as excess.
+        // Inodes are scarce, so cover the whole deficit with one file. If the reserve has enough files, add one piece's
+        // worth, so that a small file can then be removed as excess.
         return min(wantedBytes - heldBytes + (heldFiles >= filesMin ? pieceBytes : 0), space.freeBytes - marginBytes)
     }
 

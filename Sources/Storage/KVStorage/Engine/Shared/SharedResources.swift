@@ -53,7 +53,7 @@ package final class SharedResources: Sendable {
     /// Whether writes are blocked by a full disk, so that deleted data should be reclaimed soon.
     var isRoomWanted: Bool { isLogFull.load(ordering: .relaxed) || reserve?.isShort ?? false }
 
-    /// Says whether the log has no room for its next file.
+    /// Records whether the log lacks disk space for its next segment.
     package func noteLogFull(_ isFull: Bool) { isLogFull.store(isFull, ordering: .relaxed) }
 
     /// Whether released tablets drop their tables unread, instead of compacting them.

@@ -48,7 +48,6 @@ package final class BlockCache: Sendable {
         init(bytesMax: Int) { state = Mutex(BlockCacheShard(bytesMax: bytesMax)) }
     }
 
-    /// A cache of at most `bytesMax` bytes.
     package init(bytesMax: Int, shardCount: Int = 16) {
         precondition(
             shardCount > 0 && shardCount & (shardCount - 1) == 0,
@@ -78,9 +77,9 @@ package final class BlockCache: Sendable {
     /// Returns the base of a fresh range of uids; multiples of the golden ratio keep the ranges far apart.
     func makeSpace() -> UInt64 { spaceCount.add(1, ordering: .relaxed).newValue &* 0x9e37_79b9_7f4a_7c15 }
 
-    /// Keeps a block if it was offered before, not long ago, or if it `wasUseful` and there is room.
+    /// Caches a block if it was already offered recently, or if it `wasUseful` and there is room.
     ///
-    /// Random reads of much data would otherwise replace the blocks that are read often.
+    /// This keeps random reads over a large data set from evicting frequently read blocks.
     func offer(_ key: BlockKey, _ block: Block, wasUseful: Bool) {
         let hash = key.hash
         let evicted = shards[Int(hash >> 56) & (shards.count - 1)].state.withLock {

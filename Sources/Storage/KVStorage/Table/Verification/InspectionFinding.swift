@@ -38,7 +38,6 @@ package struct InspectionFinding: Error, Equatable, Sendable, CustomStringConver
     /// Whether this is an I/O error, in which case the stored bytes may be intact.
     package var isInputOutput = false
 
-    /// A finding about `length` bytes at `offset` of `file`.
     package init(file: String, offset: UInt64, length: UInt64, what: String, part: String? = nil) {
         self.file = file
         self.offset = offset

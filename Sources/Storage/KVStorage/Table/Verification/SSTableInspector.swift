@@ -6,7 +6,6 @@ package struct InspectedEntry: Equatable, Sendable {
     /// The stored key.
     package var key: [UInt8]
     package var sequence: UInt64
-    /// Whether it deletes the key.
     package var isDeletion: Bool
     /// The stored value; empty for a deletion.
     package var value: [UInt8]
@@ -23,7 +22,7 @@ package struct InspectedEntry: Equatable, Sendable {
 package struct InspectedRange: Equatable, Sendable {
     /// The first key.
     package var start: [UInt8]
-    /// The end, not deleted.
+    /// The exclusive end.
     package var end: [UInt8]
     package var sequence: UInt64
 
