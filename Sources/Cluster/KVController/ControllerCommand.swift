@@ -105,7 +105,7 @@ package enum ControllerCommand: Sendable, Equatable {
     case replicaMoveCancelled(GroupID, to: NodeID)
     /// A node's replica of group 0 becomes a voter or a learner.
     case voteChanged(NodeID, isVoter: Bool)
-    /// Reports that the `ready` replicas have their roles, and the `gone` ones have left the sealed configuration.
+    /// Reports a group's confirmed configuration: the `ready` replicas have their roles, and the `gone` ones left.
     case replicasConfirmed(ready: [Replica], gone: [Replica], reversals: UInt64)
     /// Adds an empty group on the nodes of another one.
     case colocatedGroupAdded(GroupID, like: GroupID, isManual: Bool)

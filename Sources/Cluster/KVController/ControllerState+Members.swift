@@ -82,8 +82,8 @@ extension ControllerState {
 
     mutating func replace(_ old: NodeID, by new: NodeID, _ addresses: [String: String]) -> Outcome {
         guard let known = nodes[old] else { return .refused("node \(old) is not a member") }
-        // Repeating a replacement changes nothing, unless a node replaces itself and has announced itself since. Then
-        // the operator is declaring that its new incarnation is lost too.
+        // Repeating a replacement changes nothing. The exception is a node that replaces itself and has already
+        // announced its new incarnation: the command then declares that incarnation lost too.
         if let present = nodes[new], present.replaces == old, new != old || present.incarnation == nil {
             return .unchanged
         }

@@ -21,7 +21,7 @@ extension ControllerState {
         for group in groups.keys.ordered() {
             guard let (id, before) = replica(of: group, on: old) else { continue }
             markLeaving(id, of: group)
-            // If the old replica was still arriving, the new one takes over its predecessor.
+            // If the old replica was itself still replacing another, the new one inherits that task.
             place(group, on: new, isVoter: before.isVoter, replacing: before.isArriving ? before.replaces ?? id : id)
         }
         if old != new { nodes[old]?.isLeaving = true }
@@ -34,7 +34,7 @@ extension ControllerState {
         }
     }
 
-    /// Marks a node as leaving, and takes back the replicas that hold nothing yet or do not vote.
+    /// Marks a node as leaving, and withdraws its data replicas that are still arriving or do not vote.
     mutating func beginLeaving(_ id: NodeID) -> Outcome {
         let before = self
         if let old = nodes[id]?.replaces, old != id, let own = replica(of: .controller, on: id),

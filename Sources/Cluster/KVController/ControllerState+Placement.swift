@@ -45,7 +45,7 @@ extension ControllerState {
                 + " or 'kvctl group add --like \(one)'"
         }
         if let reason = refusalWhileChanging(one) ?? refusalWhileChanging(other) { return reason }
-        // The replacement changes both groups as soon as the new host announces itself.
+        // A pending node replacement would change both groups as soon as the new host announces itself.
         let replaced = nodes.values.filter { $0.incarnation == nil }.compactMap(\.replaces).filter(own.contains).min()
         return replaced.map { "node \($0) is being replaced; wait until that has finished" }
     }
@@ -68,7 +68,7 @@ extension ControllerState {
         return groups[group] == nil ? "there is no group \(group); see 'kvctl group list'" : nil
     }
 
-    /// Names a replica that is arriving or leaving, among those for which `counts` is true.
+    /// The refusal to give while a replica is arriving or leaving; only replicas that `counts` accepts are considered.
     func refusalWhileChanging(_ group: GroupID, counts: (Placement) -> Bool = { _ in true }) -> String? {
         let counted = placements(of: group).filter(counts)
         if let node = counted.filter(\.isArriving).map(\.node).min() {

@@ -22,8 +22,8 @@ extension ControllerState {
             return .refused("group \(group) has no replica \(survivor); try again")
         }
         guard recoveringReplica(of: group) != survivor else { return .unchanged }
-        // A shard's new owner may still need the frozen shard from one of the replicas that this command deletes. If
-        // that owner is a source itself, the groups could wait for each other, so the operator decides the order.
+        // A shard's new owner may still need the frozen copy on a replica that this command deletes, so it must be
+        // recovered first. Owners that are giving shards away too are exempt, or two groups could block each other.
         let sources = Set(unsettledShards.compactMap { arrivals[$0]?.source })
         for owner in dataGroups where !sources.contains(owner) {
             for shard in shardMap.shards(of: owner)
@@ -38,7 +38,7 @@ extension ControllerState {
         }
         groups[group] = [survivor: Placement(node: old.node, incarnation: old.incarnation)]
         setVote(survivor, of: group, true)
-        // Taking a number makes each recovery's bound higher than the previous one.
+        // Consume a replica id, so that each recovery records a higher number than the previous one.
         recoveries[group] = takeReplicaID().rawValue + 1
         for id in nodes(of: .controller) where id != old.node {
             if let node = nodes[id], !node.isVoter, !node.isLeaving { place(group, on: id, isVoter: false) }

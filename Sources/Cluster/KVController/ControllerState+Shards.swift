@@ -90,7 +90,6 @@ extension ControllerState {
 
     // MARK: Commands
 
-    /// Records planned moves.
     mutating func plan(_ planned: [ControllerCommand.PlannedMove], _ plantedBugs: PlantedBugs) -> Outcome {
         var next = self
         for move in planned {
@@ -127,7 +126,7 @@ extension ControllerState {
         startedShards = startedShards.filter { moves[$0] != nil }
         for (shard, move) in moves.ordered(by: { $0.key < $1.key }) where !unsettledShards.contains(shard) {
             guard startedShards.count < ControllerFormat.startedMovesMax else { return }
-            // A group adopts one shard after the other, so a second one would only wait while it is frozen.
+            // A group adopts one shard at a time, so a second shard for the same target would be frozen needlessly.
             guard !startedShards.contains(where: { moves[$0]?.target == move.target }),
                 startedShards.count(where: { owner(of: $0) == owner(of: shard) })
                     < ControllerFormat.startedMovesOfSourceMax
@@ -177,6 +176,5 @@ extension ControllerState {
 }
 
 extension Epoch {
-    /// The epoch after this one.
     package var next: Epoch { Epoch(rawValue + 1) }
 }

@@ -62,7 +62,6 @@ package struct ControllerState: Sendable, Equatable {
 
     /// The cluster, once initialized.
     package private(set) var cluster: ClusterID?
-    /// Every node by id.
     package internal(set) var nodes: [NodeID: Node] = [:]
     /// Every group's replicas and where they live.
     package internal(set) var groups: [GroupID: [ReplicaID: Placement]] = [:]
@@ -87,7 +86,7 @@ package struct ControllerState: Sendable, Equatable {
     package internal(set) var placement: PlacementPolicy?
     /// The groups that the placement driver does not move for balance.
     package internal(set) var pinnedGroups: Set<GroupID> = []
-    /// The groups that an operator added, which the placement driver neither joins nor removes.
+    /// The groups that an operator added, which the placement driver neither fills with shards nor removes.
     package internal(set) var manualGroups: Set<GroupID> = []
     /// When each group last served a request over several slots, in milliseconds since 1970.
     package internal(set) var lastMultiSlotUse: [GroupID: UInt64] = [:]
@@ -102,7 +101,7 @@ package struct ControllerState: Sendable, Equatable {
     package internal(set) var recoveries: [GroupID: UInt64] = [:]
     /// The shards whose planned move has started.
     var startedShards: Set<ShardID> = []
-    /// Group 0 if no group was ever removed.
+    /// The highest id of a removed group, kept so that ids are never reused; group 0 if none was removed.
     var highestRemovedGroup = GroupID.controller
 
     /// A state before initialization.

@@ -64,7 +64,7 @@ extension ControllerState {
         return .freeze(move.epoch)
     }
 
-    /// Whether a move was ever planned, so that a group may have a step left; an aborted move leaves only its epoch.
+    /// Whether any shard move was ever planned; a finished or aborted move shows as an epoch above 1.
     package var hasMoves: Bool { !moves.isEmpty || shardMap?.owners.contains { $0.epoch > Epoch(1) } == true }
 
     /// Whether a majority of the group that got a shard under `epoch` is known to have stored it.

@@ -42,7 +42,7 @@ final class BulkSender: @unchecked Sendable {
     /// Resumes sending.
     func connectionIsReady() { pump() }
 
-    /// Drops the connection and the queue; snapshot transfers must restart.
+    /// Drops the connection and the queue; snapshot senders resend the chunks that were not acknowledged.
     func connectionClosed() {
         connection = nil
         clear()

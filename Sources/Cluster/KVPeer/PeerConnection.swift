@@ -75,7 +75,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         case closed
     }
 
-    /// ECONNRESET and EPIPE of Linux (errno(3)): the module imports no C library for two numbers.
+    /// Linux's ECONNRESET and EPIPE (errno(3)), spelled out to avoid importing the C library.
     private static let connectionResetNumber: CInt = 104
     private static let brokenPipeNumber: CInt = 32
     private static let ticksPerSparsePing = 4
@@ -310,7 +310,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         return "node \(theirs.node) presented the certificate of node \(ids)"
     }
 
-    /// The reason to refuse a peer that can be determined without asking the receiver, if any.
+    /// The reason to refuse a peer for its protocol version, certificate or node id; nil if these are fine.
     private func mismatch(_ own: PeerHello, _ theirs: PeerHello, wanted: UInt64) -> String? {
         if !own.protocolRange.overlaps(theirs.protocolRange) {
             return
@@ -371,7 +371,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         decoder.readsMessages = role == .accepting
         handshakeTimer?.cancel()
         owner?.connectionIsReady(self)
-        // Clocks are compared before the other node can become a leader.
+        // Ping immediately, so that clocks are compared before the peer can become a leader.
         if case .dialing = role, stage == .ready { write(.ping(at: .now())) }
     }
 

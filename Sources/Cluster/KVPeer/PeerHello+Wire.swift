@@ -71,7 +71,7 @@ extension WireEnvelope {
         return envelope
     }
 
-    /// An unsolicited ping answer without a clock reading, which every release accepts.
+    /// A keepalive that needs no response; it has the form of an answer to a ping, which every release accepts.
     static var signOfLife: WireEnvelope {
         var envelope = WireEnvelope()
         envelope.ping.isAnswer = true

@@ -15,7 +15,7 @@ package struct Effects: Sendable {
     package var messagesNow: [Message] = []
     /// Entries to write.
     package var entries: [Entry] = []
-    /// The term, vote and commit to write; set if term or vote changed, or along with entries.
+    /// The term, vote and commit to write, if they changed; a new commit index alone waits for the next write.
     package var hardState: HardState?
     /// Identifies this batch's write, or the latest earlier write if it has none; 0 before the first write.
     package var ticket: UInt64 = 0

@@ -13,7 +13,7 @@ package enum RaftError: Error, Sendable, Equatable {
     /// This replica is not (any more) in the group's configuration.
     case notMember
     case configurationRefused(ConfigurationRefusal)
-    /// The sender of a response, or the target of a call, is not in the configuration.
+    /// The sender of a response is not in the configuration, or the target of a transfer is not a voter.
     case unknownPeer(ReplicaID)
     /// A message or the restored state is invalid; the text names the field and the values.
     case malformed(String)

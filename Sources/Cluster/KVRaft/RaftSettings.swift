@@ -62,7 +62,6 @@ package struct RaftSettings: Sendable {
     /// Deliberate bugs, which show that the tests can find them.
     package var plantedBugs: PlantedBugs = []
 
-    /// The defaults, for ticks of 25 ms.
     package init() {}
 
     /// The longest safe lease if followers promise not to vote for `ticks`.

@@ -43,8 +43,9 @@ package protocol PeerReceiver: AnyObject, Sendable {
     func peerRefuses(_ node: NodeID, reason: String)
     /// A peer reports that another live process with this node's identity is connected to it.
     func peerSaysDuplicate(_ node: NodeID, reason: String)
-    /// A node of another cluster said hello. `member` is the node whose address was dialed, or nil if the other node
-    /// called.
+    /// Called on a handshake with a node of another cluster.
+    ///
+    /// `member` is the node whose address was dialed, or nil if the connection is incoming.
     func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?)
     /// A connection is established, and both sides admitted each other.
     func peerConnected(_ hello: PeerHello)
@@ -72,7 +73,9 @@ package struct PeerHello: Sendable, Equatable {
     package var featureLevel: UInt32
     /// The node's addresses by protocol: `resp` and `http` for clients, `peer` for other nodes.
     package var addresses: [String: String]
-    /// Whether the node has never voted or acknowledged anything, which makes a new incarnation of a known id harmless.
+    /// Whether the node has never voted or acknowledged anything.
+    ///
+    /// If so, a new incarnation under a known id is harmless.
     package var isBlank: Bool
     /// A random id chosen at process start, which distinguishes a restart from a running copy; 0 if not sent.
     package var process: UInt64 = 0

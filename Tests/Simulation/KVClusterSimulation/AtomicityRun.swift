@@ -7,13 +7,13 @@ import KVSimulation
 /// Pushes multi-part requests to limits at which one part could fail, or become visible, without the others.
 // SENDABLE: the simulator runs in one thread.
 package final class AtomicityRun: @unchecked Sendable {
-    /// The seeds take these in turn.
+    /// The seed selects one of these scenarios.
     package enum Scenario: Int, CaseIterable, Sendable {
         /// The replies to one slot of a transaction are too long.
         case longReplies
         /// Earlier writes have used up one shard's room in the entry.
         case fullEntry
-        /// A leader appears while the wait of a write ends.
+        /// A leader is elected just as a write's wait for a leader times out.
         case lateLeader
         /// Reads need the disk and several turns, while their keys are written, deleted and expire.
         case concurrentReads
@@ -30,7 +30,7 @@ package final class AtomicityRun: @unchecked Sendable {
         self.scenario = scenario
         calm = CalmCluster(seed: seed, isStarted: false) {
             ($0.bugs, $0.logsEvents, $0.usesLoops) = (options.bugs, options.logsEvents, options.usesLoops)
-            // Each replica would hash and flush 16 MiB.
+            // Use one node to save time, since each replica would hash and flush 16 MiB.
             if scenario == .fullEntry { $0.nodes = 1 }
         }
         for host in calm.cluster.hosts {
@@ -90,7 +90,8 @@ package final class AtomicityRun: @unchecked Sendable {
         let rounds = (0..<30).map { round in (0..<20).map { "\(round):\($0)" } }
         for (round, keys) in rounds.enumerated() {
             if round == 10 { calm.cluster.network.heal() }
-            // Nearly all of the node's time passes between two parts of a write.
+            // Each clock reading advances the node's time by 20 ms, so deadlines tend to fall between two parts of a
+            // write.
             send(host, nanosecondsPerReading: 20_000_000) { $0.setAll(keys, to: [1]) }
             calm.world.run(for: .milliseconds(20))
         }

@@ -14,9 +14,9 @@ struct CalmCluster {
     // SENDABLE: the simulator runs in one thread.
     private final class Watch: @unchecked Sendable { var invariants = Invariants() }
 
-    /// Starts the nodes and lets them elect a leader, unless they are to be started later.
+    /// Creates the cluster; with `isStarted`, also starts the nodes and lets them elect leaders.
     ///
-    /// Call `end` when it is over.
+    /// Call `end` after the run.
     init(seed: UInt64, isStarted: Bool = true, _ adjust: (inout SimulationOptions) -> Void = { _ in }) {
         var options = SimulationOptions()
         options.faults = []

@@ -8,7 +8,7 @@ import KVSimulation
 /// The newcomer needs a snapshot, and only the damaged node can lead.
 package enum DamagedFounderRun {
     package struct Outcome: Sendable {
-        /// How many requests it served before the newcomer was added, and after.
+        /// The numbers of requests that the founder served before and after the newcomer was added.
         package var served: [Int] = []
         /// The reasons for which the founder quarantined a group.
         package var quarantines: [String] = []
@@ -40,7 +40,7 @@ package enum DamagedFounderRun {
         }
         newcomer.isWanted = true
         cluster.start(newcomer)
-        // Compactions take the tables away, and the alarm with them.
+        // Collect the alarms every second, because a compaction may remove the damaged tables and clear the alarm.
         for _ in 0..<20 {
             world.run(for: .seconds(1))
             outcome.alarms.formUnion(node.standingAlarms.map(\.text))

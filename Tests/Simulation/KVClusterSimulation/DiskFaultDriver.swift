@@ -121,8 +121,8 @@ final class DiskFaultDriver: @unchecked Sendable {
                 let isPowerLost = randomness.chance(0.5)
                 if isPowerLost { cluster.crash(host, .random) }
                 cluster.restart(host)
-                // Or lose power just after the restart, when the new process has read cached data that a failed sync
-                // never stored.
+                // Otherwise, sometimes cut the power just after the restart. The new process may by then have read
+                // cached data that a failed sync never stored.
                 if !isPowerLost, !isStopped, randomness.chance(0.5) { losePower(host) }
             }
             supervise()

@@ -15,7 +15,7 @@ package enum ExpiredReadRun {
 
     /// Returns the outcome of the read, or nil if it got no reply.
     package static func run(seed: UInt64, staysLeader: Bool) throws -> Reply.Outcome? {
-        // A node that stays leader must not need to wait for one.
+        // If the node stays leader, the read must succeed without any wait for a leader.
         let calm = CalmCluster(seed: seed) { if staysLeader { $0.leaderWaitNanoseconds = 0 } }
         defer { calm.end() }
         let world = calm.world

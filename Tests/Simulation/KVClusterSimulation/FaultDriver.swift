@@ -34,7 +34,7 @@ final class FaultDriver: @unchecked Sendable {
         if !options.faults.isDisjoint(with: .disk) { disks.begin() }
     }
 
-    /// No new faults; everything is repaired.
+    /// Stops injecting faults and repairs the active ones; wall clock jumps, flipped bits and wiped disks remain.
     func end() {
         isStopped = true
         members.end()

@@ -13,9 +13,9 @@ package enum FrozenNodeRun {
     package enum Trouble: Sendable {
         case nothing
         case freezes
-        /// It has begun a graceful stop.
+        /// The follower has begun a graceful stop.
         case handsOver
-        /// It is asked to stop in the same instant.
+        /// The follower is asked to stop at the same moment as the request arrives.
         case isAskedToStop
     }
 

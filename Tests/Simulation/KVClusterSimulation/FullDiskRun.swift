@@ -13,7 +13,7 @@ package enum FullDiskRun {
         package static let restarts = Trouble(rawValue: 1)
         /// The disk is copy-on-write, like btrfs, so even overwriting needs free space.
         package static let copiesOnWrite = Trouble(rawValue: 2)
-        /// Another program takes all that is left.
+        /// Another program fills the remaining disk space.
         package static let otherProgram = Trouble(rawValue: 4)
         /// Whole shards are cleared, instead of deleting key by key.
         package static let clears = Trouble(rawValue: 8)

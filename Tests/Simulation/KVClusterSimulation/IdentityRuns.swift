@@ -83,7 +83,7 @@ package enum ClonedNodeRun {
     package struct Outcome: Sendable {
         /// A member's replies to the clone, without consecutive duplicates.
         package var answers: [String] = []
-        /// The member's alarms then.
+        /// The member's alarms after the clone has tried to connect.
         package var alarms: [String] = []
         /// Whether the original was connected and ready all the time.
         package var isOriginalWell = true

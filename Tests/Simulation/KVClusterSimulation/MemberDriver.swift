@@ -87,13 +87,13 @@ final class MemberDriver: @unchecked Sendable {
         }
     }
 
-    /// Asks for a change that brings a host, which starts with an empty disk once the change is accepted.
+    /// Requests a change that adds a host, and starts that host with an empty disk once the change is accepted.
     private func bring(_ id: NodeID, _ change: MemberChange) {
         // If the reply is lost, the leader's member list shows the outcome.
         let wasUncertain = !uncertain.insert(id).inserted
         ask(change) { [self] error in
             if error == nil, uncertain.contains(id) { restart(id) }
-            // A clear refusal of this order says nothing of an earlier one.
+            // Even if this request is refused, an earlier one with an unknown outcome may still take effect.
             if let code = error?.code, [.conflict, .notFound, .notLeader].contains(code), !wasUncertain {
                 uncertain.remove(id)
             }

@@ -1,6 +1,6 @@
 import KVRequests
 
-/// How a client enters the end of one request into its history; an unknown outcome needs no entry.
+/// The callbacks that record a request's outcome in a client's history; an unknown outcome is not recorded.
 struct PendingCall {
     /// Decodes a reply, and returns the action that records it once it has reached the client; nil if the request
     /// failed.

@@ -14,11 +14,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case commitOldTerm = "commit-old-term"
     /// The entry before an append is not compared.
     case skipPreviousEntryCheck = "skip-previous-entry-check"
-    /// A stale report of durability counts.
+    /// A sync report for overwritten entries makes their replacements count as durable.
     case stalePersistedAck = "stale-persisted-ack"
     /// A replacement takes effect immediately, without joint consensus.
     case skipsJoint = "skips-joint"
-    /// A leader serves reads without asking whether it still is one.
+    /// A leader serves reads without confirming its leadership.
     case readsWithoutRound = "reads-without-round"
     /// A lease counts from when the answers arrive.
     case leaseFromReceiveTime = "lease-from-receive-time"

@@ -26,7 +26,7 @@ package enum RefusedJoinRun {
         let box = Box()
         let changes: [(String, (inout PeerHello) -> Void)] = [
             ("protocol", { $0.protocolRange = 9...10 }), ("level", { $0.featureLevel = 0 }),
-            // With a member's incarnation, another cluster id would mean that the member was recovered.
+            // Change the incarnation too; otherwise the node would look like a member that was recovered.
             ("cluster", { ($0.cluster, $0.incarnation) = (ClusterID(high: 1, low: 1), Incarnation(78)) }),
             ("stranger", { $0.node = NodeID(9) }),
             ("lost data", { $0.incarnation = Incarnation(77) }),

@@ -52,7 +52,7 @@ final class ScanningClient: ReplySink, @unchecked Sendable {
             let live = cluster.live
             if anchored.count == Self.anchorCount, !live.isEmpty {
                 let host = live[randomness.below(live.count)]
-                // In turn all slots, and the halves that two masters of a Redis Cluster might have.
+                // Rotate among all slots and the two halves that two masters of a Redis Cluster might own.
                 let slots = [nil, SlotSet([0...8_191]), SlotSet([8_192...16_383])][scans % 3]
                 let request = ScanRequest(prefix: Array("anchor-".utf8), limit: 100, keysOnly: true, slots: slots)
                 if let node = host.node, let home = host.home {

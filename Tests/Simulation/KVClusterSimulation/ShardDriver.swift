@@ -99,7 +99,7 @@ final class ShardDriver: @unchecked Sendable {
                     if let before = known[id], before.epoch < shard.epoch {
                         if before.group != shard.group { moved += 1 } else { givenUp += 1 }
                     }
-                    // A leader that was just elected may know less.
+                    // Ignore older epochs, which a newly elected leader may still report.
                     if known[id].map({ $0.epoch <= shard.epoch }) ?? true { known[id] = shard }
                 }
                 isQuiet = found.shards.allSatisfy { $0.movingTo == nil }

@@ -170,7 +170,7 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
                 }
             }
         }
-        // Both keys have the tag's slot.
+        // Joining cannot fail, because both keys have the same hash tag.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: lastTag)
         return isRead ? .get : .put(value)
     }

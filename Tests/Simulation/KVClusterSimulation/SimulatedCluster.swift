@@ -102,13 +102,13 @@ final class SimulatedCluster: @unchecked Sendable {
     ) -> NodeSettings {
         var settings = NodeSettings(node: id, members: members, dataDirectory: options.dataDirectory)
         settings.shardCount = 4
-        // The recorded seeds of planted bugs depend on the order of all calls.
+        // Relaying would add calls between nodes, and so change the recorded runs of planted bugs.
         settings.relaysMessages = !options.applications
         settings.logSegmentBytes = 32 * 1024
         settings.group.retainedLogBytes = 48 * 1024
         settings.group.entryBytesMax = 2_048
         settings.group.appendBytesMax = 4_096
-        // Leaders change while a snapshot is on its way.
+        // Small chunks make transfers long enough for leaders to change during them.
         settings.group.snapshotChunkBytes = 1_024
         if let bytes = options.snapshotLogBytesMax { settings.group.snapshotLogBytesMax = bytes }
         if let ticks = options.electionTicks { settings.group.electionTicks = ticks }

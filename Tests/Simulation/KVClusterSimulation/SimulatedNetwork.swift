@@ -6,8 +6,8 @@ import KVTransport
 
 /// The links between simulated nodes, with latency and partitions.
 ///
-/// Raft messages may also be lost, duplicated or reordered. Proxied requests behave as on TCP: they arrive once and in
-/// order, unless the connection is lost.
+/// Raft messages may also be lost, duplicated or reordered. Proxied requests arrive once and in order, unless their
+/// link is cut or their connection is lost.
 // SENDABLE: the simulator runs in one thread.
 final class SimulatedNetwork: @unchecked Sendable {
     /// Counts messages by outcome.
@@ -21,8 +21,9 @@ final class SimulatedNetwork: @unchecked Sendable {
         var callsDisordered = 0
     }
 
-    /// The orders of blocked clients and their withdrawals, which are never sent twice and are lost only with their
-    /// connection.
+    /// The call topics that start and withdraw a blocked client's wait.
+    ///
+    /// These calls are never duplicated, and are lost only with their connection.
     private static let waitTopics: ClosedRange<UInt32> = 40...41
 
     private struct Direction: Hashable {
@@ -33,8 +34,8 @@ final class SimulatedNetwork: @unchecked Sendable {
     private final class Connection {
         var isOpen = true
         var lastArrival: UInt64 = 0
-        /// The messages of blocked clients that met a cut link; TCP sends them again if the connection outlasts the
-        /// cut.
+        /// Blocked clients' messages that were sent during a partition; as on TCP, they arrive if the connection
+        /// survives.
         var held: [PeerMessage] = []
     }
 
@@ -59,7 +60,7 @@ final class SimulatedNetwork: @unchecked Sendable {
     var damageProbability = 0.0
     /// The probability that a call between nodes, such as a report, arrives late or a second time.
     var callDisorderProbability = 0.0
-    /// The extra delay of Raft messages to each node.
+    /// The extra delay of Raft messages to each node, in nanoseconds.
     var lag: [NodeID: UInt64] = [:]
     /// The time that each snapshot chunk takes to reach a node; chunks travel one at a time.
     var pieceNanoseconds: [NodeID: UInt64] = [:]
@@ -72,7 +73,7 @@ final class SimulatedNetwork: @unchecked Sendable {
     var losesEntries = false
     /// Whether connected nodes compare their clocks.
     var comparesClocks = true
-    /// Whether a new connection waits until both nodes know that the old one is lost; kept seeds ran without this.
+    /// Whether reconnecting waits until both nodes know that the old connection is lost; off for regression seeds.
     var reportsLossFirst = false
     private var unreportedLosses: Set<Set<NodeID>> = []
     /// Called for every message that a replica sends, whatever becomes of it.
@@ -241,7 +242,9 @@ final class SimulatedNetwork: @unchecked Sendable {
         return true
     }
 
-    /// Other calls time out within seconds, but a wait is open for a minute.
+    /// Keeps a blocked client's message until the link heals.
+    ///
+    /// Other calls may be dropped because they time out within seconds, but a wait stays open for a minute.
     private func hold(_ message: PeerMessage, on connection: Connection) {
         if case .call(let call) = message, Self.waitTopics.contains(call.topic) { connection.held.append(message) }
     }

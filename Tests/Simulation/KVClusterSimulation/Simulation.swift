@@ -161,7 +161,7 @@ final class SimulationRun: @unchecked Sendable {
         return hosts.allSatisfy { $0.node?.appliedIndexes == first && $0.node?.commitIndexes == first }
     }
 
-    /// Has every node read all of its data, whatever it finds.
+    /// Makes every node read all of its data, and ignores the results.
     private func readEverything(_ cluster: SimulatedCluster) {
         for host in cluster.live { host.node?.digest { _ in } }
     }

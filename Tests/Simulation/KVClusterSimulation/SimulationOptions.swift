@@ -85,9 +85,9 @@ package struct SimulationOptions: Sendable {
         clients = 3
     }
 
-    /// How many nodes, 1 … 7.
+    /// The number of founding nodes; `PlacementRun` chooses its own, up to 12.
     package var nodes = 3
-    /// The number of extra hosts that may join if `membership` is on.
+    /// The number of extra hosts that may join if `membership` or `placement` is on.
     package var spareNodes = 2
     /// The final number of data groups if `moves` is on.
     package var groups = 3

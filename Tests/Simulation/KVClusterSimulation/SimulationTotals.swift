@@ -11,7 +11,6 @@ package struct SimulationTotals: Sendable {
     package var refused = 0
     /// Operations whose outcome the client never learned.
     package var unknown = 0
-    /// Transactions sent.
     package var transactions = 0
     /// Writes sent in a session.
     package var sessionWrites = 0
@@ -32,7 +31,6 @@ package struct SimulationTotals: Sendable {
     package var crashes = 0
     /// Nodes that were paused.
     package var pauses = 0
-    /// Links cut.
     package var cuts = 0
     /// Nodes that could receive messages but not send them.
     package var oneWayCuts = 0
@@ -47,9 +45,8 @@ package struct SimulationTotals: Sendable {
     package var groupsAdded = 0
     /// Shards that went to another group.
     package var moves = 0
-    /// Moves that were given up.
     package var movesGivenUp = 0
-    /// Successful scans of all shards.
+    /// Successful scans by `ScanningClient`.
     package var scans = 0
     /// Leaderships that were handed over.
     package var transfers = 0
@@ -69,25 +66,22 @@ package struct SimulationTotals: Sendable {
     package var flushes = 0
     /// Log segments dropped.
     package var logCuts = 0
-    /// Snapshots installed.
     package var snapshots = 0
     /// Replicas that were quarantined and rebuilt.
     package var rebuilds = 0
     /// Logs whose writes stalled.
     package var stuckDisks = 0
-    /// Leaders that stepped down because their disk stalled.
+    /// Leadership transfers by leaders that were unfit, for example because their disk stalled.
     package var stepsAway = 0
     /// Writes and the like that failed.
     package var writeErrors = 0
-    /// Syncs that failed.
     package var syncErrors = 0
-    /// Reads that failed.
     package var readErrors = 0
     /// Writes that found the disk full.
     package var roomRefusals = 0
     /// Bits flipped in stored files.
     package var bitsFlipped = 0
-    /// Restarts of nodes that had stopped or refused to start.
+    /// Restarts of running nodes on which a group had stopped.
     package var restarts = 0
     /// Nodes that refuse to start for good: their log is damaged.
     package var refusals = 0

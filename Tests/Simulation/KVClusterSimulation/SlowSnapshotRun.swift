@@ -31,7 +31,7 @@ package enum SlowSnapshotRun {
         func givingUp() -> [SimulatedCluster.Host] {
             others.filter { $0.node?.standingAlarms.contains { $0.alarm == .snapshotGivenUp } == true }
         }
-        // Delay every message to the follower.
+        // Delay the Raft messages to the follower.
         cluster.network.lag[host.id] = 1_500_000_000
         cluster.start(host)
         var outcome = Outcome()

@@ -8,7 +8,7 @@ package enum SnapshotCrashRun {
     package struct Outcome: Sendable {
         /// The number of power losses before the follower caught up.
         package var crashes = 0
-        /// The number of snapshots whose installation was confirmed to the sender.
+        /// The number of snapshots that the follower installed.
         package var installed = 0
     }
 

@@ -4,7 +4,7 @@ import KVSimulation
 /// Upgrades the nodes one by one, and then downgrades one of them.
 package enum UpgradeRun {
     package struct Outcome: Sendable {
-        /// The cluster's feature level before any node was newer, when all but one were, and when all were.
+        /// The cluster's feature level before the upgrades, with all but one node upgraded, and with all upgraded.
         package var levels: [UInt32] = []
         /// How many groups can own shards after one was added.
         package var groups = 0

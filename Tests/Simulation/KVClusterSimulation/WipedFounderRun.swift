@@ -5,9 +5,9 @@ import KVSimulation
 /// A founder is wiped, restarted unchanged, replaced with itself while it runs, and finally restarted to join.
 package enum WipedFounderRun {
     package struct Outcome: Sendable {
-        /// Whether it took part as the replica whose log was lost.
+        /// Whether the wiped founder voted or acknowledged as its old replica, whose log was lost.
         package var tookPartBlank = false
-        /// Whether it took part after it had joined.
+        /// Whether the founder took part after it had joined again.
         package var tookPartJoined = false
     }
 

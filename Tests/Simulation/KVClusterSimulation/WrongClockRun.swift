@@ -3,19 +3,17 @@ import KVNode
 import KVRequests
 import KVSimulation
 
-/// Locks of five seconds are taken while a host's clock is wrong, before and after: each must last five seconds of true
-/// time.
+/// Checks that five-second locks last five real seconds before, during and after a clock fault.
 package enum WrongClockRun {
-    /// Describes the clock fault.
     package struct Trouble: Sendable {
         package var nodes = 3
         /// By how many seconds the clock is ahead; below 0 it is behind.
         package var secondsAhead: Int
         package var victim = Victim.leader
-        /// Whether it is restarted with the wrong clock.
+        /// Whether the victim is restarted with the wrong clock.
         package var isRestarted = false
 
-        /// A leader's clock that jumps.
+        /// By default, the leader's clock jumps while its node runs.
         package init(secondsAhead: Int) { self.secondsAhead = secondsAhead }
     }
 
@@ -23,16 +21,16 @@ package enum WrongClockRun {
     package enum Victim: Sendable {
         case leader
         case follower
-        /// Every host's, for a while and with the same error, so that the log holds times that are wrong.
+        /// All clocks have the same error for a while, so that the log holds wrong times.
         case all
     }
 
     package struct Outcome: Sendable {
         /// How long each lock lasted, in milliseconds of true time.
         package var lives: [UInt64] = []
-        /// Whether the host with the wrong clock led a group after a second.
+        /// Whether the host with the wrong clock led a group two seconds into the fault.
         package var leads = false
-        /// The number of nodes whose alarm named the host during the fault, and that still had an alarm at the end.
+        /// The number of nodes whose alarm named the host during the fault.
         package var named = 0
         package var alarmedInTheEnd = 0
     }
@@ -108,7 +106,8 @@ package enum WrongClockRun {
         case restart
         /// It jumps while the node runs.
         case jump
-        /// It is wrong, and a time service corrects it by running both of the host's clocks 8 % faster or slower.
+        /// A time service corrects the wrong clock by running the host's wall and monotonic clocks 8 % faster or
+        /// slower.
         case correction
     }
 

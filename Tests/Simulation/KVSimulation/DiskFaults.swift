@@ -6,7 +6,7 @@ package enum CrashSurvival: Sendable, CaseIterable {
     case loseAll
     /// All written data survives, synced or not.
     case keepAll
-    /// Each sector and each change of names is kept, dropped or torn as the seed says.
+    /// Each sector is randomly kept, dropped or torn, and each change of a directory entry is kept or dropped.
     case random
 }
 
@@ -23,7 +23,7 @@ package struct DiskFaults: Sendable {
     package var failAt: Int?
     /// This and every later modifying operation fail.
     package var failFrom: Int?
-    /// This read fails, counted from 1 in `readCount`.
+    /// The number of the read that fails, counted from 1 in `readCount`.
     package var failReadAt: Int?
     /// The error reason for `failAt`, `failFrom` and `errorProbability`.
     package var reason: FileError.Reason = .inputOutput
@@ -37,7 +37,7 @@ package struct DiskFaults: Sendable {
     package var unreadable: String?
     /// The probability that a read returns less than is there.
     package var shortReadProbability = 0.0
-    /// The probability that the system's cache has the bytes of a read that must not wait.
+    /// The probability that a non-blocking read finds its bytes in the page cache.
     package var cachedReadProbability = 0.0
     /// If set, creating a hard link fails with this reason.
     package var linkRefusal: FileError.Reason?

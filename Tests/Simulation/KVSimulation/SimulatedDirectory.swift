@@ -46,7 +46,7 @@ final class DirectoryNode {
     /// Changes that are not on the disk, in order.
     var pending: [NameChange] = []
 
-    /// Makes the changes visible; they wait for a sync of each directory they touch.
+    /// Makes a change visible; it becomes durable when any directory that it touches is synced.
     static func apply(_ change: NameChange) {
         var directories: [DirectoryNode] = []
         for part in change.parts {

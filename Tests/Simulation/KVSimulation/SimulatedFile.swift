@@ -68,8 +68,8 @@ final class FileNode {
         case .random: settleRandomly(randomness, &statistics)
         }
         content = durable
-        // A real restart truncates preallocated space. Here the file's size does not show that space, so release it
-        // now.
+        // A restarted node would truncate preallocated space, but simulated file sizes do not reveal it. Release it
+        // here.
         if !durable.isEmpty { reserved = 0 }
         pendingSectors = []
         hasPendingSize = false

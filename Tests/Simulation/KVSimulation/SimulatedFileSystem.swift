@@ -323,7 +323,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         return used
     }
 
-    /// How many files the disk holds.
+    /// The number of files on the disk; always 0 unless `faults.capacityFiles` is set.
     private var fileCount: Int {
         guard faults.capacityFiles != nil else { return 0 }
         var seen: Set<ObjectIdentifier> = []

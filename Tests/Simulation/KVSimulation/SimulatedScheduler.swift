@@ -139,7 +139,7 @@ package final class SimulatedClock: Clock, @unchecked Sendable {
     private var baseWorld: UInt64 = 0
     private var baseShown: UInt64
 
-    /// Creates an accurate clock that starts at `boot` nanoseconds since boot.
+    /// Creates an accurate clock whose monotonic time is the world's time plus `boot` nanoseconds.
     package init(_ world: SimulatedWorld, boot: UInt64 = 1_000_000_000, wallMilliseconds: UInt64 = 1_700_000_000_000) {
         self.world = world
         baseShown = boot

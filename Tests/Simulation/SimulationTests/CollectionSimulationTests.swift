@@ -46,7 +46,7 @@ struct CollectionSimulationTests {
         #expect(outcome.parts == 4)
         let isWhole = outcome.members.sorted() == LargeCollectionRun.members.sorted()
         #expect(isWhole, "\(outcome.members.count) members came")
-        // The leader alone has about 3,000 of them. Above 1,024 pages, the collector removes a range.
+        // The leader alone has about 3,000 orphaned pages. Above 1,024, the collector uses a range deletion.
         #expect(outcome.orphanedPages > 2_000)
         #expect(outcome.copyCount == 12_000)
     }

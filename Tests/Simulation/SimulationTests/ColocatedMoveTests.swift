@@ -60,7 +60,7 @@ struct ColocatedMoveTests {
     @Test func `a group hands all its shards to a twin and is removed while clients run`() throws {
         placed.startClients()
         try replaceSourceByTarget()
-        // No replica was left to fetch a snapshot.
+        // Every replica already has the shards, so none needs a snapshot.
         #expect(placed.state.nodes(of: target).allSatisfy(holdsAllShards))
         try placed.stopClients()
         try placed.verify(keys: 40)

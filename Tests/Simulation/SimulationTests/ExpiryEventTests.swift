@@ -5,7 +5,7 @@ import KVRequests
 import KVService
 import Testing
 
-/// Each key is reported once, within a second of its expiry or of the moment when its group serves.
+/// Each expired key is reported once, within a second of its expiry or of its group becoming available again.
 @Suite struct `expired events` {
     private static let keys = (100..<160).map { "lease-\($0)" }
     private static let channel = Subscription(.channel, Array("__keyevent@0__:expired".utf8))

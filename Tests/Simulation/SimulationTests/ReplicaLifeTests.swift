@@ -64,7 +64,7 @@ struct ReplicaLifeTests {
         var step = 0
         while !isPastEnd {
             step += 1
-            // The view on the disk now lists the replica.
+            // Flush group 0, so that its state on this node's disk lists the replica.
             let _: Bool = try placed.ask(source) { node, done in
                 node.hostedReplica(of: .controller)?.flush(through: .max)
                 done(true)
@@ -74,7 +74,7 @@ struct ReplicaLifeTests {
             try orderMove(from: source, to: target)
             try placed.wait("the disk stops") { disk.hasCrashed || !disk.exists(Self.directory) }
             isPastEnd = !disk.hasCrashed
-            // The node must decide by the view on its own disk.
+            // Block news from group 0, so that the restarted node must rely on the state on its own disk.
             placed.deafen(source, to: .controller, for: .milliseconds(200))
             placed.crash(source, CrashSurvival.allCases[step % 3])
             try placed.run(for: .milliseconds(50))

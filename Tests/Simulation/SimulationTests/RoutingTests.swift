@@ -8,7 +8,7 @@ import KVService
 import Testing
 
 @Suite struct `requests at a node without the group` {
-    /// Six nodes whose driver is paused, and the place of the key `k`.
+    /// Six nodes with a paused placement driver, and the shard, group and nodes that hold the key `k`.
     private struct Layout {
         let placed: PlacedCluster
         let shard: ShardID

@@ -1,7 +1,7 @@
 import KVClusterSimulation
 import Testing
 
-/// The quick set's share of the random runs.
+/// The short simulation runs of the quick test set.
 ///
 /// The seeds are fixed, so that a newcomer's first `make test` gives the same result each day.
 @Suite("A short simulation of each kind")

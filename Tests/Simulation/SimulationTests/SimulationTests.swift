@@ -142,7 +142,7 @@ struct SimulationTests {
         )
     }
 
-    /// Ten ticks are twice a heartbeat, the shortest time-out that a configuration may have.
+    /// Ten ticks, or two heartbeat intervals, are the shortest election timeout that can be configured.
     @Test(.thorough, arguments: [10, 11, 25])
     func `nodes at rest sleep for several ticks, and nobody campaigns`(electionTicks: Int) throws {
         for seed in Seeds.new(8) {
@@ -292,7 +292,7 @@ struct SimulationTests {
 
     @Test(.thorough)
     func `a follower whose power goes while it takes a snapshot in has it whole afterwards, or as it was`() throws {
-        // The starting operation varies by day, so all operations are covered over time.
+        // Tests every fourth operation. Daily seeds are multiples of 4, so only KV_SIMULATION_FROM varies the start.
         let first = 1 + Int(Seeds.firstNew % 4)
         let outcome = try SnapshotCrashRun.run(
             seed: Seeds.firstNew,

@@ -18,7 +18,7 @@ private final class Watch: @unchecked Sendable {
     var failure: ChangeFailure? { if case .failure(let failure) = result { failure } else { nil } }
 }
 
-/// A cluster whose driver is paused and whose stream is on, and the place of the key `k`.
+/// A cluster with a paused placement driver and the change stream on, and the nodes that hold the key `k`.
 private struct WatchedCluster {
     let placed: PlacedCluster
     let shard: ShardID

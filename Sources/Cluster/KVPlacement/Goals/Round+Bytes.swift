@@ -31,7 +31,8 @@ extension Round {
 
     /// Starts other moves while the best move has to wait.
     ///
-    /// To avoid undoing it later, a move must be as good as the best, or take neither node past its share.
+    /// Such a move must be as good as the best, or take neither node past its share. Otherwise it might be undone
+    /// later.
     private mutating func takeAlternatives(to best: Move) {
         let bestGap = gap(of: best)
         func qualifies(_ move: Move) -> Bool {

@@ -5,7 +5,7 @@ import KVService
 // together.
 
 extension Round {
-    /// How long a requested transfer counts as done before the reports must show it.
+    /// How long a requested leadership transfer is assumed to have succeeded, even if no report shows it yet.
     private static let handoverNanoseconds: UInt64 = 1_000_000_000
 
     mutating func balanceLeaders() {
@@ -31,7 +31,7 @@ extension Round {
                 movable.append((group.id, leader))
             }
         }
-        // Changes that end within moments would make these transfers pointless.
+        // Wait for imminent changes to the groups, which would upset the balance of leaders again.
         guard decision.commands.isEmpty, state.moves.isEmpty, !groups.contains(where: isAboutToChange) else {
             remarks[.leaders] = "leaders are balanced after the steps that are under way"
             return

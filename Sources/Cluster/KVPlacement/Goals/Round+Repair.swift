@@ -9,7 +9,7 @@ extension Round {
     private static let arrivalPatienceNanoseconds: UInt64 = 30_000_000_000
     private static let failedTargetsMax = 4
 
-    /// For how long a group's replica on a host has not worked; nil if it works.
+    /// For how many nanoseconds a group's replica on a host has not worked; nil if it works.
     func failureAge(_ group: GroupID, on host: Int) -> UInt64? {
         situation.observations.failingSince(group, on: hosts[host].id).map { situation.now - $0 }
     }
@@ -36,7 +36,7 @@ extension Round {
         }
     }
 
-    /// Frees the groups whose target died or filled up during a move.
+    /// Cancels the replica moves whose target node has died or filled up.
     mutating func cancelFailedArrivals() {
         for group in groups where group.isBusy {
             for (node, reason) in failedArrivals(of: group.id) {
@@ -80,7 +80,7 @@ extension Round {
         }
     }
 
-    /// Moves a replica to the best other host, or drops it if the group has enough; without a source, adds one.
+    /// Moves a replica to the best other host, or drops it if the group has a surplus; adds one if `source` is nil.
     private mutating func replace(_ index: Int, on source: Int?, _ goal: PlacementGoal, _ reason: String) {
         let (group, fill) = (groups[index], Layout.urgentFillMax)
         if let source, group.voters.count > situation.replicas { return drop(index, from: source, goal, reason) }

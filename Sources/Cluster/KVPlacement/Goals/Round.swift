@@ -5,7 +5,7 @@ import KVService
 
 /// One run of the driver: the goals take turns, and each sees the steps of the earlier goals as done.
 ///
-/// This file has the ways to take a step or to explain its absence. Each goal is an extension in a file of its own.
+/// This file has the helpers that start a step or explain why it must wait. The goals are in the extension files.
 struct Round {
     /// The limit on waiting steps that the status lists for one goal.
     static let waitsPerGoalMax = 6
@@ -19,7 +19,7 @@ struct Round {
     var layout: Layout
     var memory: DriverMemory
     var decision = PlacementDriver.Decision()
-    /// The goals with a step that begins now, or that waits only for time to pass.
+    /// The goals that have a step starting now, or one that will start later without an operator's help.
     private(set) var pendingGoals: Set<PlacementGoal> = []
     private(set) var waitCounts: [PlacementGoal: Int] = [:]
     /// Explanations for goals that are met only as far as possible.

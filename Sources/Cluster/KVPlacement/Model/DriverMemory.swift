@@ -1,11 +1,11 @@
 import KVBase
 import KVService
 
-/// The little that the driver remembers between rounds.
+/// The state that the driver keeps between rounds.
 ///
 /// It only delays and explains steps, so a new leader of group 0 can start without it.
 struct DriverMemory: Sendable {
-    /// A step that can fail without a trace in group 0.
+    /// A step whose failure group 0 does not record, so the driver tracks its retries.
     enum Attempt: Hashable {
         case lead(GroupID, NodeID)
         case link(ShardID, from: GroupID)
@@ -50,7 +50,7 @@ struct DriverMemory: Sendable {
 
     mutating func endRests() { (restingSince, attempts) = ([:], [:]) }
 
-    /// How long a step must wait because it was tried before; nil if it may be taken.
+    /// How many nanoseconds a step must wait because it was tried before; nil if it may be taken.
     func delay(of attempt: Attempt, now: UInt64) -> UInt64? {
         attempts[attempt].flatMap { $0.retryAt > now ? $0.retryAt - now : nil }
     }

@@ -73,7 +73,7 @@ struct Layout {
     static let fillMax = 0.8
     /// Above this fraction of its capacity a node gives groups away; repairs and drains may fill a node this far.
     static let urgentFillMax = 0.88
-    /// The cost of a normal transfer; that of a small group costs 1.
+    /// The cost of transferring a group; a group of at most `smallBytesMax` costs only 1.
     static let transferCost = 4
     private static let smallBytesMax: UInt64 = 8 << 20
 

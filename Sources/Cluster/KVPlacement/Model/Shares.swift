@@ -27,13 +27,11 @@ enum Shares {
         return sizes.map { copies($0, at: high) / Double(max($0, 1)) }
     }
 
-    /// The largest weight of a group with which every node can lead a group and come within the tolerance of its share.
+    /// The largest group weight that lets every node lead a group and come within the tolerance of its share.
     ///
-    /// - Parameters:
-    ///   - shares: The weight that each node should hold.
-    ///   - total: The weight of all shards.
-    ///   - isUniform: Whether every shard weighs 1, so that a few large groups may fit the shares exactly.
-    /// - Returns: A power of two, so that groups divide evenly when the cluster grows again.
+    /// The result is a power of two, so that groups divide evenly when the cluster grows again. `shares` has the weight
+    /// that each node should hold, and `total` is the weight of all shards. With `isUniform`, every shard weighs 1, so
+    /// a few large groups may fit the shares exactly.
     static func groupWeightMax(shares: [Double], total: Double, isUniform: Bool) -> Double {
         func fits(_ weight: Double) -> Bool {
             weight * Double(shares.count) <= total

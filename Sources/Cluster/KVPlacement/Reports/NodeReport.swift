@@ -64,7 +64,6 @@ package struct GroupReport: Sendable, Equatable {
     package var id: GroupID
     /// The group's leader, which made this report.
     package var leader: NodeID
-    /// The leader's term.
     package var term: Term
     /// The group's logged time, in milliseconds since 1970.
     package var logTime: UInt64 = 0

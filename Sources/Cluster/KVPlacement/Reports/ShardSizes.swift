@@ -16,7 +16,7 @@ struct ShardSizes: Sendable {
     private struct Shard {
         var bytes: UInt64
         var weight: Double?
-        /// When an unusual weight was taken from the first report; nil once it has been confirmed.
+        /// When a weight other than 1 was guessed from the shard's first report; nil once the weight is confirmed.
         var guessedAt: UInt64?
         var deviation: Deviation?
     }

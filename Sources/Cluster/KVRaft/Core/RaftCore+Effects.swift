@@ -3,7 +3,7 @@ package import KVBase
 extension RaftCore {
     /// Whether `takeEffects` has anything to hand over.
     package var hasEffects: Bool {
-        // A comparison with nil would copy the offer.
+        // Pattern matching avoids the copy of the snapshot offer that `!= nil` would make.
         if case .some = output.snapshotToInstall { return true }
         return log.given < log.lastIndex || hardStateChanged || !output.messagesNow.isEmpty
             || !output.messagesAfterPersist.isEmpty
@@ -43,8 +43,7 @@ extension RaftCore {
         let changed = hardStateChanged
         let state = hardState
         if log.takeUnwritten(hardState: state, hardStateChanged: changed, into: &effects.entries) != nil {
-            // The commit index alone is not worth a write: it is saved with the next write, and applied entries imply
-            // it.
+            // A new commit index is only saved along with another write; after a restart, applied entries imply it.
             if state != givenHardState { effects.hardState = state }
             givenHardState = state
         }
@@ -65,7 +64,7 @@ extension RaftCore {
     package var hasUntoldCommit: Bool {
         guard role == .leader else { return false }
         for position in tracker.replicas.indices where tracker[position].replica != replica {
-            // Field by field, because a method of `Progress` would get a copy of it.
+            // Read the fields directly, because calling a method would copy the whole `Progress`.
             let known = min(log.commit, tracker[position].next - 1)
             if tracker[position].sentCommit < known, !tracker[position].isPaused { return true }
         }
@@ -116,7 +115,7 @@ extension RaftCore {
 
     private var mayApply: Bool { installing == nil && applyingBytes < settings.applyingBytesMax }
 
-    /// The next entries to apply, as many as fit a page.
+    /// Adds the next page of entries to apply to the effects, or asks the host to read them from disk.
     private mutating func takePage() {
         guard mayApply, log.applying < log.applicable else { return }
         let first = log.applying + 1

@@ -123,8 +123,8 @@ extension RaftCore {
 
     /// The commit index and term that election messages carry.
     ///
-    /// Configurations take effect when applied, so a voter that missed a commit may campaign under an old one. It might
-    /// never win there: removed voters may be gone, or refuse forever because their logs are longer.
+    /// A configuration takes effect when it is applied, so a voter that missed a commit may campaign under an old one.
+    /// Without this hint it might never win, because the removed voters may be gone or have longer logs.
     private var knownCommit: Message.KnownCommit { .init(index: log.commit, term: log.term(at: log.commit) ?? 0) }
 
     /// Adopts the commit index of an election message if this log has the same term at that index.
@@ -161,7 +161,9 @@ extension RaftCore {
 
     // MARK: Votes
 
-    /// A learner answers like a voter: the candidate's configuration may be newer than this one's.
+    /// Answers a vote or pre-vote request.
+    ///
+    /// A learner answers too, because it may already be a voter in the candidate's newer configuration.
     mutating func answerVote(
         _ request: Message.VoteRequest,
         from candidate: ReplicaID,
@@ -210,8 +212,8 @@ extension RaftCore {
             if role == .preCandidate {
                 askVotes(isTransfer: false)
             } else if isOwnVoteDurable {
-                // The own vote must be durable even if the other votes suffice. Otherwise the leader could crash, win
-                // the same term again, and write different entries at the same indexes.
+                // The candidate's own vote must be durable even if the other votes suffice. Otherwise it could crash,
+                // win the same term again, and write different entries at the same indexes.
                 becomeLeader()
             }
         case .lost:

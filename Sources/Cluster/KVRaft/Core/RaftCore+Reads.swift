@@ -72,7 +72,7 @@ extension RaftCore {
         for read in leaderReads.takeEarly() { admitRead(from: read.from, context: read.context) }
     }
 
-    /// Releases the reads that the quorum confirmed, and starts a round for those that came since the last one began.
+    /// Releases the reads that the quorum confirmed, and starts the next round if more reads are waiting.
     mutating func confirmReads() {
         let before = leaderReads.confirmed
         leaderReads.confirm(tracker.confirmedRead(own: replica))

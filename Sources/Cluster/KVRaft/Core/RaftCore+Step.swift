@@ -18,7 +18,7 @@ extension RaftCore {
             answerLowerTerm(message)
             return
         }
-        // This applies even in the current term and without a known leader: an earlier leader may hold the lease.
+        // Keep the promise not to vote, even if no leader is known: an earlier leader may still hold its lease.
         if promiseTicks > 0, message.payload.challengesLeader {
             trace(.stuckToLeader(ignored: message.from, term: message.term))
             return
@@ -121,7 +121,7 @@ extension RaftCore {
         case .follower:
             electionElapsed = 0
             lostLeader = false
-            // A term has only one leader, so none was known before, and no forwarded reads are pending.
+            // A term has one leader, so `leader` can differ only if it is nil. Then no forwarded reads are pending.
             if leader != sender {
                 leader = sender
                 trace(.becameFollower(term: term, leader: sender))
@@ -132,8 +132,8 @@ extension RaftCore {
     private mutating func answerLowerTerm(_ stale: Message) {
         switch stale.payload {
         case .append, .heartbeat, .snapshot:
-            // A replica that returns with a higher term rejects the leader, and its vote requests are ignored. This
-            // response ends the leader's term, so that the replica can rejoin.
+            // This replica rejects the leader's lower term, and its peers ignore its vote requests. Answering makes the
+            // leader step down, so that this replica can rejoin.
             guard settings.checksQuorum || settings.preVotes else { return }
             sendDurable(message(.appendAccepted(through: 0), to: stale.from))
         case .preVote:
@@ -147,7 +147,7 @@ extension RaftCore {
 
     // MARK: Time
 
-    /// A tick of the host's timer passed.
+    /// Advances the timers by one tick.
     package mutating func tick() {
         if role == .leader {
             tickAsLeader()
@@ -245,7 +245,7 @@ extension Message.Payload {
 }
 
 extension MessageKind {
-    /// Whether this kind of message is a response.
+    /// Whether this kind is a response to a leader or a candidate; `readIndexResponse` goes to a follower.
     fileprivate var isAnswer: Bool {
         switch self {
         case .preVoteResponse, .voteResponse, .appendResponse, .heartbeatResponse: true

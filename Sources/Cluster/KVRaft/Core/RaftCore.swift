@@ -67,11 +67,11 @@ package struct RaftCore: Sendable {
     package var now: UInt64 = 0
     /// The number of ticks for which this replica must not vote, because a leader may hold a lease.
     var promiseTicks = 0
-    /// Suspends quorum checks and the election timeouts of a leader's followers; safety needs neither.
+    /// While set, a leader skips its quorum checks and its followers do not time out; safety is not affected.
     package var toleratesSilence = false
     var forwardedReads: ForwardedReads
 
-    /// The hard state in the newest write, and the term and vote that are durable.
+    /// The hard state that was last handed to the host to write; it may not be durable yet.
     var givenHardState: HardState
     var durableTerm: Term
     var durableVote: ReplicaID?
@@ -135,13 +135,13 @@ package struct RaftCore: Sendable {
     package var commit: LogIndex { log.commit }
     /// The last index that the host reported applied.
     package var applied: LogIndex { log.applied }
-    /// The time of the newest entry; a proposal must not be older.
+    /// The time of the newest entry, in milliseconds since 1970; a proposal must not be older.
     package var lastTime: UInt64 { log.lastTime }
     /// Term, vote and commit as they are now, durable or not.
     package var hardState: HardState { HardState(term: term, vote: vote, commit: log.commit) }
     /// The group's configuration as of the last applied entry.
     package var configuration: Configuration { tracker.configuration }
-    /// Whether this replica can be elected: it is a voter, and is neither installing a snapshot nor rebuilding.
+    /// Whether this replica is fit to lead: it is a voter, and is neither installing a snapshot nor rebuilding.
     package var isPromotable: Bool { isSettledVoter && !isRebuilding }
     /// Whether this replica campaigns when its election timer fires.
     ///
@@ -213,7 +213,7 @@ package struct ReplicaProgress: Sendable, Equatable {
     package var isLearner: Bool
     /// Whether the replica has responded since the last quorum check.
     package var isRecentlyActive: Bool
-    /// Whether sending is paused until the replica responds.
+    /// Whether appends are paused, waiting for a response, a snapshot, or entries from disk.
     package var isPaused: Bool
     /// The number of unacknowledged appends.
     package var inflightCount: Int

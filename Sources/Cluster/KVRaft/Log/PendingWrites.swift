@@ -16,7 +16,7 @@ struct PendingWrites: Sendable {
     }
 
     private var writes: Deque<Write> = []
-    /// The newest ticket given.
+    /// The ticket of the most recent write.
     private(set) var lastTicket: UInt64 = 0
 
     var isEmpty: Bool { writes.isEmpty }

@@ -6,8 +6,10 @@ package import KVBase
 ///     truncatedIndex … firstInMemory … applied … applying … durable, commit … given … lastIndex
 ///     │  only on disk  │                        in memory                                     │
 ///
-/// - The entries through `truncatedIndex` are gone; a follower that needs them gets a snapshot.
-/// - Below `firstInMemory` only the terms are kept, and the host reads entries on request.
+/// - The entries through `truncatedIndex` are gone, except for the term at that index. A follower that needs them
+///   gets a snapshot.
+/// - Below `firstInMemory` only the terms are kept, and the host reads entries on request. The diagram shows the
+///   usual order; if unapplied entries are evicted, `firstInMemory` passes `applied`.
 /// - The host was given the entries through `given` to write, and has reported those through `durable` as written.
 /// - The host was given the entries through `applying` to apply. They are committed and locally durable.
 ///

@@ -39,7 +39,7 @@ struct TermRuns: Sendable {
     /// The highest index at or below `index` whose term is at most `term`.
     ///
     /// Later entries cannot match a log that ends in `term`. If all terms are higher, returns the index before the
-    /// truncation point, with term 0.
+    /// truncation point (at least 0), with term 0. An `index` before that point is returned unchanged, with term 0.
     func highest(atMost term: Term, through index: LogIndex) -> (index: LogIndex, term: Term) {
         let truncatedIndex = runs[0].first
         guard index >= truncatedIndex else { return (index, 0) }

@@ -46,18 +46,16 @@ package struct ConfigurationChange: Sendable, Equatable {
     /// The change that leaves a joint configuration.
     package static let leaveJoint = ConfigurationChange(items: [])
 
-    /// The replicas that this change removes and adds again, which invalidates their progress.
+    /// The replicas that this change removes and adds again, so that their progress must be reset.
     ///
-    /// Outgoing voters are excluded.
+    /// Replicas that still vote in the outgoing half of `changed` are excluded.
     func replaced(in changed: Configuration) -> [ReplicaID] {
         items.filter { $0.step == .remove }.map(\.replica)
             .filter { changed.contains($0) && !changed.outgoing.contains($0) }
     }
 
-    /// Whether this leaves a joint configuration.
     package var leavesJoint: Bool { items.isEmpty && transition == .automatic }
 
-    /// Whether this enters a joint configuration.
     package var entersJoint: Bool { transition != .automatic || items.count > 1 }
 
     /// Whether the joint configuration that this enters is left without being asked.

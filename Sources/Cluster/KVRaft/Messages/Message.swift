@@ -52,7 +52,7 @@ extension Message {
     package struct VoteRequest: Sendable, Equatable {
         package var lastIndex: LogIndex
         package var lastTerm: Term
-        /// Whether the leader asked for this election, so that voters do not stick to that leader.
+        /// Whether the leader asked for this election; voters then answer even if they have just heard from it.
         package var isTransfer = false
         package var commit = KnownCommit()
     }
@@ -117,22 +117,22 @@ extension Message {
         /// The newest round of reads; the response confirms it.
         package var readRound: UInt64
 
-        // The hosts fill in and read the rest; the core ignores it.
+        // The host sets and reads the following fields; the core ignores them.
 
         /// The newest state on which a majority agrees.
         package var agreedState = StateDigest()
         /// Whether the leader accepts only removals because disks are full.
         package var refusesWrites = false
-        /// Encoded notes on the replicas that could not take over now.
+        /// The encoded list of replicas that are too far behind, or too silent, to take over leadership.
         package var standings: [UInt8] = []
     }
 
     package struct HeartbeatResponse: Sendable, Equatable {
         package var readRound: UInt64
-        /// The longest lease that the follower's promise not to vote covers.
+        /// The longest leader lease that is safe, given how long this follower promises not to vote.
         package var leaseNanoseconds: UInt64
 
-        // The hosts fill in and read the rest; the core ignores it.
+        // The host sets and reads the following fields; the core ignores them.
 
         package var state = StateDigest()
         package var isDiskFull = false

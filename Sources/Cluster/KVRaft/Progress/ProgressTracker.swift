@@ -4,7 +4,7 @@ import KVBase
 struct ProgressTracker: Sendable {
     private(set) var configuration: Configuration
     private(set) var quorum: JointQuorum
-    /// By replica, ascending; a group is small, so a scan beats a dictionary.
+    /// Sorted by replica id; a group is small, so a linear search is faster than a dictionary.
     private(set) var replicas: [Progress]
     private var votes: [ReplicaID: Bool] = [:]
     /// The voters before the last change, for a planted bug only.
@@ -116,15 +116,15 @@ struct ProgressTracker: Sendable {
         for position in replicas.indices { replicas[position].isRecentlyActive = replicas[position].replica == own }
     }
 
-    /// The highest read position that the quorum confirmed; `own` confirms everything.
+    /// The latest read round that a quorum has confirmed; `own` counts as having confirmed every round.
     func confirmedRead(own: ReplicaID) -> UInt64 { reached(own: own) { $0.pointee.confirmedRead } }
 
-    /// The highest read position that the quorum confirmed with promises that a lease can count on.
+    /// The latest read round that a quorum has confirmed with a promise not to vote during the lease.
     func promisedRead(own: ReplicaID) -> UInt64 { reached(own: own) { $0.pointee.promisedRead } }
 
-    /// The highest number that the quorum reached; `own` has reached every number.
+    /// The highest value of a progress field that a quorum has reached; `own` counts as having reached every value.
     ///
-    /// The closures see only pointers, because each would otherwise get a copy of the tracker or of a progress.
+    /// `number` reads the field through a pointer, to avoid copying the tracker or a `Progress`.
     @inline(__always)
     private func reached(own: ReplicaID?, _ number: (UnsafePointer<Progress>) -> UInt64) -> UInt64 {
         let quorum = quorum

@@ -8,7 +8,7 @@
 /// - A leadership transfer ends leases for the rest of the term: its target gets votes despite the promises, and may
 ///   receive the order to campaign late.
 struct LeaderLease: Sendable {
-    /// When the newest confirmed round was sent, by the leader's clock.
+    /// When the newest confirmed round was sent, in nanoseconds on the leader's clock.
     private(set) var start: UInt64?
     private var sent: UInt64?
     private var isGivenUp = false
@@ -17,7 +17,7 @@ struct LeaderLease: Sendable {
         sent = now
     }
 
-    /// A quorum answered the round.
+    /// Starts the lease at the time when the round was sent; called once a quorum has answered.
     mutating func roundConfirmed() {
         guard let sent, !isGivenUp else { return }
         start = sent

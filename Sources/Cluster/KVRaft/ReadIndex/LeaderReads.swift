@@ -47,7 +47,7 @@ struct LeaderReads: Sendable {
         return startsRound
     }
 
-    /// The quorum confirmed `position`.
+    /// Records that a quorum has confirmed the rounds through `position`.
     mutating func confirm(_ position: UInt64) {
         confirmed = max(confirmed, min(position, started))
     }

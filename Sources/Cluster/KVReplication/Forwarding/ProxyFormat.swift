@@ -4,7 +4,7 @@ package import KVRequests
 // The format of `ProxiedRequests.payload` and `ProxiedReplies.payload`. docs/formats/proxy.md
 //
 //   requests   repeated: u8 flags · varint length · request (docs/formats/request.md)
-//              flags: bits 0…1 consistency · 4 joins the previous
+//              flags: bits 0…1 consistency · bit 2 joins the previous request
 //   replies    those of ReplyFormat
 //
 // A reply's tag is the index of its request in the batch, from 0.
@@ -12,7 +12,9 @@ package import KVRequests
 package enum ProxyFormat {
     /// The size limit of a payload, in bytes; further requests go into the next payload.
     package static let payloadBytesMax = Limits.entryBytesMax
-    /// The limit on all replies to one payload of requests, in bytes; later requests are answered "too large".
+    /// The limit on all replies to one payload of requests, in bytes; see `IncomingProxy` for when it applies.
+    ///
+    /// A reply beyond the limit is replaced by an error. A write then gets "outcome unknown".
     package static let repliesBytesMax = 48 << 20
     /// The size at which a payload of replies is full, in bytes; a single reply may be larger.
     package static let repliesPayloadBytes = 1 << 20

@@ -52,7 +52,9 @@ package final class GroupHost: @unchecked Sendable {
 
     /// Whether this node's view of group 0 is recent enough for its replicas to serve.
     package var viewLease = ViewLease()
-    /// Whether a replica's configuration includes every replica that a recovery could choose as the survivor.
+    /// Whether a replica's configuration includes all replicas that group 0 lists for its group.
+    ///
+    /// A recovery could choose any of those as the survivor.
     package var includesPossibleSurvivors: (GroupReplica) -> Bool = { _ in false }
 
     /// Runs the programs that clients send to this node's leaders.
@@ -122,7 +124,7 @@ package protocol GroupObserver: AnyObject {
     func groupRebuilt(_ group: GroupReplica)
     /// The leader is transferring leadership because it is unfit, for example because its disk is slow.
     func groupStepsAway(_ group: GroupReplica, to node: NodeID)
-    /// The first log index that the receiver of a snapshot will need; nil if no snapshot is in transfer.
+    /// The first log index to retain for the receivers of snapshots; nil if none must be retained.
     func retainFrom(_ group: GroupReplica) -> LogIndex?
     func entryApplied(_ group: GroupReplica, _ entry: AppliedEntry)
     /// A follower needs the group's snapshot.
@@ -139,17 +141,16 @@ package protocol GroupObserver: AnyObject {
     func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool
     /// The current shard map, for the leader executor; nil if there is none.
     var shardLocator: ShardLocator? { get }
-    /// Whether the feature level allows allowances and writes in parts.
+    /// Whether the cluster's feature level permits raised size limits (`Allowance`) and writes logged in parts.
     var hasLargeWrites: Bool { get }
-    /// Returns `hasLargeWrites`, and asks for that level if it is false.
-    /// - Throws: why the level cannot rise.
+    /// Returns `hasLargeWrites`; if that is false, asks the cluster to raise its feature level.
+    /// - Throws: if the level cannot be raised.
     func requestLargeWrites() throws(ServiceError) -> Bool
     /// The leader executor ran `count` requests that used keys of several slots.
     func spannedSlots(_ group: GroupReplica, count: Int)
-    /// A write to a collection has joined the next entry while clients are blocked; the observer may add writes behind
-    /// it.
+    /// Called while clients are blocked, after a collection write is queued; the observer may queue more writes.
     func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer)
-    /// The events that leaders shall record.
+    /// The kinds of key events that leaders must record.
     var eventDemand: EventDemand { get }
     /// The leader has applied an entry with these events, and answered its writers.
     func keysChanged(_ group: GroupReplica, _ events: KeyEvents)

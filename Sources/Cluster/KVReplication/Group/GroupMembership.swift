@@ -17,7 +17,9 @@ package struct GroupMembership: Sendable, Equatable {
             self.isSeal = isSeal
         }
 
-        /// Whether a leader with this view must change nothing, because it could bring back a deleted replica.
+        /// Whether a leader's view of group 0 is older than this stamp.
+        ///
+        /// Such a leader must not change the configuration, because it could bring back a deleted replica.
         package func fences(_ otherViewIndex: LogIndex) -> Bool { otherViewIndex < viewIndex }
     }
 

@@ -43,7 +43,7 @@ extension GroupReplica {
         )
     }
 
-    /// Messages that must not overtake a sync wait for its ticket.
+    /// Holds the messages that depend on a log write until it is durable, or sends them if it already is.
     private func hold() {
         guard !effects.messagesAfterPersist.isEmpty else { return }
         if durability.hold(effects.messagesAfterPersist, until: effects.ticket) { return }

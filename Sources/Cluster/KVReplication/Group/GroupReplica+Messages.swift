@@ -24,7 +24,7 @@ extension GroupReplica {
         }
         // The change that adds the sender may not be applied here yet. Remember its node in order to reply.
         if membership.node(of: message.from) == nil {
-            // Removed replicas also end up here, and must not crowd out a new leader.
+            // Evict the oldest id: removed replicas also count as unknown senders, and must not crowd out a new leader.
             if unknownSenders.count >= Self.unknownSendersMax, let oldest = unknownSenders.keys.min() {
                 unknownSenders[oldest] = nil
             }
@@ -64,7 +64,7 @@ extension GroupReplica {
             return false
         }
         guard host.log.isDiskFull, entries.contains(where: { $0.kind == .commands }) else { return true }
-        // A full node must still learn from group 0 that it may delete a replica.
+        // A node with a full disk must still accept removals, and learn from group 0 that it may delete a replica.
         let mayFreeSpace = pressure.leaderRefusesWrites || (id == .controller && host.isPlacementOn)
         return !host.log.takesNoEntries(entries.reduce(0) { $0 + $1.size }, areOrdinary: !mayFreeSpace)
     }

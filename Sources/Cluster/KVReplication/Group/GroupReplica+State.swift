@@ -15,13 +15,10 @@ extension GroupReplica {
     package var vote: ReplicaID? { core.vote }
     /// The highest index known to be committed.
     package var commitIndex: LogIndex { core.log.commit }
-    /// The highest index applied.
     package var appliedIndex: LogIndex { core.log.applied }
     /// The first index that the log still has.
     package var firstIndex: LogIndex { core.firstIndex }
-    /// The last index of the log.
     package var lastIndex: LogIndex { core.log.lastIndex }
-    /// The term of the last entry.
     package var lastTerm: Term { core.term(at: core.log.lastIndex) ?? 0 }
     /// The progress of each replica; meaningful only on the leader.
     package var progress: [ReplicaProgress] { core.progress }

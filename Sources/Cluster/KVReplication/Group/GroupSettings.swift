@@ -3,7 +3,7 @@ package import KVShard
 
 /// The limits and timeouts of a group's replica.
 package struct GroupSettings: Sendable {
-    /// How often `tick` is called, in nanoseconds.
+    /// The length of one tick; an idle node delivers several ticks in one call.
     package var tickNanoseconds: UInt64 = 10_000_000
     /// How many ticks lie between heartbeats.
     package var heartbeatTicks = 5
@@ -30,7 +30,7 @@ package struct GroupSettings: Sendable {
     package var readsWaitingMax = 200_000
     /// How many scans and counts may wait for their index.
     package var barriersMax = 1_000
-    /// After this long, a waiting write fails with "outcome unknown", and a read with "timeout".
+    /// How long a request may wait; a logged write then fails with "outcome unknown", and a read with "timeout".
     package var requestTimeoutNanoseconds: UInt64 = 5_000_000_000
     /// The limit on bytes applied in one turn; at least one entry is applied.
     package var applyBytesMax = 64 * 1024

@@ -85,7 +85,6 @@ package struct NodeIdentity: Equatable, Sendable {
         package let description: String
     }
 
-    /// The file's text.
     package var text: String {
         var text =
             "format: \(Self.format)\ncluster: \(cluster)\nnode: \(node)\nincarnation: \(incarnation)\nformed: \(isFormed)\n"

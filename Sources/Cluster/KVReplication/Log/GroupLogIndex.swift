@@ -74,7 +74,6 @@ struct GroupLogIndex {
             terms.append(TermStart(first: run.first, term: run.term))
         }
         lastIndex = last
-        // Entries that a leader resends from before the truncation point do not affect the applied state.
         return replaced
     }
 

@@ -10,7 +10,6 @@ import Synchronization
 /// strictly in order, and waits if the next segment cannot be created.
 // SENDABLE: `writer`, `states` and the fields after them are confined to `scheduler`; a mutex guards the queue.
 final class LogThread: @unchecked Sendable {
-    /// One queued operation.
     enum Work: Sendable {
         case append(NodeLogWork)
         /// Discards the group's entries and restarts its log after the truncation point.

@@ -8,7 +8,6 @@ package struct LogTimings: Sendable {
     package var syncs = Distribution.latency
     /// Entries that one write and one sync served.
     package var entriesPerSync = Distribution.count
-    /// Bytes written.
     package var bytes: UInt64 = 0
 
     /// Counts a batch that became durable, unless it wrote nothing.

@@ -17,7 +17,6 @@ package struct ManifestTruncation: Equatable, Sendable {
 
 /// The state of a node's log when it was opened.
 package struct RecoveredLog: Sendable {
-    /// The state of one group's log.
     package struct Group: Sendable, Equatable {
         /// Term, vote and commit; after a truncation or a snapshot, the commit may be past the last entry.
         package var hardState: HardState
@@ -238,7 +237,7 @@ struct LogReplay {
     /// The data that one group's log has lost; nil if none.
     ///
     /// An idle group's entries may all have been dropped with old segments, so its log may end before its truncation
-    /// point. That is a loss only if the group still has an entry, or if no segment was ever dropped.
+    /// point. A log that ends early has lost data only if it still has an entry, or if no segment was ever dropped.
     static func loss(
         _ group: GroupID,
         _ index: GroupLogIndex,

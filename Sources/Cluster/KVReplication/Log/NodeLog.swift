@@ -13,13 +13,15 @@ package struct NodeLogOptions: Sendable {
     static let smallSegmentsMax = 4
     /// Returns the disk space that a new segment must leave free; small segments ignore it.
     package var bytesToLeave: (@Sendable () -> UInt64)?
-    /// Offered the file of each dropped segment, to reuse its space; the file is deleted if this returns false.
+    /// Called with the path of each dropped segment; returns true to take over the file, or false to have it deleted.
     package var keepsFile: (@Sendable (String) -> Bool)?
     /// The number of queued bytes above which `isOverloaded` is true.
     package var queueBytesMax = 64 << 20
     /// The bytes of log kept for slow followers, even though every group has truncated them.
     package var retainedBytes: UInt64 = 512 << 20
-    /// The number of entries per group after which older ones are dropped despite `retainedBytes`; 0 for no limit.
+    /// Allows dropping a segment despite `retainedBytes` once each of its groups has this many newer entries.
+    ///
+    /// 0 disables this rule.
     package var retainedEntries: UInt64 = 0
     /// How long entries are kept for slow followers; 0 for no limit.
     package var retainedNanoseconds: UInt64 = 0
@@ -185,7 +187,7 @@ package final class NodeLog: @unchecked Sendable {
 
     // MARK: Writing
 
-    /// Whether so many bytes are queued that proposals must be refused.
+    /// Whether more than `queueBytesMax` bytes are queued.
     package var isOverloaded: Bool { queuedBytes > options.queueBytesMax }
 
     /// Whether a full disk forces the log to refuse `bytes` of entries, to keep room for terms and votes.
@@ -462,7 +464,7 @@ package final class NodeLog: @unchecked Sendable {
         guard failure == nil, !isClosing else { return }
         if let error {
             if error.operation == .synchronize, error.reason == .inputOutput {
-                // A retry could falsely report success. A crash after removing newer segments would then leave a gap.
+                // Do not retry a failed sync: it could falsely succeed, and a crash could then leave a gap in the log.
                 failure = .file(error)
                 preparer.stop()
                 return events.failed(.file(error))

@@ -27,7 +27,7 @@ package final class GroupLoops {
     private let workMin: Int
     private var balance: LoopBalance
 
-    /// Loops on `threads`; a round needs at least two loops with `workMin` each.
+    /// Creates loops on `threads`; a round runs only if two loops, or two groups, have at least `workMin` each.
     package init(_ threads: any ParallelLoops, clock: any Clock, workMin: Int) {
         self.threads = threads
         self.clock = clock

@@ -57,7 +57,7 @@ extension GroupReplica {
 
     private func answer(_ lookups: ReadLookups, now: UInt64) {
         for batch in lookups.untouched.reversed() { reads.putBack(batch) }
-        // Another group's job can stop this replica, which then returns only the reads that it still has.
+        // Another group's job may have stopped this replica. `stop` could not reroute the reads that this job held.
         guard stopReason == nil else {
             for batch in lookups.tried.map(\.batch) + reads.takeAll() { returnToRouter(batch) }
             return

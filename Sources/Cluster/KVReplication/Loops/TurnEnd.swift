@@ -43,7 +43,7 @@ package final class TurnEnd: @unchecked Sendable {
         successive = isAsked ? successive + 1 : 0
         guard isAsked else { return }
         if successive % Self.successiveMax == 0 {
-            // Schedule last, or the timer could be due before the loop polls its sockets.
+            // Start the timer only after the job, or it could be due before the loop polls its sockets.
             _ = scheduler.schedule(afterNanoseconds: Self.pauseNanoseconds, run)
         } else {
             scheduler.execute(run)

@@ -36,7 +36,7 @@ package struct GroupDirectory: Sendable {
     /// Records durably that the replica must never be opened again; its tables stay readable.
     package func markGone() throws(FileError) {
         guard fileSystem.exists(path) else { return }
-        // An earlier sync may have failed, so only a new file is certain to reach the disk.
+        // Rewrite the mark even if it exists, because its earlier sync may have failed.
         guard isLive else { return try fileSystem.replace(gonePath, with: []) }
         // Renaming works on a full disk.
         try fileSystem.rename(manifestPath, to: gonePath)

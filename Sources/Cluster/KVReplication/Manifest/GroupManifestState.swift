@@ -67,7 +67,6 @@ package struct GroupManifestState: Equatable, Sendable {
     package var isFilePadded = false
     /// The live tablets; other directories are left-overs.
     package var tablets: [TabletName] = []
-    /// The number of the next tablet.
     package var nextNumber: UInt64 = 1
     /// Shards that left.
     package var dropped: [ShardID: Dropped] = [:]
@@ -90,7 +89,6 @@ package struct GroupManifestState: Equatable, Sendable {
         static let recovery: UInt64 = 30
     }
 
-    /// The record's bytes.
     package var encoded: [UInt8] {
         var bytes: [UInt8] = []
         func field(_ tag: UInt64, _ numbers: [UInt64], _ rest: [UInt8] = []) {

@@ -27,7 +27,6 @@ package final class GroupStore: @unchecked Sendable {
         }
     }
 
-    /// The group's directory.
     package let directory: String
     /// Held by everything that uses files in the directory.
     package let lease = GroupDirectory.Lease()

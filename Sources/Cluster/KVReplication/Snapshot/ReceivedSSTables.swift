@@ -16,7 +16,7 @@ struct ReceivedSSTables: Sendable {
 
     let fileSystem: any FileSystem
     let folder: String
-    /// Every job of a receiver carries this struct, and with it the lease.
+    /// Keeps the group's directory from being deleted while a receiver's job holds this struct.
     private let lease: GroupDirectory.Lease?
 
     init(_ fileSystem: any FileSystem, ofGroupIn directory: String, lease: GroupDirectory.Lease? = nil) {

@@ -121,7 +121,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             return false
         }
         if let sender = outgoing[target], sender.isDelivered {
-            // The follower may have missed the announcement, so repeat it once. Then assume that it restarted.
+            // The follower may have missed the announcement, so repeat it once. If that does not help, assume that the
+            // follower restarted, and resend the data.
             if sender.wasToldAgain {
                 sender.beginAgain(now: host.clock.monotonicNanoseconds)
             } else {
@@ -230,7 +231,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             // All tables were read successfully.
             damages[target.group] = nil
         } else if sender.wasAnswered || !host.isPlacementOn {
-            // An unanswered offer may only have waited for its turn.
+            // With placement on, an unanswered offer is not counted: the receiver may just have been busy.
             failedCount += 1
         }
         sentBefore += sender.sentBytes
@@ -486,7 +487,9 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         removeLeftTables(now: now)
     }
 
-    /// The lowest log index that any receiver of the group's snapshots will need; nil if there is no receiver.
+    /// The lowest log index that any receiver of the group's snapshots will need.
+    ///
+    /// Nil if there is no receiver, or if the log already exceeds `snapshotLogBytesMax`.
     package func retainFrom(_ group: GroupID) -> LogIndex? {
         let sending = outgoing.filter { $0.key.group == group }.values.map { $0.manifest.index + 1 }
         guard let group = groups[group], host.log.retainedBytes <= group.settings.snapshotLogBytesMax else {

@@ -5,14 +5,12 @@ import KVBase
 ///     varint version (1) · varint index · varint term · varint length · membership ·
 ///     varint tablets × (varint shard · varint epoch · varint files × (varint length · name · varint size))
 struct SnapshotManifest: Equatable, Sendable {
-    /// A tablet of the snapshot.
     struct Part: Equatable, Sendable {
         let shard: ShardID
         let epoch: Epoch
         let files: [File]
     }
 
-    /// A file of a tablet.
     struct File: Equatable, Sendable {
         let name: String
         let size: UInt64

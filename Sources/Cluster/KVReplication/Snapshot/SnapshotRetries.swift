@@ -17,7 +17,7 @@ struct SnapshotRetries {
         case damaged(String)
     }
 
-    /// The earliest time for the next attempt.
+    /// The earliest time for the next attempt, in monotonic nanoseconds.
     private(set) var restsUntil: UInt64 = 0
     /// The reason for the last failure.
     private(set) var reason = ""

@@ -18,7 +18,7 @@ final class SnapshotSender: @unchecked Sendable {
     let target: NodeID
     let manifest: SnapshotManifest
     let folder: String
-    /// When the receiver last reported progress.
+    /// When the receiver last reported progress, in monotonic nanoseconds.
     private(set) var lastHeard: UInt64
     /// When chunks were last resent.
     private var lastRewound: UInt64

@@ -5,12 +5,12 @@ package import KVBase
 /// If a majority of the members agree within the tolerance, their time counts as right, and clocks outside the
 /// tolerance as wrong. A single clock cannot be judged.
 package struct ClockComparison: Sendable, Equatable {
-    /// By how much clocks may differ, in milliseconds.
+    /// The largest difference at which two clocks still agree.
     ///
-    /// A whole second exceeds this even if a reading is inexact.
+    /// It is just under a second, so that an error of a whole second is detected despite inexact readings.
     package static let toleranceMilliseconds: Int64 = 950
 
-    /// The majority's time; nil if there is no majority, or too few clocks are known.
+    /// The majority's time, in milliseconds; nil if no majority agrees, or too few clocks are known.
     package private(set) var majority: Int64?
     /// How far ahead of the majority each wrong clock is, in milliseconds; below 0 if it is behind.
     package private(set) var wrong: [NodeID: Int64] = [:]
@@ -20,9 +20,9 @@ package struct ClockComparison: Sendable, Equatable {
     let readings: [Int64]
     let memberCount: Int
 
-    /// The range that holds the median of all members' clocks, whatever the unknown ones show; nil without a majority.
+    /// The range that holds the median of all members' clocks, whatever the unknown clocks show.
     ///
-    /// If only a minority of clocks is wrong, the range includes the right time.
+    /// Nil unless the clocks of a majority are known. If only a minority is wrong, the range includes the right time.
     package var median: ClosedRange<Int64>? {
         let quorum = max(memberCount, readings.count, 2) / 2 + 1
         return readings.count < quorum ? nil : readings[readings.count - quorum]...readings[quorum - 1]

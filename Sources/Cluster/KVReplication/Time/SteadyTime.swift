@@ -63,7 +63,9 @@ package struct SteadyTime: Sendable {
         set(peer.offset, now)
     }
 
-    /// Takes a comparison of clocks that were read as wall time minus this host's monotonic time.
+    /// Corrects the estimate from a comparison of clocks.
+    ///
+    /// All readings are wall time minus this host's monotonic time, in milliseconds.
     package mutating func observe(_ clocks: ClockComparison, peers: [Peer] = [], own: Int64, now: UInt64) {
         if confidence == .unchecked, clocks.readings.count > 1 {
             // The log is the only other evidence. The clock nearest to its time puts the fewest keys at risk.
@@ -75,24 +77,26 @@ package struct SteadyTime: Sendable {
         } else if clocks.isUnanimous, Self.isFar(own, from: offset) {
             followOwnJump(own, now)
         } else if confidence == .unchecked || clocks.memberCount == 1 {
-            // A node that joins a cluster of one must take over its time.
+            // Raise a single node's confidence, so that a joining node adopts its time.
             if clocks.memberCount == 1 { confidence = .guessed }
             adjust(toward: own, now)
         } else {
-            // A node that is cut off must return with the time of the others.
+            // Keep the offset, so that a partitioned node still agrees with its peers when it returns.
             set(offset, now)
         }
     }
 
     private mutating func follow(_ median: ClosedRange<Int64>, peers: [Peer], _ now: UInt64) {
         let times = peers.filter { $0.confidence == confidence }.map(\.offset)
-        // All nodes must choose the same end of the range, so the earliest time decides. Going back expires no key.
+        // All nodes must choose the same end of the range, so take the end nearest to the earliest node's time. Moving
+        // time backward cannot expire a key early.
         let target = Self.nearest(of: [median.lowerBound, median.upperBound], to: times.reduce(offset, min))
         if confidence < .confirmed, Self.isSame(median.lowerBound, median.upperBound) {
             confidence = .confirmed
             set(target, now)
         } else if !Self.isSame(offset, target), times.contains(where: { Self.isSame($0, target) }) {
-            // This node alone is off. A time service that corrects a clock also changes the monotonic clock's rate.
+            // A peer is already at the target, so jump to it. This node may have drifted because a time service that
+            // corrects a clock also changes the monotonic clock's rate.
             set(target, now)
         } else if Self.isFar(target, from: offset) {
             set(median.contains(offset) ? offset : target, now)

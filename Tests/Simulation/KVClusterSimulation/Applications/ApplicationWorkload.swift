@@ -2,7 +2,7 @@ import KVBase
 import KVService
 import KVSimulation
 
-/// The clients of a run with `applications`, and two disturbances that are aimed at them.
+/// The clients of a run with `applications`, plus two disturbances: slow programs and keyspace subscriptions.
 final class ApplicationWorkload {
     /// Lets time pass until a condition holds, or throws after some seconds.
     typealias Wait = (_ goal: String, _ seconds: UInt64, _ condition: () -> Bool) throws -> Void
@@ -44,7 +44,7 @@ final class ApplicationWorkload {
         else { return }
         nextLongRound = world.now + 2_000_000_000
         caller.count(.longRound)
-        // The worker's next job for the home scheduler ends the round.
+        // Delay the job with which the worker reports the end of the round to the home scheduler.
         host.home?.delayNextJob(byNanoseconds: 500_000_000)
         world.after(1_000_000) { host.node?.transferLeadership(of: nil, to: other.id) { _ in } }
         world.after(350_000_000) { other.node?.transferLeadership(of: nil, to: host.id) { _ in } }

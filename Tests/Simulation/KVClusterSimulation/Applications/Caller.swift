@@ -48,16 +48,17 @@ final class Caller: ReplySink, @unchecked Sendable {
     /// A number of elements above which a collection is spread over pages.
     var packedElementsMax: Int { [0, 2, 8, CollectionLimits.packedElementsMax][random.below(4)] }
 
-    /// Continues after up to `factor` times a client's longest pause, unless the clients have been stopped.
+    /// Calls `next` after a random pause of up to `factor` times the usual maximum, unless the clients are stopped.
     func pause(times factor: Int = 1, then next: @escaping () -> Void) {
         cluster.world.after(UInt64(random.below(factor * cluster.options.clientPauseNanosecondsMax))) { [self] in
             if !isStopped { next() }
         }
     }
 
-    /// Sends the only request of a batch.
+    /// Sends a batch of one request to a random node.
     ///
-    /// An error that neither a fault nor a division into groups explains is a violation, unless `mayBeInvalid`.
+    /// An error is a violation unless a fault explains it or the keys are in different groups. `mayBeInvalid` also
+    /// permits `badRequest` and `wrongType`.
     func send(_ request: RequestBatch, mayBeInvalid: Bool = false, then next: @escaping (Outcome) -> Void) {
         let (tag, host) = begin { [self] outcome in
             if case .refused(let error) = outcome { judge(error, mayBeInvalid: mayBeInvalid) }

@@ -8,7 +8,7 @@ extension Int {
 }
 
 extension OwnedReply {
-    /// The numbers of all elements in the reply; one that cannot be decoded has a number that nobody stored.
+    /// The numbers of all elements in the reply; `[-1]`, which no client stores, if the reply cannot be decoded.
     package var elements: [Int] {
         guard let words else { return [-1] }
         return words.flatMap { $0.split(separator: ",") }.compactMap { $0.hasPrefix("e-") ? Int($0.dropFirst(2)) : nil }

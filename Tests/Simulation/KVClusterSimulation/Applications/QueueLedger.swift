@@ -8,7 +8,6 @@ package struct QueueLedger {
         /// The list to which it moves its element; nothing is taken from such a list.
         let target: JobQueue?
 
-        /// A wait for one of these queues.
         package init(_ queues: [JobQueue], target: JobQueue? = nil) { (self.queues, self.target) = (queues, target) }
     }
 

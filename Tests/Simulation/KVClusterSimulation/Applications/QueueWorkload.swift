@@ -12,7 +12,7 @@ final class QueueWorkload: @unchecked Sendable {
         let wait: QueueLedger.Wait
         let host: SimulatedCluster.Host
         let life: Int
-        /// In the world's time; nil if the wait has no limit.
+        /// The earliest virtual time at which the wait may time out, in nanoseconds; nil if it has no timeout.
         let earliestTimeout: UInt64?
         var isWithdrawn = false
         let next: (_ isConnected: Bool) -> Void
@@ -25,7 +25,7 @@ final class QueueWorkload: @unchecked Sendable {
     private static let targets = (0..<3).map { JobQueue("{done-\($0)}") }
 
     private let caller: Caller
-    /// The host of all consumers, which does not crash by chance; without deaths, no loss is excused.
+    /// If set, all consumers use this host, which random crashes skip; so no crash can excuse a lost element.
     private let sparedHost: SimulatedCluster.Host?
     private var queues = shared + targets
     private var ledger = QueueLedger()
@@ -58,7 +58,7 @@ final class QueueWorkload: @unchecked Sendable {
         let elements = (0...random.below(3)).map { _ in caller.newElement() }
         var batch = queue.push(elements)
         if queue.type == .list, random.chance(0.3) {
-            // The elements reach the queue as logged rows.
+            // Move the elements in from another slot, so that they are logged as raw rows instead of a push.
             let aside = JobQueue("{aside-\(random.below(8))}")
             batch = aside.push(elements)
             for _ in elements {
@@ -88,7 +88,7 @@ final class QueueWorkload: @unchecked Sendable {
 
     // MARK: Consumers
 
-    /// Like a connection, a consumer keeps its name until its node dies or an outcome is unknown.
+    /// Runs a consumer; like a connection, it keeps its client id until its node dies or an outcome is unknown.
     private func consume(after previous: ClaimStamp?) {
         caller.pause { [self] in
             var claim = previous ?? ClaimStamp(client: random.next(), sequence: 0)
@@ -181,7 +181,7 @@ final class QueueWorkload: @unchecked Sendable {
             }
         }
         try wait("each wait with a time limit ends", 15) { ofMembers().allSatisfy { $0.earliestTimeout == nil } }
-        // The limit is far below the minute after which a wait is renewed.
+        // Allow five seconds. Waits are renewed after a minute, which would hide a missed wake-up.
         for second in 0... {
             let contents = try readQueues(wait)
             guard let sleeper = ofMembers().first(where: { $0.wait.queues.contains { contents[$0] != [] } }) else {

@@ -15,7 +15,7 @@ final class TransactionWorkload {
 
         var name: String { "{log-\(number)}" }
         var type: ValueType { [.list, .string, .list, .stream][number % 4] }
-        /// `SpanningClient` clears the databases between these two.
+        /// Database 0 or 3, because `SpanningClient` clears databases 1 and 2.
         var database: Database { Database(number % 3 == 0 ? 3 : 0) ?? .first }
 
         func command(appending element: Int?, at key: String) -> KeyCommand {
@@ -36,7 +36,7 @@ final class TransactionWorkload {
         var steps: [SerializabilityChecker.Step] = []
         /// The positions of the requests whose replies are the results of the reads.
         var reads: [Int] = []
-        /// The list that a watched key had; the transaction has read it if its condition holds.
+        /// The elements that the watched key had; they count as read by the transaction if its condition holds.
         var watched: [[Int]] = []
     }
 

@@ -5,8 +5,7 @@ import KVSimulation
 
 /// Keeps a copy of some keys: it lists them, follows their changes, and lists again after `compacted`.
 ///
-/// Every request goes to a random node. The consumer also loses pages, ends waits early, and falls asleep.
-///
+/// Every request goes to a random node. The consumer also randomly drops pages, cancels waits and pauses.
 // SENDABLE: the simulator runs in one thread.
 final class ChangeConsumer: @unchecked Sendable {
     let filter: ChangeFilter
@@ -124,7 +123,7 @@ final class ChangeConsumer: @unchecked Sendable {
         }
     }
 
-    /// A long sleep lets the trims overtake the consumer.
+    /// Pauses briefly, or sometimes for so long that the history is trimmed past the consumer's position.
     private func rest(then next: @escaping () -> Void) {
         let longest = !isFinishing && random.chance(0.02) ? 3_000_000_000 : 20_000_000
         workload.caller.cluster.world.after(UInt64(random.below(longest))) { next() }

@@ -11,7 +11,7 @@ import KVSimulation
 final class ChangeWorkload: @unchecked Sendable {
     /// Longer than a query's wait and all of its retries.
     private static let patienceNanoseconds: UInt64 = 30_000_000_000
-    /// No other workload uses it, so it can be flushed.
+    /// A database that no other workload uses, so this workload may flush it.
     private static let ownDatabase = Database.selectable[9]
 
     let caller: Caller
@@ -48,8 +48,8 @@ final class ChangeWorkload: @unchecked Sendable {
         try wait("the change stream is turned on", 40) { isOn }
         for consumer in consumers { consumer.isFinishing = true }
         var listed: [[UInt8]: ScanPage.Row]?
-        // The sweeper can still remove fields of a hash between the last page and the listing. A missed change stays
-        // missed.
+        // Try three times, because hash fields can expire between the last page and the listing. Retries cannot hide a
+        // change that a consumer really missed.
         for attemptsLeft in (0..<3).reversed() {
             try wait("the consumers catch up", 90) { consumers.allSatisfy(\.isFinished) }
             listed = nil
@@ -141,7 +141,7 @@ final class ChangeWorkload: @unchecked Sendable {
     }
 
     private func shard(of key: [UInt8]) -> ShardID {
-        // All hosts have the same count, and it is valid.
+        // All hosts have the same, valid shard count.
         let count = caller.cluster.settings[NodeID(1)]?.shardCount ?? 1
         return (try? ShardMap(shardCount: count, group: GroupID(1)))?.shard(of: Slot(key: key)) ?? ShardID(0)
     }

@@ -67,7 +67,7 @@ final class CollectionUpgradeRun: @unchecked Sendable {
         }
     }
 
-    /// The sum shows that no refused increment has taken effect.
+    /// Increments a hash field and expects `sum`, which shows that no refused increment has taken effect.
     private func expectCollections(at host: SimulatedCluster.Host, sum: Int) throws {
         let reply = try ask(host, .collection(.hincrby, [Self.hash, "field", "1"]))
         guard (try? CollectionResult(reply.get())) == .integer(Int64(sum)) else {

@@ -2,10 +2,10 @@ import KVLinearizability
 import KVRequests
 import KVSimulation
 
-/// The requests on collections that all clients of a run draw from, and their histories.
+/// Generates the collection requests of all clients of a run, and records their histories.
 ///
-/// Models follow some hashes' fields, sets and sorted sets. These keys also get requests that must have no visible
-/// effect: transactions that roll back, programs that give up, and replacement by a copy. Other keys get
+/// Some hash fields, sets and sorted sets are checked against models. These keys also get requests that must have no
+/// visible effect: transactions that roll back, programs that abort, and replacement by a copy. Other keys get
 /// `UnmodelledCommands`.
 final class CollectionWorkload {
     /// A request that a client is about to send.
@@ -80,7 +80,7 @@ final class CollectionWorkload {
         let number = recorder.begin(process: draft.process, key: drawn.name, call: drawn.call)
         var call = pending(kind) { reply in
             let own = isTransaction ? try? reply.parts.last?.get() : reply
-            // A reply that cannot be decoded appears as one that no model gives.
+            // Record an undecodable reply as a value that no model accepts, so that the check fails.
             recorder.complete(number, own.flatMap { CollectionReply($0) } ?? .text("undecodable: \(reply)"))
         }
         call.fail = { recorder.fail(number) }

@@ -36,7 +36,7 @@ struct UnmodelledCommands {
         }
     }
 
-    /// A command that touches only fields that no model follows.
+    /// A hash command that avoids the fields that are checked against a model.
     func hashCommand(_ key: String) -> KeyCommand {
         let fields = elements()
         let named = ["FIELDS", "\(fields.count)"] + fields

@@ -6,10 +6,10 @@ import KVReplication
 import KVRequests
 import KVSimulation
 
-// The rules for a cluster in which nothing moves any more.
+// Waits for the cluster to settle, and checks it afterwards.
 
 extension PlacedCluster {
-    /// Waits until nothing moves, no vote on data is placed on a node that is down, and the driver is at rest.
+    /// Waits until nothing moves, no data group has a voter on a node that is down, and the driver is idle.
     package func waitForRest(seconds: UInt64 = 90) throws {
         let deadline = world.now + seconds * 1_000_000_000
         while true {
@@ -21,7 +21,7 @@ extension PlacedCluster {
         }
     }
 
-    /// The first sign that a change is under way.
+    /// Describes a change that is still under way; nil if there is none.
     private var unrest: String? {
         if let shard = state.moves.keys.min() ?? state.unsettledShards.min() { return "shard \(shard) is moving" }
         for group in state.groups.keys.sorted() {

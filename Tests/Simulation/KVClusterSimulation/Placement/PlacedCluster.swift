@@ -17,7 +17,7 @@ package import KVSimulation
 ///
 // SENDABLE: the simulator runs in one thread.
 package final class PlacedCluster: @unchecked Sendable {
-    /// The virtual time.
+    /// The event queue that runs the cluster in virtual time.
     package let world: SimulatedWorld
     let cluster: SimulatedCluster
     let watch: PlacementWatch

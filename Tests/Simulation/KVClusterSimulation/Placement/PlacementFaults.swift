@@ -157,7 +157,7 @@ final class PlacementFaults: @unchecked Sendable {
         placed.deafen(id, to: .controller, for: .seconds(3_600))
     }
 
-    /// Moves a group off its nodes, stops each node before it learns that, and finally starts them together.
+    /// Moves a group off its nodes, stopping each node before it learns of its removal; then restarts them together.
     private func beginExodus() {
         guard let group = randomness.pick(placed.state.dataGroups) else { return }
         exodus = (group, [])

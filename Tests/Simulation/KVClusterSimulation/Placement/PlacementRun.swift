@@ -112,7 +112,8 @@ struct PlacementRun {
         }
         try placed.wait("the operator's orders are answered and withdrawn") { admin.isFinished }
         if let dead = faults.dead {
-            // The driver needs a node to spare, and never cancels a replacement that the operator has ordered.
+            // Restart the dead host if the driver cannot repair without it: either no spare node exists, or the host is
+            // a replacement that the operator ordered, which the driver never cancels.
             let replaced = state.nodes.compactMap { id, node in node.replaces == id ? nil : node.replaces }
             let staying = state.voters.count { $0 != dead && !replaced.contains($0) }
             let needsOperator = staying < replicas || state.nodes[dead]?.replaces != nil
@@ -125,7 +126,7 @@ struct PlacementRun {
         placed.watch.trace("the cluster grows")
         if let dead = faults.dead, state.nodes[dead] != nil {
             placed.start(dead)
-            // The operator may have added the host again. It then changes the cluster when it joins, a moment later.
+            // Wait for the host: if the operator added it again, it will change the cluster when it joins.
             try placed.wait("the dead host returns") { placed.cluster.host(dead).node != nil }
             try rest()
         } else if let id = placed.cluster.hosts.map(\.id).first(where: { state.nodes[$0] == nil }) {
@@ -139,8 +140,7 @@ struct PlacementRun {
         let plan = try placed.order { $0.placementPlan(completion: $1) }
         try placed.run(for: .seconds(1))
         if plan.steps.isEmpty, before == (state, placed.watch.invariants.elections) { return }
-        // Wrong clocks are never repaired, and a leader that notices one resigns by itself. That must not keep
-        // recurring.
+        // A leader that notices its wrong clock transfers leadership by itself. Tolerate that a few times.
         guard stepsAway > stepsAwayBefore, state == before.0, attempts > 1 else {
             let details = "it planned \(plan.steps.map(\.text))\n\(placed.watch.summary)"
             throw SimulationViolation("a driver at rest changes nothing", details)
@@ -151,7 +151,7 @@ struct PlacementRun {
 
     private var stepsAway: Int { placed.cluster.live.reduce(0) { $0 + ($1.node?.stepsAway ?? 0) } }
 
-    /// Adds a host to the calm cluster; the driver must send it nothing that it takes away again.
+    /// Adds a host after the faults have ended, and checks that no replica moves to it and then away again.
     private func fill(_ id: NodeID) throws {
         placed.watch.onEvent = { [admin, unowned watch = placed.watch] event in
             admin.note(event)
@@ -164,7 +164,7 @@ struct PlacementRun {
 
     private var replicas: Int { state.placement?.replicas ?? 0 }
 
-    /// Waits for rest, and checks the driver's goals without its help.
+    /// Waits until the cluster settles, and checks each group's replica count and zones independently of the driver.
     private func rest() throws {
         try placed.wait("the changes of members finish", seconds: 90) {
             state.nodes.allSatisfy { id, node in

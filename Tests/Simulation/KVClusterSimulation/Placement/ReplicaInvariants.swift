@@ -6,7 +6,7 @@ import KVReplication
 
 /// The rules that keep a group's data safe while its replicas come and go.
 ///
-/// They are judged by the replicas themselves, never by the reports on which group 0 relies.
+/// The checks inspect the replicas directly, never the reports on which group 0 relies.
 struct ReplicaInvariants {
     /// A group as of the newest entry that any replica has applied.
     struct History {
@@ -122,7 +122,7 @@ struct ReplicaInvariants {
 
     mutating func removed(_ group: GroupID) { groups[group]?.isRemoved = true }
 
-    /// Checks that a majority of a shard's new owner can link its tables.
+    /// Checks that every voter of a shard's new owner is on a node that has a replica of the former owner.
     mutating func moved(_ shard: ShardID, from source: GroupID, to target: GroupID) {
         guard let giver = groups[source], let taker = groups[target], taker.index > 0 else { return }
         let holders = giver.configuration.replicas.compactMap { giver.nodes[$0] }
@@ -133,7 +133,7 @@ struct ReplicaInvariants {
         )
     }
 
-    /// Checks a move that no longer keeps the source's replicas in place.
+    /// Checks that every majority of a shard's new owner holds the shard once its move is settled.
     mutating func settled(_ shard: ShardID, _ epoch: Epoch, in group: GroupID) {
         let nodes = quorum(of: group) { $0.tablet(of: shard).map { $0.presentEpoch >= epoch } ?? false }
         guard let nodes else { return }
@@ -161,7 +161,7 @@ struct ReplicaInvariants {
 }
 
 extension Configuration {
-    /// Counts without `JointQuorum`, which is under test.
+    /// Whether the replicas that `counts` accepts form a quorum; avoids `JointQuorum`, which is under test.
     fileprivate func hasQuorum(of counts: (ReplicaID) -> Bool) -> Bool {
         voters.count(where: counts) * 2 > voters.count
             && (!isJoint || outgoing.count(where: counts) * 2 > outgoing.count)

@@ -1,6 +1,7 @@
 /// Decides when applying pauses for lack of memory.
 ///
-/// Short entries can use much memory. A follower gets them at the leader's pace, and a restarted node in one burst.
+/// Applying even a short entry can take much memory. A follower cannot slow the arrival of entries, and a restarted
+/// node replays them in one burst.
 struct ApplyBrake {
     static let stepNanoseconds: UInt64 = 5_000_000
     /// The limit on steps spent waiting for clients to read their replies, since the whole group waits too.
@@ -11,7 +12,9 @@ struct ApplyBrake {
     private var replyBytesLow = 0
     private var stepsLeft = 0
 
-    /// Whether to wait a step for clients to read; replies that merely stay unread cause no further pause.
+    /// Whether applying should pause for one more step, so that clients can read their replies.
+    ///
+    /// A new pause begins only if the unread bytes have grown by `growthBytesMin`.
     mutating func waitsForReaders(replyBytes: Int, isOverrun: Bool) -> Bool {
         guard isOverrun else {
             self = ApplyBrake()

@@ -24,7 +24,7 @@ struct ApplyPipeline {
 
     private var queue: Deque<Entry> = []
     private var isBlocked = false
-    /// Identifies the current wait, so that a load from before a snapshot resumes nothing.
+    /// Numbers the current wait, so that a callback from before a snapshot was installed is ignored.
     private var wait: UInt64 = 0
     private var retries = 0
     /// Whether a snapshot is being installed.
@@ -33,7 +33,7 @@ struct ApplyPipeline {
     private(set) var origins: [Origin]?
     /// The requests of `origins`, in the same order.
     private(set) var items: [RequestBatch.Item] = []
-    /// The bytes of the entries that a loop has applied in this turn.
+    /// The bytes of entries that `GroupLoops` has already applied in this turn.
     var bytesInRounds = 0
     var brake = ApplyBrake()
 

@@ -47,7 +47,7 @@ extension GroupReplica {
         }
     }
 
-    /// Whether the entry is done; otherwise it is blocked or the group stopped.
+    /// Applies one entry; returns false if applying is now blocked, or the replica was quarantined or stopped.
     private func apply(_ entry: Entry) -> Bool {
         switch entry.kind {
         case .empty:
@@ -82,7 +82,7 @@ extension GroupReplica {
         return pipeline.origins ?? []
     }
 
-    /// The events that the next entry must record.
+    /// The kinds of key events to record while the next entry is applied; only a leader records any.
     var eventDemand: EventDemand { core.role == .leader ? observer?.eventDemand ?? [] : [] }
 
     /// Applies an entry's commands and answers their callers; returns whether the entry is done.

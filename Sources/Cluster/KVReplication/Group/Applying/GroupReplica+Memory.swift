@@ -7,7 +7,7 @@ import KVStorage
 // A replica's part in keeping to the memory limit. docs/design/memory.md
 
 extension GroupReplica {
-    /// Whether the reply to a read may be delivered; otherwise the node has taken the read back.
+    /// Whether the reply to a read fits the memory budget; if not, the observer takes over the read.
     @inline(__always)
     func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool {
         bytes < ReplyBudget.chargedBytesMin || observer?.admitsReply(of: bytes, to: request, origin) != false
@@ -32,10 +32,10 @@ extension GroupReplica {
         proposals.weigh(request) { shards.storedValue(of: $0, in: request.shard) }
     }
 
-    /// How much the entry that was just applied counts against the bytes of one turn; a short entry can take much work.
+    /// The bytes that an applied entry counts toward `applyBytesMax`: its size, plus a share for the work it caused.
     func cost(ofApplied entry: Entry) -> Int { entry.size + (weighedShards?.workBytes ?? 0) / 64 }
 
-    /// Nil if the node has no memory limit.
+    /// The shards whose writes are checked for memory use; nil in group 0, or if the node has no memory limit.
     private var weighedShards: ShardGroupMachine? { host.replyBudget == nil ? nil : machine as? ShardGroupMachine }
 
     /// Pauses applying, between two entries, until flushes and clients have caught up.

@@ -22,7 +22,7 @@ extension GroupReplica {
         continueSweep()
     }
 
-    /// Proposes the removals that wait, and starts the next round if there is room for more.
+    /// Proposes the pending removals of expired rows, and starts the next search if there is room for more.
     func continueSweep() {
         guard core.role == .leader, core.term == expirySweep.term, stopReason == nil,
             let shards = machine as? ShardGroupMachine
@@ -48,7 +48,7 @@ extension GroupReplica {
     func proposeRemovals() {
         while let payload = expirySweep.nextPayload, takesWrites, !mayBeReplaced {
             let time = logTime
-            // An entry with an earlier time would remove nothing.
+            // The rows would not count as expired in an entry whose time is earlier than the search's.
             guard time >= expirySweep.time else { return expirySweep.reset() }
             guard let proposed = try? propose(.commands, payload, time: time) else { return }
             expirySweep.proposed(at: proposed.index)
@@ -56,9 +56,9 @@ extension GroupReplica {
         }
     }
 
-    /// Looks for orphans in the next part of the next shard, and counts keys by type; called about once a second.
+    /// Searches part of a shard for orphaned collections, and counts keys by type; called about once a second.
     ///
-    /// Calls with `isGoingOn` may come five times as often. They only continue a shard that had many orphans.
+    /// Calls with `isGoingOn` may come five times as often. They only continue in a shard that had many orphans.
     package func collectOrphans(on workers: any WorkerPool, isGoingOn: Bool) {
         if isGoingOn, !orphanSearch.hasBacklog { return }
         // Discard the counts, which would be stale if this replica leads again.
@@ -75,7 +75,8 @@ extension GroupReplica {
         let counted = isGoingOn ? nil : pinned.filter { !$0.mark.flags.contains(.released) }
         workers.submit { [weak self, home = host.home, census = orphanSearch.census] in
             var collector = before
-            // Reads report an unreadable shard; the search just moves on to the next one, and the census tries again.
+            // Errors are ignored, because client reads report an unreadable shard. The search moves on to the next
+            // shard, and the key count is retried.
             let orphans = try? collector.round(shard)
             let census = try? counted.map { try census.afterRound(over: $0) }
             home.execute { [weak self, collector] in
@@ -94,7 +95,7 @@ extension GroupReplica {
         proposeUpkeep(entry.take())
     }
 
-    /// Proposes a collection or a trim; if the log refuses the entry, a later round finds the same rows again.
+    /// Proposes a garbage collection or history entry; if the log refuses it, a later round finds the work again.
     func proposeUpkeep(_ payload: [UInt8]) {
         guard !executor.isRunning else { return executor.postpone(payload) }
         _ = try? propose(.commands, payload)

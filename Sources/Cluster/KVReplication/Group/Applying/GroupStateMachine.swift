@@ -40,8 +40,8 @@ package protocol GroupStateMachine: AnyObject {
     func check(_ command: [UInt8]) throws
     /// Applies an entry of kind `commands`, skipping tablets that have already applied it.
     ///
-    /// Once the entry is done, `reply` is called with each command's position and outcome.
-    /// - Throws: if stored data cannot be read or the entry is malformed; the group then stops applying.
+    /// With `wantsReplies`, `reply` is called with each command's position and outcome once the entry is done.
+    /// - Throws: if storage fails or the entry is malformed. The replica then retries, is quarantined or stops.
     func apply(_ entry: Entry, wantsReplies: Bool, reply: (Int, borrowing Reply) -> Void) throws -> ApplyOutcome
     /// Serves a get, a head or a view.
     ///

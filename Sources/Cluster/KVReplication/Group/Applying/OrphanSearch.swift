@@ -6,7 +6,7 @@ struct OrphanSearch {
     private(set) var isRunning = false
     /// Whether the last round found so much that the next round stays in the same shard.
     private(set) var hasBacklog = false
-    /// Advances along with the search, on the same worker.
+    /// The count of keys by type, which each round of the search advances on the same worker.
     var census = TypeCensus()
     private var shardsVisited = 0
     private var collectors: [ShardID: Collector] = [:]

@@ -86,14 +86,14 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// Frees the data of shards that have left the group.
     package func discardReleased() { activeTablets.removeAll { $0.tablet.discardIfReleased() } }
 
-    /// The shards that are served here, for a worker to try requests on.
+    /// The current state of each served shard, from which a worker can run requests without changing the shard.
     var seeds: [ShardID: ShardStateMachine<Tablet>.Seed] {
         var seeds = [ShardID: ShardStateMachine<Tablet>.Seed](minimumCapacity: tablets.count)
         for machine in applier.shards where machine.serves(machine.mark.epoch) { seeds[machine.shard] = machine.seed }
         return seeds
     }
 
-    /// Sets the events that the next entries record.
+    /// Sets the kinds of key events to record while the following entries are applied.
     func record(_ demand: EventDemand) { applier.demand = demand }
 
     func takeEvents() -> KeyEvents { applier.takeEvents() }
@@ -114,7 +114,7 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     package var loggedTime: UInt64 { applier.loggedTime }
 
-    /// Continues the versions of all shards from `moment`, in microseconds since 1970; `entry` has no commands.
+    /// Raises the version counters of all shards to `moment`, in microseconds since 1970; `entry` has no commands.
     func continueRevisions(from moment: UInt64, at entry: Entry) throws(StorageError) {
         for machine in applier.shards { try machine.continueRevisions(from: moment, at: entry) }
     }
@@ -148,10 +148,10 @@ package final class ShardGroupMachine: GroupStateMachine {
         ahead = (entry.index, Result { () throws(ApplyError) in try applier.apply(entry, wantsReplies: wantsReplies) })
     }
 
-    /// The events that the entry of `applyAhead` has recorded; nil if there is no such entry.
+    /// The kinds of key events that `applyAhead` recorded; nil if no entry was applied ahead.
     var demandAhead: EventDemand? { ahead == nil ? nil : applier.demand }
 
-    /// Forgets an outcome that nobody took because the replica stopped applying.
+    /// Discards the outcome of `applyAhead`, in case the replica stopped applying before it called `apply`.
     func dropOutcomeAhead() { ahead = nil }
 
     package func apply(
@@ -213,7 +213,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// Brings the values that these requests will get into the processor's cache.
     func prefetch(_ requests: some Sequence<RoutedRequest>) {
         for request in requests where request.item.operation == .get {
-            // This is only a hint, so it can skip the check of the slot.
+            // Prefetching is only a hint, so decode as `.logged`, which skips validating the slot.
             guard let tablet = applier[request.shard]?.store, let key = try? Request(request.bytes, from: .logged).key
             else {
                 continue

@@ -11,9 +11,9 @@ extension GroupReplica {
         return health.differing.keys.compactMap { membership.node(of: $0) }.ordered()
     }
 
-    /// Samples the state at each multiple of the interval.
+    /// Samples the state's digest if `index` is a multiple of `ReplicaHealth.interval`.
     ///
-    /// It also does so after an order about a shard, because the move waits for the replicas to agree.
+    /// It also samples after each step of a shard move (`isOrder`), because the move waits for the replicas to agree.
     func noteHealth(_ index: LogIndex, isOrder: Bool) {
         if isOrder || index % ReplicaHealth.interval == 0 { noteState(at: index) }
     }
@@ -81,7 +81,9 @@ extension GroupReplica {
         }
     }
 
-    /// Nil if there is nothing to compare; the sender of a digest from another term may have changed since.
+    /// The digest in a message as a sample, or nil if it cannot be compared.
+    ///
+    /// A digest from another term is ignored, because its sender's state may have changed since.
     private func comparable(_ state: Message.StateDigest, in message: Message) -> ReplicaHealth.Sample? {
         guard state.index > 0, message.term == core.term, !isQuarantined, core.configuration.contains(message.from)
         else { return nil }

@@ -41,7 +41,9 @@ extension GroupReplica {
         if let rebuildReason { quarantine(rebuildReason, isKept: true) }
     }
 
-    /// Whether an active, replicating voter that is not on `node` could lead while this replica is rebuilt.
+    /// Whether another replica can lead while this one is rebuilt.
+    ///
+    /// A leader needs an active, replicating voter that is not on `node`. A follower only needs to know a leader.
     func hasHeir(besides node: NodeID? = nil) -> Bool {
         guard core.role == .leader else { return core.leader != nil }
         let voters = core.configuration.voters
@@ -51,10 +53,10 @@ extension GroupReplica {
         }
     }
 
-    /// Stops applying and asks for the leader's state; a group's only replica stops instead.
+    /// Stops applying and asks for the leader's snapshot; a group's only replica stops for good instead.
     ///
-    /// A difference from the majority survives a restart (`isKept`). A local failure does not: either it recurs, or it
-    /// was transient, like running out of file descriptors.
+    /// With `isKept`, the quarantine survives a restart, as it must if the state differs from the majority's. A local
+    /// failure needs no record: either it recurs, or it was transient, like running out of file descriptors.
     package func quarantine(_ reason: String, isKept: Bool = false) {
         guard stopReason == nil, !isQuarantined else { return }
         guard core.configuration.replicas.contains(where: { $0 != replica }) else { return stop(reason) }

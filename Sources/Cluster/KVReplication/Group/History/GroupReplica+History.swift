@@ -7,7 +7,7 @@ package import KVStorage
 // `GroupObserver.historyChanged` says when it is worth looking again.
 
 extension GroupReplica {
-    /// The machine whose tablets can be trusted.
+    /// The shards' state machine; nil in group 0, or if the replica is stopped or quarantined.
     private var readableShards: ShardGroupMachine? {
         stopReason == nil && !isQuarantined ? machine as? ShardGroupMachine : nil
     }

@@ -4,10 +4,10 @@ import KVRaft
 package import KVShard
 import KVStorage
 
-// The leader logs the orders that make its shards follow the cluster's retention, so all replicas keep the same
+// The leader logs the commands that switch and trim its shards' change histories, so all replicas keep the same
 // history.
 
-/// The progress of a leader's orders about the history.
+/// The state of a leader's trimming of the change history.
 struct HistoryUpkeep {
     /// Whether a worker is looking for rows to trim.
     var isSearching = false
@@ -74,7 +74,7 @@ extension GroupReplica {
         }
     }
 
-    /// A leader that cannot commit must not fill its log with repeated orders.
+    /// Whether this replica may propose history commands; a leader that cannot commit would fill its log with them.
     private var mayOrderHistory: Bool {
         hasAppliedItsTerm && stopReason == nil && !isQuarantined && commitStalledSeconds == nil
     }

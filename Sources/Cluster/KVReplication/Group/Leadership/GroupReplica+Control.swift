@@ -71,7 +71,7 @@ extension GroupReplica {
         return true
     }
 
-    /// Proposes an empty change that confirms the configuration, unless an earlier change is pending.
+    /// Proposes a no-op change that confirms the current configuration, unless an earlier change is pending.
     package func seal(viewIndex: LogIndex) {
         change([.init(.update, replica)], .init(newcomers: [:], stamp: .init(viewIndex: viewIndex, isSeal: true)))
     }

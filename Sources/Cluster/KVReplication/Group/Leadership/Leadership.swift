@@ -56,10 +56,12 @@ struct Leadership {
 
     // MARK: Transfers
 
-    /// The candidate with the longest log among those with the least serious drawbacks.
+    /// Chooses the next leader: the preferred candidate with the longest log.
     ///
-    /// The last target may be unable to take over. A node with a wrong clock would transfer again, and a node with a
-    /// full disk would refuse writes.
+    /// If possible, it avoids these nodes, in order of priority:
+    /// - The target of the last transfer, which may be unable to take over.
+    /// - A node with a wrong clock, which would transfer leadership again.
+    /// - A node with a full disk, which would refuse writes.
     func successor(among candidates: [Candidate]) -> NodeID? {
         let preferences: [(Candidate) -> Bool] = [{ $0.node != lastTarget }, { !$0.hasWrongClock }, { !$0.isDiskFull }]
         let best = preferences.reduce(candidates) { candidates, isPreferred in
@@ -71,7 +73,7 @@ struct Leadership {
 
     mutating func transferStarted(to node: NodeID) { lastTarget = node }
 
-    /// The pause keeps leadership from circling among unfit nodes.
+    /// Whether the pause since the last transfer is over; it keeps leadership from circling among unfit nodes.
     func mayStepAway(at now: UInt64, pauseNanoseconds: UInt64) -> Bool {
         steppedAwayAt == 0 || now > steppedAwayAt + pauseNanoseconds
     }

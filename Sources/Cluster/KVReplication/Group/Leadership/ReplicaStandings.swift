@@ -97,7 +97,7 @@ package struct ReplicaStandings: Sendable {
 
     private mutating func note(_ commit: LogIndex, _ now: UInt64) {
         guard let last = samples.last, last.at + Self.sampleNanoseconds <= now else { return }
-        // The first sample may name an uncommitted entry, which another leader may have replaced.
+        // The first sample holds the log's last index at the election, so it may be higher than this one.
         samples.append((now, commit))
         while samples.count > 2, samples[1].at + Self.behindNanoseconds <= now { samples.removeFirst() }
     }
@@ -116,7 +116,7 @@ package struct ReplicaStandings: Sendable {
             body.append(varint: shortfall.entries)
             body.append((shortfall.needsSnapshot ? 1 : 0) | (shortfall.isSilent ? 2 : 0))
         }
-        // Every round of reads sends a note, so it is allocated once, with room for the kind and the length.
+        // Every read round sends this note, so allocate only once; 4 bytes are for the kind and the length.
         var note: [UInt8] = []
         note.reserveCapacity(body.count + 4)
         note.append(Self.noteKind)

@@ -4,7 +4,7 @@ struct ReplicaCounters: Sendable {
     var damagedAppends: UInt64 = 0
     /// Messages that the core refused.
     var strayMessages: UInt64 = 0
-    /// Ticks in which nothing was proposed because flushes were behind.
+    /// How often a check, made at each tick or flush, found that flushes were behind and writes had to wait.
     var stalledTicks: UInt64 = 0
     var leaseReads: UInt64 = 0
     /// Programs that the leader executor ran and logged.

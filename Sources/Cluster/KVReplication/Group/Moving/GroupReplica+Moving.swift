@@ -19,7 +19,7 @@ import KVStorage
 package enum ShardSource: Sendable {
     /// The former group's replica on this node has not frozen the shard yet.
     case awaited
-    /// Like `awaited`, but the group's leader has the shard, so the wait has a limit.
+    /// The shard is not frozen here yet, but a majority of the new group has stored it, so the wait is limited.
     case late
     /// The frozen tablet.
     case ready(HostedTablet)

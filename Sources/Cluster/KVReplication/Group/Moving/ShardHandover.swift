@@ -9,10 +9,10 @@ struct ShardHandover {
     private(set) var isLinking = false
     /// Why the arriving shard cannot be adopted yet.
     private(set) var problem: String?
-    /// Zero if no adoption waits.
+    /// When the pending adoption began to wait, in monotonic nanoseconds; zero if none is pending.
     private var adoptionWaitsSince: UInt64 = 0
     private var releaseWaitsSince: [ShardID: UInt64] = [:]
-    /// The shard that the entry being applied gives an order about.
+    /// The shard that the entry being applied names in its `ShardOrder`; nil for other entries.
     private var orderedShard: ShardID?
     /// The index of the last order about each shard, if it was applied since the start or the last snapshot.
     private var lastOrders: [ShardID: LogIndex] = [:]
@@ -29,9 +29,9 @@ struct ShardHandover {
         return true
     }
 
-    /// An index at or after the last order about a shard, which stays the same until the next order.
+    /// An index at or after a shard's last `ShardOrder`; the result is stable until the next order.
     ///
-    /// After a restart the order may not be applied again; then `applied` includes it.
+    /// If no order was applied since the start or the last snapshot, `applied` is used.
     mutating func lastOrder(about shard: ShardID, applied: LogIndex) -> LogIndex {
         let index = lastOrders[shard] ?? applied
         lastOrders[shard] = index
@@ -64,7 +64,7 @@ struct ShardHandover {
         problem = nil
     }
 
-    /// Without a `reason`, an earlier problem stays.
+    /// Ends the linking; if `reason` is nil, `problem` keeps its value.
     mutating func linkingFailed(_ reason: String? = nil) {
         isLinking = false
         problem = reason ?? problem

@@ -39,7 +39,9 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
     /// The index that the round's next entry must get.
     var nextIndex: LogIndex { parted?.nextIndex ?? stamp.index }
 
-    /// Runs the first requests, at least one unless the trial is continued; for a worker.
+    /// Runs requests in order until the round reaches a limit; call on a worker.
+    ///
+    /// At least one request runs, unless the trial continues an earlier round and must wait for the applied state.
     func run(_ runner: (any ProgramRunner)?, _ clock: some Clock) {
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
         for program in programs {
@@ -48,7 +50,7 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
             let answer = program.bytes.withUnsafeBytes(job.run)
             if trial.needsAppliedState { return }
             outcomes.append(Outcome(answer: answer, afterCommit: job.afterCommit, spansSlots: trial.spansSlots))
-            // An earlier attempt of a claim may have taken an element.
+            // A claim never counts as having no effect, because an earlier attempt may have taken an element.
             outcomes[outcomes.count - 1].changesNothing =
                 trial.writes.count == writeCount && program.item.operation != .claim
             if trial.needsParts { parted = trial.takeParts() }

@@ -4,12 +4,11 @@ import KVRequests
 import KVShard
 import KVStorage
 
-// Runs programs and requests over several slots at the leader, and logs the writes that they made.
+// Runs programs and multi-slot requests at the leader, and logs the writes that they made.
 //
-// A round's entry is proposed only directly after the entry whose state the programs saw, in the same term and with the
-// same time. Raft commits an entry only together with the log before it. So every replica repeats the writes on that
-// very state, and gets the replies that the programs got. Only the round's own parts may come in between, which change
-// no key.
+// A round's entry must directly follow the entry whose state the programs saw, with the term and time that they saw.
+// Raft commits an entry only together with the log before it. So every replica repeats the writes on the same state,
+// and gets the same replies. Only the parts of the round's own large write may come in between; they change no key.
 
 extension GroupReplica {
     /// Starts a round once everything in the log is applied, or everything but the last round's entry.
@@ -46,7 +45,7 @@ extension GroupReplica {
         }
     }
 
-    /// The trial that the next round can continue.
+    /// The last round's trial, if the next round can run on top of its unapplied writes.
     ///
     /// Nil while expiry reads are waiting, because their time entry must be logged between two rounds.
     private var trialOfLastEntry: GroupTrial<Tablet>? {

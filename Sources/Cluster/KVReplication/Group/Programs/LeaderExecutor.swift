@@ -50,8 +50,8 @@ struct LeaderExecutor {
 
     /// Takes the programs for a round.
     ///
-    /// While rounds can overlap, it takes half of the busy clients. One half then runs while the other is committed and
-    /// answered.
+    /// If rounds can overlap, it takes half of all waiting and in-flight programs, or `sharedRoundMin` if that is more.
+    /// One half can then run while the other is being committed.
     mutating func takeRound() -> [HeldRequest] {
         guard let lastCount else { return takeWaiting() }
         let busy = waiting.count + (lastTrial == nil ? 0 : lastCount)
@@ -77,10 +77,14 @@ struct LeaderExecutor {
         if let round = logging?.round { postponed = endRound(unfinished: round.programs) }
     }
 
-    /// Keeps two entries at most; later searches find the same rows again.
+    /// Holds back an upkeep entry until the round ends.
+    ///
+    /// At most two are kept; later searches find the rows of the dropped ones again.
     mutating func postpone(_ payload: [UInt8]) { if postponed.count < 2 { postponed.append(payload) } }
 
-    /// Refuses the programs whose time is up; they have not run.
+    /// Fails the waiting programs whose deadline has passed, which have had no effect.
+    ///
+    /// A round whose parts are not logged in time is abandoned first.
     mutating func expire(at now: UInt64) {
         if let logging, logging.deadline <= now { stopLogging() }
         guard let first = waiting.first, first.origin.deadline <= now else { return }

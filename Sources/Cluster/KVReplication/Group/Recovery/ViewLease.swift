@@ -37,8 +37,8 @@ package struct ViewLease: Sendable {
 
     /// Whether a replica may serve.
     ///
-    /// A group whose replicas all answer was not recovered, because a survivor ignores the others. That evidence does
-    /// not count right after a pause, when the answers may be old.
+    /// After the lease expires, it still may if all replicas of its group respond, because the survivor of a recovery
+    /// would ignore the others. Responses do not count right after a process pause, when they may be stale.
     package func permits(now: UInt64, isGroupComplete: @autoclosure () -> Bool) -> Bool {
         !isRequired || now < validUntil || (!wasPaused(now: now) && now >= distrustsPeersUntil && isGroupComplete())
     }

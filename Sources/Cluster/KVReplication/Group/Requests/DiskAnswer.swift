@@ -6,7 +6,7 @@ import KVStorage
 
 /// A reply that a worker read from the disk, copied for the home scheduler.
 struct DiskAnswer: Sendable {
-    /// Nil if the time must be logged first.
+    /// Nil if the read must be repeated, because the time must be logged first or it needs more memory.
     private var reply: Result<OwnedReply, ServiceError>?
     /// The elements that did not fit into this part of a long reply.
     private(set) var rest: Listing?
@@ -49,14 +49,14 @@ struct DiskAnswer: Sendable {
         if let error = reply.error { .failure(error) } else { .success(OwnedReply(copying: reply)) }
     }
 
-    /// Notes the number under which the caller gets the next part.
+    /// Stores in the reply the number with which the caller requests the next part.
     mutating func continues(as number: Int64) {
         guard case .success(var part) = reply else { return }
         part.integer = number
         reply = .success(part)
     }
 
-    /// Whether there was an answer; otherwise the time must be logged first.
+    /// Sends the reply to the caller; returns false if there is none because the time must be logged first.
     func deliver(to origin: Origin, _ shift: MomentShift, isOfTransaction: Bool) -> Bool {
         switch reply {
         case nil: return false

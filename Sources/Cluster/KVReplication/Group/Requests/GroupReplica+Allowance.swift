@@ -9,7 +9,9 @@ import KVShard
 extension GroupReplica {
     private static let preparationCheckNanoseconds: UInt64 = 100_000_000
 
-    /// The allowance comes last, so that the requests keep the ordinals of their callers.
+    /// Appends the leader's size limits to an entry, if its requests may need them.
+    ///
+    /// They come last, so that each request's position still matches its caller's.
     func addingAllowance(to payload: [UInt8], of filled: Proposals.Filling) -> [UInt8] {
         guard filled.hasCompound, settings.atomicLimits.raisesFixedLimits, observer?.hasLargeWrites == true else {
             return payload
@@ -26,7 +28,9 @@ extension GroupReplica {
         host.home.execute { [weak self] in _ = try? self?.observer?.requestLargeWrites() }
     }
 
-    /// Pauses elections if a worker takes long over an entry: the size of its rows is known only when they are ready.
+    /// Keeps pausing elections while a worker is slow to prepare an entry.
+    ///
+    /// The pause grows with the elapsed time, because the size of the entry's rows is not known until they are ready.
     func watchPreparation(of index: LogIndex, since start: UInt64) {
         _ = host.home.schedule(afterNanoseconds: Self.preparationCheckNanoseconds) { [weak self] in
             guard let self, stopReason == nil, core.log.applied < index else { return }

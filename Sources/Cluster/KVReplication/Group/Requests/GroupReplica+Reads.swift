@@ -141,7 +141,7 @@ extension GroupReplica {
         answer.continues(as: number)
     }
 
-    /// Answers with the next part of a long reply, from the moment of its first part.
+    /// Answers with the next part of a long reply, read from the same snapshot as its first part.
     private func readOn(_ request: RoutedRequest, origin: Origin) {
         if case .readOn(let number) = try? Request(request.bytes).body, number < 0 {
             return continueView(at: number, for: HeldRequest(request, origin))

@@ -13,7 +13,8 @@ extension GroupReplica {
         } else if let quarantineError {
             origin.fail(quarantineError)
         } else if request.item.isWrite {
-            // A failed flush shows a full disk between two ticks; the write can then wait for the next leader.
+            // A failed flush can reveal a full disk between ticks. Transfer leadership now, so that the write waits for
+            // the next leader instead of failing.
             if isOwnDiskFull { leaveLeadershipToFitterNode(host.clock.monotonicNanoseconds) }
             let fits =
                 !hasNoRoom(for: request) && proposals.bytes + request.item.queuedBytes <= settings.uncommittedBytesMax
@@ -74,7 +75,7 @@ extension GroupReplica {
 
     /// Whether the leader may log clients' writes now.
     var takesWrites: Bool {
-        // Flushes are behind: writes wait here, bounded, and not in the memtables.
+        // If storage is behind, writes wait in the bounded proposal queue instead of piling up in memtables.
         guard !isStorageBehind, !isQuarantined, !host.log.takesNoEntries(proposals.bytes) else { return false }
         // During a transfer, writes wait: they go to the new leader, or are proposed here if the transfer fails.
         return core.transferTarget == nil

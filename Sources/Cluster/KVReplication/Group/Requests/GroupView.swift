@@ -88,7 +88,7 @@ struct GroupView: Sendable {
         var part = begun
         guard try fill(&part, now: now, memoryOnly: false) == .answered else { return nil }
         guard let now, now > loggedTime else { return part }
-        // Once a part has been sent, it is too late to start again.
+        // Check now whether a later read needs the time logged; the view cannot restart once a part is sent.
         for read in reads[part.next...] {
             guard try look(at: read, now: now, memoryOnly: false, { _ in }) == .answered else { return nil }
         }

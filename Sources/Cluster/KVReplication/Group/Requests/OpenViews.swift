@@ -1,13 +1,13 @@
 /// Group views whose answers have further parts.
 ///
-/// A part's number names its view and its first read, so a node can ask again for a part that did not fit into a
-/// message. The numbers are negative, unlike those of `LongReplies`.
+/// A part's number encodes its view and its first read, so a node can ask again for a part that did not fit into a
+/// message. These numbers are negative, unlike those of `LongReplies`.
 struct OpenViews<View> {
     static var countMax: Int { 16_384 }
     static var bytesMax: Int { 64 << 20 }
     /// How long a view stays after its last part has been read.
     static var lingerNanoseconds: UInt64 { 2_000_000_000 }
-    /// No request is long enough to hold more reads.
+    /// The bits of a part's number that hold the read's position; no request can have more reads.
     private static var positionMask: Int64 { (1 << 24) - 1 }
 
     private var open: [Int64: (view: View, bytes: Int, until: UInt64)] = [:]

@@ -194,7 +194,7 @@ struct PendingReads {
         return batches
     }
 
-    /// Takes every read, because the node stops.
+    /// Removes and returns all reads, because the replica has stopped or is quarantined.
     mutating func takeAll() -> [Batch] {
         let batches = confirmed.map(\.batch)
         confirmed = []

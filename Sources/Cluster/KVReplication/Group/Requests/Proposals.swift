@@ -33,7 +33,8 @@ struct Proposals {
             if Request.isTransaction(request.bytes) { transactions += 1 }
         }
 
-        /// The same requests, with a new entry for each run of joined requests that might not fit behind the others.
+        /// Splits the entry, starting a new one at each run of joined requests that might not fit after the earlier
+        /// ones.
         func divided() -> [Filling] {
             entry.payload.withUnsafeBytes { payload in
                 var (reader, requests) = (EntryReader(payload), [RoutedRequest]())
@@ -100,7 +101,7 @@ struct Proposals {
     private static let transactionsMax = 16
     /// The limit on bytes of stored values that one entry touches; a single write may exceed it.
     static let entryWeightMax = 2 << 20
-    /// The weight of the last entry.
+    /// The estimated bytes of stored values that the entry being filled touches.
     private var weight = 0
     private var scale = WriteScale()
 
@@ -123,7 +124,7 @@ struct Proposals {
         bytes += request.bytes.count
     }
 
-    /// Begins a new entry if the last one is too heavy for a write, which the caller must add next.
+    /// Starts a new entry if this write would take the current one past `entryWeightMax`; call `add` next.
     mutating func weigh(_ request: RoutedRequest, _ stored: (UnsafeRawBufferPointer) -> WriteScale.Stored) {
         let mayBegin = !request.item.joinsPrevious
         if filling.last.map({ mayBegin && $0.isFull(at: entryBytesMax) }) ?? true { beginEntry() }
@@ -154,7 +155,7 @@ struct Proposals {
         return filling.popFirst()
     }
 
-    /// An entry is in the log and its callers wait for (index, term).
+    /// Registers the callers of a proposed entry, to be answered when it is applied.
     mutating func wait(_ filled: Filling, index: LogIndex, term: Term) {
         // Fail the waiters from an earlier term whose entries another leader has overwritten.
         while let last = waiters.last, last.index >= index {
@@ -224,7 +225,7 @@ struct Proposals {
         }
     }
 
-    /// Answers all logged writes with "outcome unknown", because a snapshot replaced the log or the node is stopping.
+    /// Answers all logged writes with "outcome unknown"; called on a snapshot, a quarantine or a stop.
     mutating func failAllWaiters() {
         while let first = waiters.popFirst() {
             forget(bytes: first.bytes)

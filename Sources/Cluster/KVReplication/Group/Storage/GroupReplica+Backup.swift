@@ -5,7 +5,6 @@ package import KVStorage
 
 /// A copy of a group's tablets at one index, for a backup to read.
 package struct BackupCheckpoint: Sendable {
-    /// One tablet of the checkpoint.
     package struct Part: Sendable {
         package let name: GroupManifestState.TabletName
         /// The tablet's mark at the checkpoint.

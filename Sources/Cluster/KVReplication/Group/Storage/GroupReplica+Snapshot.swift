@@ -115,7 +115,7 @@ extension GroupReplica {
         host.turnEnd.ask()
     }
 
-    /// The snapshot that the core asked for is not here.
+    /// Tells the core that the offered snapshot is missing or cannot be installed.
     func snapshotRefused() {
         guard stopReason == nil else { return }
         core.snapshotRefused()

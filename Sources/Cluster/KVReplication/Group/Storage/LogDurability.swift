@@ -47,7 +47,7 @@ struct LogDurability {
     /// Whether `commit` has been written or queued; `logged` is the commit index that the log already holds.
     func hasRecorded(commit: LogIndex, logged: LogIndex) -> Bool { commit <= max(recordedCommit, logged) }
 
-    /// Returns whether the caller must write `commit` by itself now; true at most once for an index.
+    /// Returns whether the caller must now log `commit` in a write of its own; true at most once for an index.
     mutating func beginRecording(commit: LogIndex, logged: LogIndex) -> Bool {
         guard writesInFlight == 0, !hasRecorded(commit: commit, logged: logged) else { return false }
         recordedCommit = commit

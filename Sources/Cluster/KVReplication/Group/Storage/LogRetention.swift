@@ -25,9 +25,9 @@ struct LogRetention {
         memoryBytes += bytes
     }
 
-    /// The index through which entries leave memory now.
+    /// The index through which entries should be evicted from memory now; nil for none.
     ///
-    /// Applied entries leave above the limit, unapplied entries above twice the limit.
+    /// Applied entries are evicted above `memoryBytesMax`, and unapplied ones only above twice that size.
     mutating func takeEvictable(applied: LogIndex) -> LogIndex? {
         var last: LogIndex?
         while memoryBytes > memoryBytesMax, let first = inMemory.first,

@@ -21,7 +21,7 @@ struct StoragePressure {
     private(set) var fullReplicas: Set<ReplicaID> = []
     private var didRefuseLastWrite = false
 
-    /// Takes a new measurement; the followers' reports take effect only here.
+    /// Records the local storage state and recomputes `isFull`; followers' reports affect it only through this call.
     mutating func measured(_ local: Local, in configuration: Configuration) {
         self.local = local
         isFull = local.isDiskFull || lacksQuorum(in: configuration)

@@ -1,6 +1,6 @@
 import KVBase
 
-/// The time in which a node does not take silence for a failure, because its peers are storing a large write.
+/// A period in which a node suspends its election timeouts, because its peers are storing a large write.
 ///
 /// Such a write enters a memtable in one step, during which a node sends nothing for any of its groups.
 struct ElectionGrace {

@@ -28,7 +28,7 @@ extension GroupReplica {
         stopReason == nil && core.peek { $0.ticksUntilHeartbeat }.map { ticks.ahead + $0 <= count } ?? false
     }
 
-    /// Moves this group's heartbeats forward to the last of `count` ticks, when another group sends its own.
+    /// Moves this group's next heartbeat forward to the last of `count` ticks, to coincide with another group's.
     package func joinHeartbeat(with count: Int) {
         if stopReason == nil, count > ticks.ahead { core.hastenHeartbeat(toTick: count - ticks.ahead) }
     }
@@ -41,7 +41,7 @@ extension GroupReplica {
         for _ in 0..<ticks.catchUp(to: passed) { core.tick() }
     }
 
-    /// A stall raises an alarm once it is longer than any request waits.
+    /// Stalled commits raise an alarm after this long, which is longer than any request waits.
     private static let stalledSecondsMin = 10
 
     /// For how long this leader's entries have waited without any commit; nil below the alarm threshold.

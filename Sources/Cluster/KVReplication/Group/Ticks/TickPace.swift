@@ -3,7 +3,7 @@
 /// An idle node thus sleeps from one heartbeat to the next. If input arrives in between, the replica first delivers the
 /// ticks that have passed (`GroupReplica.catchUp`), so its timers are current.
 package struct TickPace {
-    /// The time from which the planned ticks are counted.
+    /// The time from which the planned ticks are counted, in monotonic nanoseconds.
     private var tickedAt: UInt64 = 0
     /// The number of ticks in the next batch.
     package private(set) var planned = 1
