@@ -590,7 +590,7 @@ let targets: [Target] = (modules + extras).filter { needed.contains($0.name) }.m
     case .system(let pkgConfig, let apt):
         .systemLibrary(name: name, path: path, pkgConfig: pkgConfig, providers: [.apt([apt])])
     case .c:
-        // The sandbox of scripts parses strangers' input, so the fuzzer must see its branches.
+        // The sandbox of scripts parses untrusted input, so the fuzzer must see its branches.
         .target(
             name: name,
             path: path,

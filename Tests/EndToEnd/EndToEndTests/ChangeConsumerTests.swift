@@ -71,8 +71,11 @@ extension EndToEnd {
                 try from.kvctl(["put", "secret", "v"]).successfulText()
                 try TestCluster.run(nodes: 1) { to in
                     let (address, ca) = ("kv://127.0.0.1:\(from.nodes[0].http)", from.authority)
-                    let stranger = try to.kvctl("import", "--from", address, "--from-ca", ca)
-                    #expect(stranger.code == 8 && stranger.errors.contains("--from-user"), "\(stranger.everything)")
+                    let unauthenticated = try to.kvctl("import", "--from", address, "--from-ca", ca)
+                    #expect(
+                        unauthenticated.code == 8 && unauthenticated.errors.contains("--from-user"),
+                        "\(unauthenticated.everything)"
+                    )
                     let login = from.folder.file("certs/administrator").path
                     try to.kvctl("import", "--from", address, "--from-ca", ca, "--from-password-file", login)
                         .successfulText()

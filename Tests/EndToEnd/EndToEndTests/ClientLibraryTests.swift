@@ -29,8 +29,11 @@ extension EndToEnd {
                 let (resp, http) = (cluster.nodes.map(\.resp), cluster.nodes.map(\.http))
                 let ran = try quickstart(resp, http, cluster.clientEnvironment)
                 #expect(ran.code == 0 && ran.text == Self.expected, "\(ran.everything)")
-                let stranger = try quickstart(resp, http, ["KV_CA": cluster.authority])
-                #expect(stranger.code != 0 && stranger.errors.contains("NOAUTH"), "\(stranger.everything)")
+                let unauthenticated = try quickstart(resp, http, ["KV_CA": cluster.authority])
+                #expect(
+                    unauthenticated.code != 0 && unauthenticated.errors.contains("NOAUTH"),
+                    "\(unauthenticated.everything)"
+                )
             }
         }
 

@@ -6,7 +6,7 @@ extension EndToEnd {
     /// The rows of docs/operations/threat-model.md that need a secured cluster: config/secure, with certificates of
     /// scripts/certificates.
     @Suite(.needs("openssl", "curl", "redis-cli"))
-    struct `a closed cluster against its own users and strangers` {
+    struct `a closed cluster against its own users and unauthenticated clients` {
         @Test(.thorough) func `no way around a user's rights: transactions, listings, batches, sessions, other nodes`()
             throws
         {

@@ -215,10 +215,10 @@ extension EndToEnd {
             try TestCluster.run(nodes: 3) { cluster in
                 #expect(try RESPConnection(port: cluster.node(1).resp).ask("SET", "k", "v") == .ok)
                 try cluster.script("stop", "3")
-                let stranger = try cluster.node(3)
-                let file = URL(filePath: stranger.config)
+                let foreign = try cluster.node(3)
+                let file = URL(filePath: foreign.config)
                 let own = try String(contentsOf: file, encoding: .utf8)
-                let moved = own.replacingOccurrences(of: stranger.data, with: stranger.data + "-other")
+                let moved = own.replacingOccurrences(of: foreign.data, with: foreign.data + "-other")
                 try Data(moved.replacingOccurrences(of: "cluster:", with: "cluster:\n  name: other").utf8).write(
                     to: file
                 )
@@ -226,7 +226,7 @@ extension EndToEnd {
                 let isRefused = Poll.until(30) { cluster.log(3, bytes: 100_000).contains("belongs to cluster") }
                 #expect(isRefused, "\(cluster.log(3))")
                 #expect(try cluster.askUntilServed(1, ["GET", "k"]) == .text("v"))
-                let ready = try? HTTPExchange.send("GET", "/readyz", port: stranger.http, within: 3)
+                let ready = try? HTTPExchange.send("GET", "/readyz", port: foreign.http, within: 3)
                 #expect(ready?.status != 200)
                 try cluster.script("kill", "3")
                 try Data(own.utf8).write(to: file)

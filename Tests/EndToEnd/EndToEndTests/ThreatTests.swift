@@ -83,7 +83,7 @@ extension EndToEnd {
         }
 
         @Test(.thorough)
-        func `one connection more than there may be is told so, and the port for nodes takes few strangers`()
+        func `one connection more than there may be is told so, and the port for nodes takes few unknown callers`()
             throws
         {
             try TestCluster.run(nodes: 1, settings: Self.quick + ["limits.connections=50"]) { cluster in
@@ -97,11 +97,11 @@ extension EndToEnd {
                 )
                 #expect(crowd.answeredCount == 0)
                 // Unauthenticated connections that send part of the peer greeting, or nothing.
-                let strangers = ConnectionCrowd(2_000, port: node.peer) {
+                let callers = ConnectionCrowd(2_000, port: node.peer) {
                     $0.isMultiple(of: 2) ? Array(PeerFrameFormat.magic.prefix(3)) : []
                 }
                 #expect(try cluster.reading(1).descriptors <= before.descriptors + 50 + 300)
-                #expect(Poll.until(20) { strangers.answeredCount == strangers.count })
+                #expect(Poll.until(20) { callers.answeredCount == callers.count })
                 #expect(try HTTPExchange.send("GET", "/readyz", port: node.http).status == 200)
                 try expectLetGo(cluster, before, within: 20)
             }

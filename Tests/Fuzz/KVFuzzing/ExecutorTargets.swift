@@ -7,7 +7,7 @@ import KVRequests
 /// Nested requests for the leader executor or for a claim, and the rows that the leader executor logs.
 enum ExecutorTargets {
     static let all = [
-        FuzzTarget(name: "lane-requests", seeds: { requestSeeds() + rowSeeds() + [partsSeed] }, run: read)
+        FuzzTarget(name: "executor-requests", seeds: { requestSeeds() + rowSeeds() + [partsSeed] }, run: read)
     ]
 
     private static func read(_ bytes: UnsafeRawBufferPointer) {

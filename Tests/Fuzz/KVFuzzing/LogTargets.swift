@@ -69,7 +69,7 @@ enum LogTargets {
             directory: "log",
             identity: [7],
             home: world.makeScheduler("home", in: domain),
-            thread: world.makeScheduler("lane", in: domain),
+            thread: world.makeScheduler("log", in: domain),
             pool: world.makeWorkerPool("pool", in: domain),
             options: options,
             truncations: [GroupID(1): ManifestTruncation(TruncationPoint(index: 3, term: 1), isInstalled: true)]

@@ -46,7 +46,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// A replica is deleted without a record in the node's log.
     case forgetsLogWithoutRecord = "forgets-log-without-record"
     /// A shard moves between groups on different nodes.
-    case skipsColocationCheck = "skips-twin-check"
+    case skipsColocationCheck = "skips-colocation-check"
     /// A node keeps the files of a replica that has left its group.
     case keepsWhatIsGone = "keeps-what-is-gone"
     /// The driver does not count the moves that it has already ordered.
@@ -65,7 +65,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// RENAME does not tell the collector the new name of a collection.
     case collectorOverlooksRename = "collector-overlooks-rename"
     /// Other writes are logged between a program's run and its own entry.
-    case releasesExecutorEarly = "releases-lane-early"
+    case releasesExecutorEarly = "releases-executor-early"
     /// Collections are logged before all members support them.
     case logsCollectionsEarly = "logs-collections-early"
     /// A condition over several shards is decided when the entry is applied, so it can fail when the entry is replayed.
@@ -81,7 +81,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case readsKeysApart = "reads-keys-apart"
 
     /// The leader executor proposes a round although another leader has written since the round began.
-    case proposesRoundInLaterTerm = "proposes-lane-in-later-term"
+    case proposesRoundInLaterTerm = "proposes-round-in-later-term"
     /// An element is taken for a blocked client without a claim, so a lost answer loses the element.
     case popsWithoutClaim = "pops-without-claim"
     /// After a failure, a blocked client looks for its claim at its first key alone, and then pops again.

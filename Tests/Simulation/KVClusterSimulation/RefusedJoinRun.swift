@@ -28,7 +28,7 @@ package enum RefusedJoinRun {
             ("protocol", { $0.protocolRange = 9...10 }), ("level", { $0.featureLevel = 0 }),
             // Change the incarnation too; otherwise the node would look like a member that was recovered.
             ("cluster", { ($0.cluster, $0.incarnation) = (ClusterID(high: 1, low: 1), Incarnation(78)) }),
-            ("stranger", { $0.node = NodeID(9) }),
+            ("non-member", { $0.node = NodeID(9) }),
             ("lost data", { $0.incarnation = Incarnation(77) }),
         ]
         for (name, change) in changes {

@@ -57,7 +57,7 @@ struct ColocatedMoveTests {
         (try? placed.node(id))?.hostedReplica(of: target)?.tablets.count == 8
     }
 
-    @Test func `a group hands all its shards to a twin and is removed while clients run`() throws {
+    @Test func `a group hands all its shards to a co-located one and is removed while clients run`() throws {
         placed.startClients()
         try replaceSourceByTarget()
         // Every replica already has the shards, so none needs a snapshot.
@@ -76,7 +76,7 @@ struct ColocatedMoveTests {
         try placed.verify(keys: 40)
     }
 
-    @Test func `a group takes its adopted shards to a node without the source, and is no longer a twin`() throws {
+    @Test func `a group takes its adopted shards to a node without the source, and is no longer co-located`() throws {
         try start(.join(target))
         try settle()
         let (state, new) = (placed.state, try placed.leader(of: .controller))

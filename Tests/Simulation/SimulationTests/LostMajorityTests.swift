@@ -140,7 +140,7 @@ extension PlacedCluster {
     }
 
     @Test(arguments: [false, true])
-    func `twins that lose their majority during a shard move keep the shard`(hasChangedOwner: Bool) throws {
+    func `co-located groups that lose their majority during a shard move keep the shard`(hasChangedOwner: Bool) throws {
         let disaster = try Disaster(seed: 8)
         let (placed, source, target) = (disaster.placed, disaster.group, disaster.placed.state.nextGroup)
         let shard = try #require(placed.state.shardMap?.shards(of: source).first)

@@ -339,12 +339,12 @@ struct SimulationTests {
             #expect(outcome.joining[what]?.contains(text) == true, "\(outcome)")
             #expect(outcome.peers[what]?.contains(text) == true, "\(outcome)")
         }
-        #expect(outcome.joining["stranger"]?.contains("kvctl member add 9 HOST:PORT") == true)
+        #expect(outcome.joining["non-member"]?.contains("kvctl member add 9 HOST:PORT") == true)
         #expect(outcome.joining["lost data"]?.contains("is already a member, with another data directory") == true)
         #expect(outcome.peers["lost data"]?.contains("this host lost its data") == true)
         #expect(outcome.peers["cluster"]?.contains("belongs to cluster") == true)
         #expect(outcome.replacing.contains("is running with its data, and another host asks to join under its id"))
-        #expect(outcome.peers["stranger"]?.contains("is not a member of the cluster") == true)
+        #expect(outcome.peers["non-member"]?.contains("is not a member of the cluster") == true)
     }
 
     @Test

@@ -37,7 +37,7 @@ struct PartitionSearch<Model: SequentialModel> {
     private var bestOrder: [Int] = []
     private var bestState = 0
     /// For each operation with unknown outcome: the one before it with the same call.
-    private let twinBefore: [Int?]
+    private let duplicateBefore: [Int?]
 
     /// A search over `operations`: one key, none failed, in order of invocation.
     init(_ model: Model, _ operations: [HistoryOperation<Model.Call, Model.Result>]) {
@@ -52,7 +52,7 @@ struct PartitionSearch<Model: SequentialModel> {
         completedLeft = operations.count { $0.completedAt != nil }
         fewestLeft = completedLeft
         var latest: [Model.Call: Int] = [:]
-        twinBefore = operations.enumerated().map { index, operation in
+        duplicateBefore = operations.enumerated().map { index, operation in
             guard operation.completedAt == nil else { return nil }
             defer { latest[operation.call] = index }
             return latest[operation.call]
@@ -118,7 +118,7 @@ struct PartitionSearch<Model: SequentialModel> {
     /// The index of the state after `operation`; nil if the model rejects it, or the configuration was already visited.
     private mutating func take(_ operation: Int, in state: Int) -> Int? {
         let isUnknown = operations[operation].completedAt == nil
-        if isUnknown, let twin = twinBefore[operation], !contains(twin) { return nil }
+        if isUnknown, let duplicate = duplicateBefore[operation], !contains(duplicate) { return nil }
         guard let next = model.step(states[state], operations[operation].call, operations[operation].result) else {
             return nil
         }

@@ -204,7 +204,7 @@ struct MemtableConcurrencyTests {
     @Test(.timeLimit(.minutes(30)))
     func `a search is right while keys begin alike and when some come that do not`() {
         let count: UInt64 = 300
-        let strangers = ["key:1", "b", "y"]
+        let outliers = ["key:1", "b", "y"]
         let failures = Mutex<[String]>([])
         let readers = ThreadWorkerPool(name: "readers", count: 1)
         for round in 0..<UInt64(200) {
@@ -240,7 +240,7 @@ struct MemtableConcurrencyTests {
             }
             begun.wait()
             for position in 0..<count + 3 {
-                let key = position < count ? name(position) : Array(strangers[Int(position - count)].utf8)
+                let key = position < count ? name(position) : Array(outliers[Int(position - count)].utf8)
                 key.withView { memtable.insert($0, EntryTag.make(position + 1, WriteKind.put), $0) }
                 written.store(position + 1, ordering: .releasing)
             }

@@ -87,7 +87,7 @@ struct KeyListTests {
         case longPrefix
         case ofAnyLength
         /// Nearly all keys share a prefix.
-        case withStrangers
+        case withOutliers
 
         func key(_ number: UInt64) -> [UInt8] {
             let bytes = withUnsafeBytes(of: number.bigEndian) { [UInt8]($0) }
@@ -95,7 +95,7 @@ struct KeyListTests {
             case .number: bytes
             case .decimal: Array("user:\(number + 1_000_000)".utf8)
             case .longPrefix: [UInt8](repeating: 7, count: 40) + bytes + [UInt8](repeating: 9, count: 9)
-            case .withStrangers:
+            case .withOutliers:
                 Array((number % 997 == 500 ? "k\(number)" : number == 3100 ? "x" : "key:00\(number + 10_000)").utf8)
             // Zeros and ones only, so that keys are prefixes of others and end in zeros.
             case .ofAnyLength: (0..<(number % 20)).map { UInt8(truncatingIfNeeded: number >> (5 + $0)) & 1 }

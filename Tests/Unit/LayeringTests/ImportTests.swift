@@ -29,7 +29,8 @@ import Testing
         var ranks: [String: Int] = [:]
         for module in modules {
             let folder = String(module.path.split(separator: "/")[1])
-            ranks[module.name] = try #require((layers + programs).firstIndex(of: folder), "\(module.path)")
+            let rank = try #require((layers + programs).firstIndex(of: folder), "\(module.path)")
+            ranks[module.name] = rank
         }
         let upward = modules.flatMap { module in
             module.ours.filter { ranks[$0, default: .max] > ranks[module.name, default: 0] }

@@ -220,7 +220,7 @@ extension Memtable {
     ///
     /// If the budget for replaced nodes is used up, the copies skip nothing; `sharpen` has reserved room for that.
     @inline(never)
-    func admitStranger(_ key: ByteView) {
+    func shortenCommonPrefix(_ key: ByteView) {
         let common = Int(list.commonCount.pointee.load(ordering: .relaxed))
         var shared = min(common, sharedPrefix(list.key(list.anchor(after: KeyList.head)), key))
         let copies = 2 * (Int(list.level(list.root.pointee.load(ordering: .relaxed))) + 1)

@@ -213,7 +213,7 @@ final class Memtable: @unchecked Sendable {
             // The batch may differ from the announced one, so verify the key.
             if anchor != 0, compareBytes(list.key(anchor), key) == 0 { return addVersion(anchor, key, tag, value) }
         }
-        if mayRelyOnCommon, list.compareCommon(key) != 0 { admitStranger(key) }
+        if mayRelyOnCommon, list.compareCommon(key) != 0 { shortenCommonPrefix(key) }
         // Keys often arrive in order.
         let order = lastAnchor == KeyList.head ? -1 : compareBytes(list.key(lastAnchor), key)
         if order == 0 { return addVersion(lastAnchor, key, tag, value) }

@@ -8,7 +8,7 @@ enum ApplicationCount: String, CaseIterable, Sendable {
     case command = "other commands over several slots"
     case union = "unions compared with their sources"
     case cleared = "databases cleared"
-    case longRound = "long rounds of the lane"
+    case longRound = "long rounds of the leader executor"
     case notified = "batches of keyspace notifications"
     case popped = "elements that blocked clients got"
     case moved = "elements that blocked clients moved"

@@ -2,9 +2,9 @@
 enum PlacementCount: String, CaseIterable {
     case hostAdded = "hosts added"
     case hostRemoved = "hosts removed"
-    case groupAdded = "twins added"
+    case groupAdded = "co-located groups added"
     case groupRemoved = "groups removed"
-    case shardMoved = "shards moved between twins"
+    case shardMoved = "shards moved between co-located groups"
     case replicaPlaced = "replicas placed"
     case replicaDeleted = "replicas deleted"
     case groupReturned = "groups that returned to a node"
