@@ -28,7 +28,7 @@ package enum OrderedWritesRun {
         var wrong: [String] = []
         for round in 0..<rounds {
             let (leader, chief) = try calm.leader(of: GroupID(1))
-            guard let edge = cluster.hosts.first(where: { $0 !== leader }), let node = edge.node else {
+            guard let follower = cluster.hosts.first(where: { $0 !== leader }), let node = follower.node else {
                 throw SimulationViolation("liveness", "only one node is there in round \(round)")
             }
             let client = Client()
@@ -39,7 +39,7 @@ package enum OrderedWritesRun {
                     Array("\(number)".utf8).withUnsafeBytes { batch.put(key, $0, tag: number) }
                 }
                 let request = batch
-                edge.home?.execute { node.submit(request, to: client) }
+                follower.home?.execute { node.submit(request, to: client) }
                 if number == 10 { chief.transferLeadership(of: GroupID(1), to: nil) { _ in } }
                 world.run(for: .microseconds(100 + (round * 37) % 400))
             }
@@ -51,7 +51,7 @@ package enum OrderedWritesRun {
             var read = RequestBatch()
             key.withUnsafeBytes { read.get($0, tag: 99) }
             let request = read
-            edge.home?.execute { node.submit(request, to: client) }
+            follower.home?.execute { node.submit(request, to: client) }
             world.run(for: .seconds(1))
             if client.value != "\(last)" { wrong.append("round \(round): \(client.value), written last: \(last)") }
         }
