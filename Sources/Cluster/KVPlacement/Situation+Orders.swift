@@ -8,7 +8,7 @@ package import KVService
 extension Situation {
     /// The commands that carry out an order.
     /// - Throws: if the order is refused, with the reason and the remedy.
-    package func commands(for change: PlacementChange) throws(ServiceError) -> [ControllerCommand] {
+    package func commands(for change: ParsedPlacementChange) throws(ServiceError) -> [ControllerCommand] {
         let command = try command(for: change)
         var next = state
         let outcome = next.apply(command)
@@ -28,7 +28,7 @@ extension Situation {
         return [command]
     }
 
-    private func command(for change: PlacementChange) throws(ServiceError) -> ControllerCommand {
+    private func command(for change: ParsedPlacementChange) throws(ServiceError) -> ControllerCommand {
         switch change {
         case .turnOn(let count?):
             guard count == 3 || count == 5 else {
@@ -55,7 +55,7 @@ extension Situation {
         }
     }
 
-    private func namesUnknown(_ change: PlacementChange) -> Bool {
+    private func namesUnknown(_ change: ParsedPlacementChange) -> Bool {
         switch change {
         case .turnOn, .pause, .resume, .agreeToDivide: false
         case .move(let group, let source, let target):

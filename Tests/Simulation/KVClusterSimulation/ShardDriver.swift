@@ -75,7 +75,7 @@ final class ShardDriver: @unchecked Sendable {
         }
     }
 
-    private func place(_ leader: Node, _ change: ShardChange) {
+    private func place(_ leader: Node, _ change: ParsedShardChange) {
         leader.place(change, isDryRun: false) { [self] result in
             guard case .success(let moves) = result, let first = moves.first, randomness.below(5) == 0 else { return }
             // Revert the move shortly after it begins.

@@ -33,11 +33,11 @@ struct ColocatedMoveTests {
         try #require(!placed.state.nodes(of: source).contains(try placed.leader(of: .controller)))
     }
 
-    private func change(_ change: PlacementChange) throws {
+    private func change(_ change: ParsedPlacementChange) throws {
         try placed.order { $0.changePlacement(change, isDryRun: false, completion: $1) }
     }
 
-    private func start(_ change: ShardChange) throws {
+    private func start(_ change: ParsedShardChange) throws {
         try placed.order { $0.place(change, isDryRun: false, completion: $1) }
     }
 
@@ -46,7 +46,7 @@ struct ColocatedMoveTests {
     }
 
     private func replaceSourceByTarget() throws {
-        for step in [ShardChange.join(target), .leave(source)] {
+        for step in [ParsedShardChange.join(target), .leave(source)] {
             try start(step)
             try settle()
         }
@@ -85,7 +85,7 @@ struct ColocatedMoveTests {
         try placed.waitForRest()
         let replica = try #require(try placed.node(new).hostedReplica(of: target))
         #expect(replica.tablets.count == 4 && replica.counters.rebuilds == 0)
-        for order in [ShardChange.leave(target), .move(ShardID(0), to: target)] {
+        for order in [ParsedShardChange.leave(target), .move(ShardID(0), to: target)] {
             let error = #expect(throws: ServiceError.self) { try start(order) }
             #expect(error?.message.contains("kvctl group move") == true)
         }

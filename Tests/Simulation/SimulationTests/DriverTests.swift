@@ -24,7 +24,7 @@ import Testing
     @discardableResult
     private func change(
         _ cluster: PlacedCluster,
-        _ change: PlacementChange,
+        _ change: ParsedPlacementChange,
         isDryRun: Bool = false
     ) throws -> PlacementPlan {
         try cluster.order { $0.changePlacement(change, isDryRun: isDryRun, completion: $1) }

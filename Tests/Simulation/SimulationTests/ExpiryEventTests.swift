@@ -67,7 +67,7 @@ import Testing
         try write { expiresMeanwhile ? 1_000 + 25 * UInt64($0) : 15_000 }
         let written = placed.world.now
         if expiresMeanwhile { try placed.run(for: .milliseconds(900)) }
-        for step in [ShardChange.join(target), .leave(source)] {
+        for step in [ParsedShardChange.join(target), .leave(source)] {
             try placed.order { $0.place(step, isDryRun: false, completion: $1) }
             try placed.wait("the moves settle") { !placed.state.isMovingShards(source) }
         }

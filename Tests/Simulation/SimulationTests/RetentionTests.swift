@@ -51,7 +51,7 @@ extension PlacedCluster {
 @Suite struct `the retention of a cluster` {
     @Test func `the history survives restarts, shard moves and a move to another node`() throws {
         let placed = try PlacedCluster(seed: 1, nodes: 4) { $0.placement.divide = .never }
-        func change(_ change: PlacementChange) throws {
+        func change(_ change: ParsedPlacementChange) throws {
             try placed.order { $0.changePlacement(change, isDryRun: false, completion: $1) }
         }
         try change(.pause)

@@ -67,7 +67,7 @@ final class FakeAdmin: AdminService, ShardAdministration {
     }
 
     func place(
-        _ change: ShardChange,
+        _ change: ParsedShardChange,
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<[ShardReassignment], ServiceError>) -> Void
     ) {
@@ -121,9 +121,9 @@ struct AdminTests {
         }
         #expect(
             admin.calls == [
-                "group -", "group 2", "\(ShardChange.move(ShardID(3), to: GroupID(2))) false",
-                "\(ShardChange.join(GroupID(2))) false",
-                "\(ShardChange.leave(GroupID(2))) false", "rebalance true",
+                "group -", "group 2", "\(ParsedShardChange.move(ShardID(3), to: GroupID(2))) false",
+                "\(ParsedShardChange.join(GroupID(2))) false",
+                "\(ParsedShardChange.leave(GroupID(2))) false", "rebalance true",
             ]
         )
     }

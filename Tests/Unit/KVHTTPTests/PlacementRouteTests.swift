@@ -23,7 +23,7 @@ extension FakeAdmin: PlacementAdministration {
     }
 
     func changePlacement(
-        _ change: PlacementChange,
+        _ change: ParsedPlacementChange,
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) {
@@ -34,7 +34,7 @@ extension FakeAdmin: PlacementAdministration {
 
 struct PlacementRouteTests {
     private static let path = "/admin/v1/placement"
-    private static let orders: [(String, PlacementChange)] = [
+    private static let orders: [(String, ParsedPlacementChange)] = [
         (#""on""#, .turnOn(replicas: nil)), (#""on","replicas":5"#, .turnOn(replicas: 5)), (#""pause""#, .pause),
         (#""resume""#, .resume), (#""divide""#, .agreeToDivide),
         (#""move","group":2,"from":"3","to":4"#, .move(GroupID(2), from: NodeID(3), to: NodeID(4))),

@@ -105,7 +105,7 @@ struct ModelCluster {
         if case .refused(let reason) = state.apply(command) { Issue.record("\(command) was refused: \(reason)") }
     }
 
-    mutating func order(_ change: PlacementChange) throws(ServiceError) {
+    mutating func order(_ change: ParsedPlacementChange) throws(ServiceError) {
         observe()
         for command in try situation.commands(for: change) { apply(command) }
         driver.endRests()

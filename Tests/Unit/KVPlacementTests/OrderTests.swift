@@ -13,7 +13,7 @@ import Testing
         return cluster
     }
 
-    private func move(to node: UInt64, from source: UInt64 = 1) -> PlacementChange {
+    private func move(to node: UInt64, from source: UInt64 = 1) -> ParsedPlacementChange {
         .move(GroupID(1), from: NodeID(source), to: NodeID(node))
     }
 

@@ -120,7 +120,7 @@ final class ShardOrders: @unchecked Sendable {
     }
 
     func place(
-        _ change: ShardChange,
+        _ change: ParsedShardChange,
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<[ShardReassignment], ServiceError>) -> Void
     ) {
@@ -176,7 +176,7 @@ final class ShardOrders: @unchecked Sendable {
     }
 
     /// The shard moves that carry out a change.
-    private func plan(_ change: ShardChange) throws(ServiceError) -> [ShardReassignment] {
+    private func plan(_ change: ParsedShardChange) throws(ServiceError) -> [ShardReassignment] {
         let state = controller.state
         guard let map = state.shardMap else { throw ServiceError(.noLeader, "the cluster is not initialized yet") }
         func check(_ group: GroupID) throws(ServiceError) {

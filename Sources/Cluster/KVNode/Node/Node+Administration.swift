@@ -25,7 +25,7 @@ extension Node: AdminService, AccessAdministration, BackupService, GroupRecovery
     }
 
     package func changePlacement(
-        _ change: PlacementChange,
+        _ change: ParsedPlacementChange,
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) { placementRunner.changePlacement(change, isDryRun: isDryRun, completion: completion) }
@@ -53,7 +53,7 @@ extension Node: AdminService, AccessAdministration, BackupService, GroupRecovery
     ) { shardOrders.addGroup(group, completion: completion) }
 
     package func place(
-        _ change: ShardChange,
+        _ change: ParsedShardChange,
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<[ShardReassignment], ServiceError>) -> Void
     ) { shardOrders.place(change, isDryRun: isDryRun, completion: completion) }

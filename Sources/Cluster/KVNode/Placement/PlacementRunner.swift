@@ -195,7 +195,7 @@ final class PlacementRunner: @unchecked Sendable {
     }
 
     func changePlacement(
-        _ change: PlacementChange,
+        _ change: ParsedPlacementChange,
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) {
@@ -215,7 +215,7 @@ final class PlacementRunner: @unchecked Sendable {
     }
 
     private func commands(
-        for change: PlacementChange,
+        for change: ParsedPlacementChange,
         in present: Situation
     ) throws(ServiceError) -> [ControllerCommand] {
         guard case .turnOn = change, !cluster.isPlaced else { return try present.commands(for: change) }

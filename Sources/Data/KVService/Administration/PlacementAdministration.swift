@@ -15,14 +15,14 @@ package protocol PlacementAdministration: AnyObject, Sendable {
     func placementPlan(completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void)
     /// Records a change in group 0 and answers with its consequences, without waiting until they are carried out.
     func changePlacement(
-        _ change: PlacementChange,
+        _ change: ParsedPlacementChange,
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     )
 }
 
 /// An administrator's request to change placement, with parsed ids.
-package enum PlacementChange: Sendable, Equatable {
+package enum ParsedPlacementChange: Sendable, Equatable {
     /// Turns placement on, or changes the number of replicas; nil keeps the present number, at most 5.
     case turnOn(replicas: Int?)
     case pause

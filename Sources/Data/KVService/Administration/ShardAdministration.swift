@@ -18,14 +18,14 @@ package protocol ShardAdministration: AnyObject, Sendable {
     ///
     /// A dry run only computes the moves.
     func place(
-        _ change: ShardChange,
+        _ change: ParsedShardChange,
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<[ShardReassignment], ServiceError>) -> Void
     )
 }
 
 /// An administrator's request to move shards, with parsed ids.
-package enum ShardChange: Sendable, Equatable {
+package enum ParsedShardChange: Sendable, Equatable {
     /// Moves a shard to a group.
     ///
     /// Naming its current owner aborts a pending move.

@@ -53,7 +53,7 @@ extension HTTPServerContext {
         }
     }
 
-    private func placementChange(_ body: AdminBody) throws(HTTPFailure) -> PlacementChange {
+    private func placementChange(_ body: AdminBody) throws(HTTPFailure) -> ParsedPlacementChange {
         guard let order = body.change.flatMap(PlacementOrder.init) else {
             let names = PlacementOrder.allCases.map(\.rawValue).joined(separator: ", ")
             throw .badRequest("'change' is '\(body.change ?? "")'; expected one of \(names)")

@@ -41,7 +41,7 @@ extension HTTPServerContext {
         }
     }
 
-    private func shardChange(_ body: AdminBody) throws(HTTPFailure) -> ShardChange {
+    private func shardChange(_ body: AdminBody) throws(HTTPFailure) -> ParsedShardChange {
         switch body.change {
         case "move":
             guard let text = body.shard?.text, let shard = UInt32(text) else {

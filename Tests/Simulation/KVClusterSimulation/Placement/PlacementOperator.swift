@@ -125,7 +125,7 @@ final class PlacementOperator: @unchecked Sendable {
     }
 
     /// The orders that let the driver pursue all of its goals.
-    private var withdrawals: [PlacementChange] {
+    private var withdrawals: [ParsedPlacementChange] {
         guard let policy = state.placement else { return [.turnOn(replicas: 3)] }
         return (policy.isPaused ? [.resume] : []) + state.pinnedGroups.sorted().map { .unpin($0) }
             + state.nodes.filter { $1.isDraining && !$1.isLeaving }.keys.sorted().map { .cancelDrain($0) }
@@ -135,7 +135,7 @@ final class PlacementOperator: @unchecked Sendable {
         for change in withdrawals { order(change) }
     }
 
-    private func order(_ change: PlacementChange) {
+    private func order(_ change: ParsedPlacementChange) {
         ask { $0.changePlacement(change, isDryRun: false, completion: $1) }
     }
 
