@@ -28,7 +28,7 @@ package struct MemoryPlan: Sendable, Equatable {
     package var replyBytes: Int { min(limitBytes / 6, 256 << 20) }
     /// The bound of the large values that one atomic write reads and writes; each is copied several times.
     package var touchedBytes: Int { limitBytes / 5 }
-    /// The bound of the elements that one command gathers in memory, such as SORT_RO.
+    /// The most memory that one command, such as SORT_RO, may use to gather elements.
     package var workingBytes: Int { limitBytes / 3 * 2 }
     /// The bound of the recent log entries of all groups.
     package let logBytes: Int

@@ -79,7 +79,7 @@ package enum CollectionEngine {
 
     /// Copies a value of any type to a key of any slot.
     ///
-    /// It produces different rows than `move`, so use it only for changes that are logged as rows.
+    /// The resulting rows differ from those of `move`. Use this only if the log records the rows, not the command.
     package static func copy(
         _ row: KeyRow,
         from source: Bytes,

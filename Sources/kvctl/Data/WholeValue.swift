@@ -7,7 +7,7 @@ struct WholeValue {
     static let bytesMax = 256 << 20
 
     private(set) var type = KeyType.string
-    /// A list or a stream in its order, a sorted set by score, and the other types by member.
+    /// Lists and streams keep their order; sorted sets are ordered by score, and other types by member.
     private(set) var elements: [ValueElement] = []
 
     /// Reads a value; nil if the key is absent.

@@ -20,7 +20,7 @@ package struct RegisterModel: SequentialModel {
 
     package init() {}
 
-    /// Reads, and compare-and-sets that found another value.
+    /// Whether the call only observed the register, as a read or a failed compare-and-set does.
     package func isRead(_ call: Call, _ result: Result) -> Bool { call == .read || result == .differed }
 
     /// The value after `call`.

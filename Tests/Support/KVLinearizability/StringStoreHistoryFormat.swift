@@ -6,7 +6,7 @@
 package enum StringStoreHistoryFormat {
     package typealias Operation = HistoryOperation<StringStoreModel.Call, StringStoreModel.Result>
 
-    /// The operations of `text`; the moments are line numbers.
+    /// Parses a history, using line numbers as timestamps.
     package static func parse(_ text: String) throws(HistoryParsingError) -> [Operation] {
         var pairing = OperationPairing<StringStoreModel.Call, StringStoreModel.Result>()
         var number = 0

@@ -15,7 +15,7 @@ struct SavedBackup {
     static let path = "/backups/first"
     static let cluster = ClusterID(high: 1, low: 2)
     static let shards: UInt32 = 2
-    /// The index that the backup holds, and the last of its log.
+    /// The backup covers the entries through `index`, and its log continues through `last`.
     static let index: LogIndex = 10
     static let last: LogIndex = 16
 

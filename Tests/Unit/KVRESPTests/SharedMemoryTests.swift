@@ -6,7 +6,7 @@ import Testing
 
 struct SharedMemoryTests {
     @Test func `pipelines share their places, and a narrow one is still answered in full`() throws {
-        // Room for 48 places beyond the 16 that each connection has.
+        // Each connection may have 16 commands in flight. The shared budget allows 48 more in total.
         let harness = try RESPHarness { $0.replies = ReplyBudget(bytesMax: 48 << 12) }
         let other = try harness.connect()
         func increments(of key: String) -> [UInt8] { (0..<200).flatMap { _ in encode(["INCR", key]) } }

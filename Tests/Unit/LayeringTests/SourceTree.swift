@@ -1,7 +1,7 @@
 import Foundation
 import KVTestSupport
 
-/// The project's files, as the tests of their form see them.
+/// The project's files, for the tests that check layering and style.
 enum SourceTree {
     /// A file and its lines.
     struct File {

@@ -65,7 +65,7 @@ final class Membership: @unchecked Sendable {
 
     // MARK: Connections
 
-    /// Keeps connections to exactly the members and the introduced voters.
+    /// Keeps connections to the members and to the voters listed in an `Introduction`, and closes all others.
     func syncPeers() {
         let state = controller.state
         guard let transport = outbox.transport, state.cluster != nil, !lifecycle.isRemoved, !lifecycle.isStopping else {

@@ -82,7 +82,7 @@ struct ScriptPlacement {
             if hasRoom || hasHadThread { return .commit }
             guard let first = keys.first else { return .waitForRoom(then: .hereWithoutKeys) }
             guard isUpgraded else { return .commit }
-            // Reading the keys here again could wait for the memory that this script has reserved.
+            // Retry at the leader. On this node, rereading the keys could block on the script's own reserved memory.
             isAtLeader = true
             return .waitForRoom(then: .leader(first))
         case .interrupted(.needsLeader(let key)): return .move(move(to: keys.first ?? key, isLong: false))

@@ -8,7 +8,7 @@ import KVBase
 struct GarbageLedger: Sendable {
     struct Table: Sendable {
         var samples: [RowSample]
-        /// The tablet's sequence at the table's last survey.
+        /// The tablet's sequence number when this table was last surveyed.
         var sequence: UInt64
         /// Whether the writes through `sequence` make the table worth rewriting.
         var isWasteful = false

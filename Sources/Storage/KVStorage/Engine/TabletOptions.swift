@@ -59,7 +59,7 @@ package struct TabletOptions: Sendable {
     package var levelZeroCompactAt = 4
     /// Backpressure starts at this many tables in level 0.
     package var levelZeroSlowAt = 8
-    /// At this many tables in level 0 the pressure is 1.
+    /// Backpressure reaches its maximum at this many tables in level 0.
     package var levelZeroStopAt = 20
     /// The age at which a memtable is flushed if its deletions would free much space.
     package var reclaimAgeNanoseconds: UInt64 = 10_000_000_000

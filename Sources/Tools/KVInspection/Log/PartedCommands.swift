@@ -11,7 +11,7 @@ struct PartedCommands {
     /// Whether an entry has run parts that were no longer in the log.
     private(set) var isIncomplete = false
 
-    /// The entry's own commands, followed by those of the parts that it runs.
+    /// The entry's commands; if the entry completes a write logged in parts, that write's commands follow.
     mutating func commands(of entry: Entry, group: GroupID) -> [LoggedCommand] {
         let own = LoggedCommand.commands(of: entry, group: group)
         return own.isEmpty ? [] : own + commands(runBy: entry)

@@ -5,7 +5,7 @@ package struct QueueLedger {
     /// The queues of a blocking command.
     package struct Wait: Sendable {
         let queues: [JobQueue]
-        /// The list to which it moves its element; nothing is taken from such a list.
+        /// The list to which the command moves the popped element; no client pops from that list.
         let target: JobQueue?
 
         package init(_ queues: [JobQueue], target: JobQueue? = nil) { (self.queues, self.target) = (queues, target) }

@@ -161,7 +161,7 @@ struct ReplicaInvariants {
 }
 
 extension Configuration {
-    /// Whether the replicas that `counts` accepts form a quorum; avoids `JointQuorum`, which is under test.
+    /// Whether the replicas that match the predicate form a quorum; avoids `JointQuorum`, which is under test.
     fileprivate func hasQuorum(of counts: (ReplicaID) -> Bool) -> Bool {
         voters.count(where: counts) * 2 > voters.count
             && (!isJoint || outgoing.count(where: counts) * 2 > outgoing.count)
