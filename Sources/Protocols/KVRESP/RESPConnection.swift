@@ -114,7 +114,7 @@ final class RESPConnection: ChannelDuplexHandler, SessionTransport {
         return backlog.unreadBytes + bytes >= shared.settings.unreadBytesMax || shared.unreadBytes.isHalfUsed
     }
 
-    /// Counts a change of the output that the socket has not taken.
+    /// Adjusts the count of bytes that wait for the socket; `bytes` is negative when the queue shrinks.
     func noteQueued(bytes: Int) {
         session.backlog.queuedBytes += bytes
         if session.backlog.queuedBytes == 0, session.isWaiting { session.markDirty() }

@@ -84,7 +84,7 @@ struct PushQueue: SessionPart {
         state.heldPushes = ByteBuffer()
     }
 
-    /// Whether a command before this number is unanswered, apart from a blocked one.
+    /// Whether a command before `sequence` is unanswered; a blocked command does not count.
     func hasRepliesDue(before sequence: UInt64) -> Bool {
         session.replies.head < min(sequence, session.blocking.blockedSequence ?? .max)
     }

@@ -33,7 +33,9 @@ struct Subscriber: CommandHandlers {
         "subscribe", "unsubscribe", "psubscribe", "punsubscribe", "ssubscribe", "sunsubscribe", "ping", "quit", "reset",
     ]
 
-    /// Whether the client has ever subscribed, tracked keys or had a push held back; others skip all such checks.
+    /// Whether the client has ever subscribed, tracked keys or had a push held back.
+    ///
+    /// While this is false, its commands skip the checks for subscriptions and tracking.
     var isListening: Bool { state.listening != nil }
 
     /// Turns `isListening` on.
@@ -55,8 +57,9 @@ struct Subscriber: CommandHandlers {
     /// Whether the client is a RESP2 subscriber, which may send only a few commands.
     var isInSubscriberMode: Bool { !isRESP3 && isSubscriber }
 
-    /// Prepares a command of a listening connection.
-    /// - Returns: nil if the command may go on, false if it must wait, and true if it was refused.
+    /// Delivers pending pushes before a command, and enforces the restrictions on RESP2 subscribers.
+    ///
+    /// - Returns: nil if the command may run, false if it must wait, and true if it was refused.
     func intercept(_ index: Int) -> Bool? {
         guard let listening = state.listening else { return nil }
         if listening.holdsCommands { return false }

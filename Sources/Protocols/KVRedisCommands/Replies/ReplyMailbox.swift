@@ -9,7 +9,7 @@ struct ReplyMailbox: ~Copyable {
         var version: UInt64
         var expiresAt: UInt64
         var integer: Int64
-        /// A negative count is "no value".
+        /// The value's position in `Letters.bytes`; the count is negative if the reply has no value.
         var value: ArgumentRange
         var type: ValueType
         var error: ServiceError?

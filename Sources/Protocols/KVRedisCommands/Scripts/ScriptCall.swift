@@ -104,7 +104,7 @@ final class ScriptCall: @unchecked Sendable {
         if let slot, exchange(&isInGate, with: false) { session.shared.scriptGate.leave(slot) }
     }
 
-    /// Sends a batch and goes on with the replies; the first failure ends the script.
+    /// Sends a batch and calls `next` with the replies; a failure ends the script or moves it to the leader.
     private func submit(
         _ batch: consuming RequestBatch,
         isRouted: Bool = true,
@@ -145,7 +145,7 @@ final class ScriptCall: @unchecked Sendable {
         }
     }
 
-    /// Runs the script in its turn; `charge` is for the values of the view.
+    /// Runs the script when `ScriptPace` allows it; until then, `charge` accounts for the values in `view`.
     private func run(_ view: KeyView, charge: ReplyCharge? = nil) {
         session.loop.scripts.run { [self] in
             charge?.end()

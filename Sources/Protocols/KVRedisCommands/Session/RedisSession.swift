@@ -18,7 +18,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     private enum Ending {
         /// Closes when all commands are answered.
         case orderly
-        /// The same, but the last reply is an error that the client needs time to read.
+        /// Like `orderly`, but the last reply is an error that the client needs time to read.
         case afterError
         /// Sends nothing more.
         case aborted
