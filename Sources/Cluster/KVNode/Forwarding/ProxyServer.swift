@@ -53,8 +53,9 @@ final class ProxyServer: @unchecked Sendable {
     }
 
     func serve(_ requests: ProxiedRequests, from node: NodeID) {
+        // A pending request can outlive the node, so it retains this server. `sendReadyReplies` breaks the cycle.
         let proxy = IncomingProxy(requests.id, group: requests.group, from: node, outbox: outbox, turnEnd: turnEnd) {
-            [unowned self] in repliesReady.append($0)
+            [self] in repliesReady.append($0)
         }
         proxy.backlog = memory?.forwarded
         proxy.longForwarding = LongForwarding(router)

@@ -48,7 +48,9 @@ extension Node {
         environment: NodeEnvironment,
         log: Logger
     ) throws -> RecoveryReport {
-        try open(settings, environment: environment, log: log).offlineRecovery.recoveryReport()
+        let node = try open(settings, environment: environment, log: log)
+        // Releasing the node unlocks the data directory.
+        return try withExtendedLifetime(node) { try node.offlineRecovery.recoveryReport() }
     }
 
     /// Moves this node to a new cluster, in which the lost nodes cannot take part.
