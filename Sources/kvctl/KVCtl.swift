@@ -53,7 +53,6 @@ struct KVCtl: AsyncParsableCommand {
     }
 }
 
-/// The exit codes.
 enum CtlExit: Int32 {
     case ok = 0
     case error = 1

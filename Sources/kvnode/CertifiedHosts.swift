@@ -3,10 +3,10 @@ import KVEnvironment
 import KVPosix
 import KVTLS
 
-/// A file with the advertised hosts that the node's certificate named when it was last in use, one in each line.
+/// A file that lists, one per line, the advertised hosts that the last certificate in use covered.
 ///
-/// A certificate may always have lacked such a host, if clients use another name. With this file, `--check-config` can
-/// tell that from a renewal that has lost the host.
+/// It lets `--check-config` distinguish a renewal that dropped a host from a certificate that never had it. The latter
+/// is normal if clients use another name.
 struct CertifiedHosts {
     let path: String
     private let directory: String
@@ -21,7 +21,7 @@ struct CertifiedHosts {
         String(decoding: (try? files.readAll(path)) ?? [], as: UTF8.self).split(separator: "\n").map(String.init)
     }
 
-    /// Whether the certificate that was last in use did not have this defect.
+    /// Whether the defect is a missing host that the previously used certificate still covered.
     func isLoss(_ defect: CertificateDefect) -> Bool { defect.host.map { hosts.contains($0) } ?? false }
 
     /// Saves the hosts; a failure is ignored, because the next certificate check tries again.

@@ -94,7 +94,7 @@ struct Security: Service {
         }
     }
 
-    /// Creates the administrators named in the credentials files, once there is a leader.
+    /// Creates the administrator from the recovery file, or else from the bootstrap file, once there is a leader.
     func start() {
         let settings = configuration.authentication
         if let path = settings.recoveryFile {

@@ -84,7 +84,6 @@ struct ConsensusService: Service {
     }
 }
 
-/// The listener for the Redis protocol.
 struct RESPService: Service {
     private let address: HostPort
     private let server: RESPServer
@@ -113,7 +112,6 @@ struct RESPService: Service {
     }
 }
 
-/// The listener for HTTP.
 struct HTTPService: Service {
     /// `http`, or `metrics` for the metrics-only listener.
     private let name: String
@@ -137,7 +135,6 @@ struct HTTPService: Service {
     }
 }
 
-/// The listener for gRPC.
 struct GRPCService: Service {
     private let address: HostPort
     private let listener: GRPCListener

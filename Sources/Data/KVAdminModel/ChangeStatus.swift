@@ -4,7 +4,7 @@ public struct ChangeStatus: Sendable, Equatable, Codable {
     public struct Retention: Sendable, Equatable, Codable {
         /// How long a change is kept.
         public var milliseconds: UInt64
-        /// The size of the whole cluster's history, not counting replicas.
+        /// The size limit for the whole cluster's history, not counting replicas.
         public var bytes: UInt64
 
         package init(milliseconds: UInt64, bytes: UInt64) {

@@ -172,9 +172,9 @@ public struct PlacementPlan: Sendable, Equatable, Codable {
     public var steps: [ClusterPlacement.Step] = []
     /// About how many bytes all steps send.
     public var bytes: UInt64 = 0
-    /// How many lost nodes every group survives now.
+    /// How many node failures every group can survive now.
     public var lossesSurvivedBefore: Int = 0
-    /// How many lost nodes every group survives after all steps.
+    /// How many node failures every group can survive after all steps.
     public var lossesSurvivedAfter: Int = 0
     /// Sentences that the operator should read.
     public var notes: [String] = []

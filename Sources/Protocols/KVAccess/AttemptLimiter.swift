@@ -8,7 +8,7 @@ struct AttemptLimiter {
         var burst = 10
         /// The time after which one failure is forgotten, in nanoseconds.
         var interval: UInt64 = 2_000_000_000
-        /// How many addresses and names are remembered.
+        /// The most addresses and names that are remembered.
         var entriesMax = 8_192
     }
 

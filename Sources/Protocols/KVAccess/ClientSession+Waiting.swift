@@ -47,7 +47,7 @@ extension ClientSession {
 
     private func refusal(of request: BlockingRequest) -> ServiceError? {
         if case .free = standing { return nil }
-        // A probe reveals no more than its command, so checking the command suffices.
+        // Checking `take` suffices, because a source's probe reveals no more than `take` does.
         let isAllowed = request.sources.allSatisfy { source in
             source.take.withUnsafeBytes { (try? Request($0, from: .logged)).map(mayDo) ?? false }
         }

@@ -90,13 +90,17 @@ package final class ClientSession: KeyValueService {
         }
     }
 
-    /// Whether the client may read or write a key, which a script requires because it blocks the key's group.
+    /// Whether the client may read or write a key.
+    ///
+    /// Scripts need this check, because they block the key's group.
     package func mayUse(_ key: UnsafeRawBufferPointer) -> Bool {
         guard case .limited(let principal) = standing, principal.mayDo(.read, with: key) else { return mayWrite(key) }
         return true
     }
 
-    /// Whether the client may write any key, which opening a session requires because it uses space on every node.
+    /// Whether the client may write at least one key.
+    ///
+    /// Opening a session requires this, because a session uses space on every node.
     private var mayWriteSomething: Bool {
         switch standing {
         case .free: true
@@ -163,7 +167,7 @@ package final class ClientSession: KeyValueService {
         }
     }
 
-    /// For each request of a batch whether it is allowed.
+    /// Returns one flag for each request in the batch: true if the request is permitted.
     private static func allowed(_ batch: borrowing RequestBatch, to principal: Principal) -> [Bool] {
         let items = batch.items
         return batch.bytes.withUnsafeBytes { bytes in

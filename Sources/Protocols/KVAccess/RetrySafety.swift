@@ -3,7 +3,7 @@ package import KVRequests
 /// The HTTP or gRPC headers that make a retried write take effect only once.
 package enum RetrySafety: Equatable, Sendable {
     case none
-    /// `Kv-Session: 42` and `Kv-Sequence: 7`, or `7/5` where 5 is the lowest that the client still waits for.
+    /// `Kv-Session: 42` with `Kv-Sequence: 7` or `7/5`; the 5 is the lowest sequence number that is still unanswered.
     case session(SessionStamp)
     /// `Idempotency-Key: …`, which is remembered for a day.
     case token([UInt8])
@@ -42,7 +42,7 @@ package enum RetrySafety: Equatable, Sendable {
         self = .token(bytes)
     }
 
-    /// Makes the batch's last request safe to retry, by a token or session of this user's own.
+    /// Makes the batch's last request safe to retry, with the token or session mapped into the user's namespace.
     package func apply(to batch: inout RequestBatch, of user: String) {
         switch self {
         case .none: break

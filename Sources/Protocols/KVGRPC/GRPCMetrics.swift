@@ -67,7 +67,7 @@ final class GRPCMetrics: Sendable {
         if let failure { reject(failure) }
     }
 
-    /// `invalidArgument` as gRPC writes it: INVALID_ARGUMENT.
+    /// Converts a status code to its gRPC name, such as INVALID_ARGUMENT for `invalidArgument`.
     private static func label(_ code: Status.Code) -> String {
         "\(code)".reduce(into: "") { text, character in
             if character.isUppercase { text.append("_") }
@@ -104,7 +104,7 @@ enum GRPCMethod: String, CaseIterable {
     case increment = "Increment"
     case batch = "Batch"
     case scan = "Scan"
-    /// The store's Watch; `watch` is that of the health service.
+    /// `Watch` of kv.v1.KV; the case `watch` belongs to the health service.
     case watchChanges = "WatchChanges"
     case pipeline = "Pipeline"
     case openSession = "OpenSession"

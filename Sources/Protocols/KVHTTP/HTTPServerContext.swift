@@ -96,7 +96,7 @@ struct HTTPServerContext: HTTPResponder {
         return response
     }
 
-    /// The table of routes.
+    /// Runs the route that matches the request's path and method, and sets `endpoint` for the metrics.
     func route(
         _ request: Request,
         _ context: HTTPContext,
@@ -195,7 +195,7 @@ struct HTTPServerContext: HTTPResponder {
         self.text(status, text + "\n", contentType: "application/json")
     }
 
-    /// Copies a document only once, which matters for long ones.
+    /// Responds with a JSON document, and copies its bytes only once, because it may be long.
     func json(_ status: HTTPResponse.Status, _ document: JSONText) -> Response {
         var bytes = ByteBufferAllocator().buffer(capacity: document.utf8.count + 1)
         bytes.writeBytes(document.utf8)

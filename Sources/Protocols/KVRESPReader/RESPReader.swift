@@ -182,7 +182,7 @@ package struct RESPReader {
         switch open.marker {
         case .blobError: return .completed(.error(String(decoding: bytes, as: UTF8.self)))
         case .verbatim:
-            // The text follows its format, such as `txt:`.
+            // A verbatim string starts with a format prefix such as `txt:`.
             guard bytes.count >= 4, bytes[3] == UInt8(ascii: ":") else { throw .badNumber(String(bytes.count)) }
             return .completed(.bulk(Array(bytes[4...])))
         default: return .completed(.bulk(bytes))

@@ -25,7 +25,7 @@ struct ElementReader {
         if type == .stream { stream = try StreamReader(stored, &input) }
     }
 
-    /// Known after the last element.
+    /// Whether a stream had idempotency ids; valid only after the last element has been read.
     var hasIdempotencyIDs: Bool { stream?.hasIdempotencyIDs == true }
 
     /// The next element; nil after the last one.
@@ -42,7 +42,7 @@ struct ElementReader {
         }
     }
 
-    /// Nil if a plain element follows.
+    /// The encoding of the next packed block; nil if a plain element follows.
     private func encodingOfNextUnit(_ input: inout RDBInput) throws(RDBError) -> PackedEntries.Encoding? {
         switch stored {
         case .hashZipmap: return .zipmap
@@ -89,7 +89,7 @@ struct ElementReader {
         return entry
     }
 
-    /// Valkey writes −1 for never.
+    /// Reads a hash field's expiry, for which Valkey writes −1 to mean "never".
     private static func readValkeyExpiry(_ input: inout RDBInput) throws(RDBError) -> UInt64 {
         let moment = Int64(bitPattern: try input.readLittleEndian(bytes: 8))
         guard moment >= -1 else { throw input.damaged("a field's expiry is invalid") }

@@ -104,9 +104,10 @@ struct PackedEntries {
     /// The bytes needed to store a listpack entry's size, at 7 bits per byte.
     static func widthOfSize(_ size: Int) -> Int { (Int.bitWidth - size.leadingZeroBitCount + 6) / 7 }
 
-    /// Whether Redis 7 puts a zero byte before this size, while Redis 8.8 and Valkey 9.1 start it with 0x7f.
+    /// Whether servers disagree on how to encode this listpack entry size.
     ///
-    /// The version does not tell the forms apart, and a server can crash on the form that it does not write.
+    /// Redis 7 starts it with a zero byte, and Redis 8.8 and Valkey 9.1 with 0x7f. The RDB version does not tell the
+    /// forms apart, and a server can crash on the other form.
     static func hasTwoForms(_ size: Int) -> Bool { size == (1 << 14) - 1 || size == (1 << 21) - 1 }
 
     private mutating func shortOrLongLength() throws(RDBError) -> UInt64 {

@@ -20,7 +20,7 @@ package struct PayloadCheck {
         footer = Array(kept) + tail
     }
 
-    /// Nil unless the pieces end with their checksum.
+    /// The payload's version; nil if the footer is incomplete or the checksum is wrong.
     package var version: RDBVersion? {
         func number(_ bytes: ArraySlice<UInt8>) -> UInt64 { bytes.reversed().reduce(0) { $0 << 8 | UInt64($1) } }
         guard footer.count == RDBFormat.payloadFooterBytes else { return nil }

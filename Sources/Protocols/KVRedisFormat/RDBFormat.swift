@@ -9,7 +9,7 @@ import KVBase
 //   length    00 + 6 bits, 01 + 14 bits, 0x80 + u32, 0x81 + u64, all big-endian
 //   string    length · bytes, or 0xc0 + i8, 0xc1 + i16, 0xc2 + i32, or 0xc3 · packed length · length · LZF
 
-/// The numbers of the format, and the limits of its reader.
+/// The constants of the RDB format, and the limits of its reader.
 package enum RDBFormat {
     /// The length of the signature and the version.
     package static let headerBytes = 9
@@ -69,7 +69,9 @@ enum RDBOpcode: UInt8 {
     case end = 255
 }
 
-/// The type of a value together with its encoding; only release candidates of Redis wrote the drafts.
+/// The type of a value together with its encoding.
+///
+/// Only release candidates of Redis wrote the `draft` types.
 enum RDBValueType: Int {
     case string = 0
     case list = 1
@@ -99,7 +101,7 @@ enum RDBValueType: Int {
     case stream4 = 26
     case stream5 = 27
     case array = 28
-    /// Valkey's own types count from 1,000.
+    /// Types that only Valkey has use their type byte plus 1,000 as the raw value.
     case valkeyExpiringHash = 1_022
 
     init?(_ byte: UInt8, in version: RDBVersion) {

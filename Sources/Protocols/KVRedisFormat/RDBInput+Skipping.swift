@@ -1,4 +1,4 @@
-// Values have no total length, so the reader walks through their structure.
+// Values do not store their total length, so skipping one means parsing its structure.
 
 extension RDBInput {
     /// Skips a module's id and its tagged fields, and returns the name of its type.
@@ -11,7 +11,7 @@ extension RDBInput {
         return name
     }
 
-    /// Skips: length · repeated: 4 bytes of class · tagged fields.
+    /// Skips a key's metadata: a count, then a 4-byte class and tagged fields for each entry.
     mutating func skipKeyMetadata() throws(RDBError) {
         for _ in 0..<(try readLength()) {
             try skip(4)
@@ -19,7 +19,10 @@ extension RDBInput {
         }
     }
 
-    /// Skips: length · 0, or 1 and the position for inserts · repeated: index · tag · a string or a number.
+    /// Skips an array value.
+    ///
+    /// It starts with a count, a flag and, if the flag is set, an insert position. Each element has an index, a tag,
+    /// and a string or a number.
     mutating func skipArray() throws(RDBError) {
         let count = try readLength()
         if try readLength() != 0 { try skipLengths(1) }

@@ -53,7 +53,6 @@ package struct RDBPart: Equatable, Sendable {
     package var isLast: Bool
 }
 
-/// One thing that an RDB file contains.
 package enum RDBItem: Equatable, Sendable {
     /// The parts of one value follow each other without other items between them.
     case part(RDBPart)
@@ -79,7 +78,7 @@ package enum RDBAttachment: Sendable {
 
 /// Indicates whether an RDB file holds only part of the source's data.
 package struct RDBOrigin: Equatable, Sendable {
-    /// Servers before Redis 7.4 and Valkey 8 leave no sign of this.
+    /// Whether a cluster node wrote the file; servers before Redis 7.4 and Valkey 8 do not record this.
     package var isClusterNode = false
     /// Whether later changes are in other files of an append-only folder.
     package var isAppendOnlyBase = false

@@ -25,7 +25,7 @@ package struct RDBReader {
     private var open: OpenValue?
     /// The items that follow the open value.
     private var attachments: [RDBItem] = []
-    /// Complete once the file has been read.
+    /// Details of the file's source; complete only after the whole file has been read.
     package private(set) var origin = RDBOrigin()
 
     /// Reads a file; `source` returns its next bytes, or none at its end.
@@ -91,7 +91,8 @@ package struct RDBReader {
                 if hasMetadata { attachments.append(.attachment(key, .moduleMetadata)) }
                 return try beginValue(of: key, type)
             case .keyMetadataOrSlotImport:
-                // The keys of those slots are incomplete or stale, and would replace those of their owner.
+                // In Valkey this marks slots being imported. Their keys may be stale, and would overwrite the slot
+                // owner's keys.
                 guard !version.isValkey else { throw .unsupported("an unfinished move of slots", offset: offset) }
                 try input.skipKeyMetadata()
                 hasMetadata = true
@@ -145,7 +146,7 @@ package struct RDBReader {
         }
     }
 
-    /// Nil if the value is empty.
+    /// Reads the next part of a value; nil if the value is empty.
     private mutating func readPart(of value: consuming OpenValue) throws(RDBError) -> RDBItem? {
         var part = RDBPart(
             key: value.key,

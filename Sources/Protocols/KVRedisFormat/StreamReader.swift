@@ -33,11 +33,11 @@ struct StreamReader {
     private var node: Node?
     /// The first and the last entry so far, and the number of entries.
     private var seen: (first: StreamID, last: StreamID, count: Int64)?
-    /// Nil until the state has been read.
+    /// The number of unread consumer groups; nil until `readState` has run.
     private var groupsLeft: UInt64?
     private var consumersLeft: UInt64 = 0
     private var ownedLeft: UInt64 = 0
-    /// Nil until the count after the consumers of a group has been read.
+    /// The number of unread ids that XNACK released in this group; nil until their count has been read.
     private var releasedLeft: UInt64? = 0
     private(set) var hasIdempotencyIDs = false
     private var group: ArraySlice<UInt8> = []
@@ -158,7 +158,9 @@ struct StreamReader {
         return .group(group, lastID: last, readCount: readCount)
     }
 
-    /// The oldest format does not count a group's reads, so they are known only at the two ends of the stream.
+    /// The number of entries up to and including `id`, for the oldest format, which stores no read count.
+    ///
+    /// Nil unless `id` is the last entry, the first entry, or before the first.
     private func entryCount(through id: StreamID) -> Int64? {
         guard let seen, id >= seen.first else { return 0 }
         return id == seen.last ? seen.count : id == seen.first ? 1 : nil
@@ -173,7 +175,9 @@ struct StreamReader {
         return .consumer(consumer, group: group, seenAt: seenAt, activeAt: activeAt)
     }
 
-    /// A released entry has no owner, so it gets the consumer with the empty name, as XPENDING shows it in Redis.
+    /// Reads the next entry that XNACK released.
+    ///
+    /// It has no owner, so its consumer name is empty, as in Redis's XPENDING.
     private mutating func readReleased(_ input: inout RDBInput) throws(RDBError) -> StreamItem? {
         if releasedLeft == nil { releasedLeft = try input.readLength() }
         guard let left = releasedLeft, left > 0 else { return nil }
@@ -209,7 +213,7 @@ struct StreamReader {
         StreamID(try input.readLength(), try input.readLength())
     }
 
-    /// Redis writes −1 for never, which becomes 0.
+    /// Reads a time; Redis writes −1 for "never", which becomes 0.
     private static func readTime(_ input: inout RDBInput) throws(RDBError) -> Int64 {
         max(0, Int64(bitPattern: try input.readLittleEndian(bytes: 8)))
     }

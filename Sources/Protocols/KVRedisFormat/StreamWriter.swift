@@ -29,7 +29,7 @@ struct StreamWriter {
         }
     }
 
-    /// The oldest encoding that keeps everything, with the first version that has it.
+    /// The oldest encoding that can represent this stream, and the RDB version that introduced it.
     var encoding: (type: RDBValueType, version: UInt16) { consumers.isEmpty ? (.stream2, 10) : (.stream3, 11) }
 
     func append(to bytes: inout [UInt8]) throws(DumpPayload.UnsafeEntry) {
@@ -86,7 +86,7 @@ struct StreamWriter {
         return bytes
     }
 
-    /// A node without shared fields.
+    /// Encodes entries as one stream node, without using shared fields.
     private static func listpack(_ entries: ArraySlice<(id: StreamID, fields: [Name])>) -> [UInt8] {
         var pack = Listpack()
         let base = entries[entries.startIndex].id
@@ -103,7 +103,7 @@ struct StreamWriter {
 
 /// Builds a listpack, which `PackedEntries` describes.
 private struct Listpack {
-    /// The tag and the length before a text; there is no other encoding from 4 KiB on.
+    /// The size of the tag and length that precede a string of 4 KiB or more.
     static let longHeadBytes = 5
 
     private var body: [UInt8] = []

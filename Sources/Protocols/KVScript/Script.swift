@@ -30,7 +30,7 @@ package struct ScriptJob {
     package var task: Task
     package var keys: [[UInt8]] = []
     package var arguments: [[UInt8]] = []
-    /// The protocol of the result.
+    /// Whether the result is encoded in RESP3 instead of RESP2.
     package var isRESP3 = false
     /// The seed of `math.random`.
     package var seed: UInt64 = 0
@@ -39,7 +39,7 @@ package struct ScriptJob {
     package init(_ script: Script, _ task: Task) { (self.script, self.task) = (script, task) }
 }
 
-/// The resources that one run may use; a script cannot catch the error at a limit.
+/// The resources that one run may use; a script cannot catch the error for exceeding a limit.
 package struct ScriptLimits: Sendable {
     /// An instruction of Lua is one step, and library functions count in proportion to their work.
     package var stepsMax: Int

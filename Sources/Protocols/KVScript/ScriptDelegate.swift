@@ -1,4 +1,4 @@
-/// Serves the functions of the table `redis` that need the server.
+/// Implements the `redis.*` Lua functions that need the server.
 package protocol ScriptDelegate: AnyObject {
     /// Puts one RESP value into `reply`.
     ///

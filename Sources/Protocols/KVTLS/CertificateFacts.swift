@@ -6,7 +6,7 @@ struct CertificateFacts: Equatable {
     /// The validity period, in seconds since 1970.
     var begins: Int64
     var ends: Int64
-    /// The names of the purposes that nodes need and that its `extendedKeyUsage` leaves out.
+    /// The purposes that nodes need but that the certificate's `extendedKeyUsage` lacks.
     var missingUsages: [String] = []
 
     init(begins: Int64, ends: Int64, missingUsages: [String] = []) {

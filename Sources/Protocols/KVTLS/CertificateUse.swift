@@ -6,7 +6,7 @@ import NIOSSL
 package struct CertificateDefect: Sendable, Equatable {
     /// The problem and its remedy.
     package let text: String
-    /// Whether other nodes certainly cannot connect; clients may use names that the node does not know.
+    /// Whether the defect is certain to keep other nodes from connecting to this node.
     package let isolatesNode: Bool
     /// The advertised host that the certificate lacks, if that is the defect.
     package var host: String?

@@ -11,7 +11,8 @@ enum ClearText {
     /// The error response for a client's first bytes; nil if their protocol is unknown.
     static func answer(to bytes: ByteBuffer) -> ByteBuffer? {
         let text = String(decoding: bytes.readableBytesView.prefix(4_096), as: UTF8.self)
-        // HTTP/2's preface matches too. After an HTTP/2 response, gRPC clients would reconnect without a backoff.
+        // HTTP/2 clients get this HTTP/1 response too, because an HTTP/2 one makes gRPC clients reconnect without
+        // backoff.
         if text.prefix(while: { !$0.isNewline }).contains(" HTTP/") {
             let body = #"{"code":"bad_request","message":"\#(reason)","retryable":false}"# + "\n"
             return ByteBuffer(string: httpRefusal(body, contentType: "application/json"))

@@ -130,7 +130,7 @@ package final class TLSContexts: Sendable {
             let text = "\(files.certificate) is the certificate of node \(names), but this is node \(node)"
             found.insert(CertificateDefect(text: text, isolatesNode: use.peerHost != nil), at: 0)
         }
-        // Wrong dates and purposes also fail a handshake, and have better messages.
+        // Invalid dates or purposes would also fail this test handshake, but they are reported separately.
         if use.peerHost != nil, contexts.expiry.isValid(at: Int64(time(nil))), contexts.own.missingUsages.isEmpty,
             contexts.peersAccepting?.trustsItself == false
         {

@@ -67,9 +67,9 @@ package struct BackupFolder: Sendable {
         newest { $0.cluster == cluster && $0.node == node && $0.incarnation == incarnation }
     }
 
-    /// The newest whole backup of a cluster with placement on, from whichever nodes.
+    /// The newest complete backup of a cluster with placement on, whichever nodes supplied it.
     ///
-    /// The tablet directories in such a backup name their replica, so tables of different nodes never match.
+    /// Tables from another node are never reused by mistake, because the tablet directories name their replica.
     package func newestPlaced(cluster: String) -> (name: String, BackupManifest)? {
         newest { $0.cluster == cluster && $0.replicas != nil }
     }

@@ -28,7 +28,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         package var epoch: UInt64
         /// The tablet's directory in the node.
         package var directory: String
-        /// The last entry that concerned the shard.
+        /// The index of the last log entry that affected the shard.
         package var appliedIndex: UInt64
         /// The shard's revision counter.
         package var revision: UInt64
@@ -127,7 +127,6 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         return (nodes.count == 1 ? "node " : "nodes ") + nodes.joined(separator: ", ")
     }
 
-    /// Bytes of all files.
     package var totalBytes: UInt64 { files.reduce(0) { $0 + $1.file.size } }
 
     /// Every file with its path below the backup's folder.

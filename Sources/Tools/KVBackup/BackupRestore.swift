@@ -208,7 +208,7 @@ package struct BackupRestore {
         let path = directory + "/node.yaml"
         guard fileSystem.exists(path), fileSystem.exists(directory + "/" + Self.marker) else { return false }
         let bytes = try fileSystem.readAll(path)
-        // `begin` refuses a damaged identity, as it does that of another node.
+        // If the identity is damaged or belongs to another node, `begin` refuses the directory.
         guard let found = try? NodeIdentity(parsing: bytes), found.cluster == plan.cluster, found.node == node else {
             return false
         }
@@ -246,11 +246,11 @@ package struct BackupRestore {
         try fileSystem.synchronizeDirectory(directory)
     }
 
-    /// Each restore draws a new incarnation, so that members know that a host restored twice has lost its data.
+    /// Creates an identity with a random incarnation, so that members notice if a node is restored a second time.
     private func identity(_ node: NodeID, _ plan: RestorePlan) -> NodeIdentity {
         let incarnation = Incarnation(environment.randomness.next() | 1)
         var identity = NodeIdentity(cluster: plan.cluster, node: node, incarnation: incarnation)
-        // As after a join, the cluster's id does not follow from the configuration.
+        // Mark the node as joined, because its cluster id is not derived from the configuration.
         identity.isJoined = true
         identity.isFormed = true
         identity.isNewlyRestored = true
@@ -324,7 +324,7 @@ package struct BackupRestore {
         if shard.lastEntry.index > shard.group.index { try replay(shard, into: offline) }
         var mark = offline.tablet.mark
         mark.revision = Revisions.next(after: mark.revision, from: plan.versionsFrom)
-        // The new cluster accepts no position of the old one, and starts with the change stream off.
+        // Drop the change history: the new cluster starts with the change stream off, and old positions are invalid.
         var batch = WriteBatch()
         mark.dropHistory(in: &batch)
         try offline.write(batch, mark: mark)

@@ -27,7 +27,7 @@ package struct BackupSources {
         case followers
         /// A fenced backup needs the node that leads all groups.
         case leaders
-        /// A stale backup cannot catch up with a leader.
+        /// For a stale backup, which uses a replica as it is and so wants the most advanced one.
         case newest
     }
 

@@ -38,12 +38,12 @@ struct RestoreLayout {
 
     func holds(_ node: NodeID, shard: UInt32) -> Bool { nodes[owners[Int(shard)]]?.contains(node) == true }
 
-    /// As in any new cluster, a founder's replica has the number of its node.
+    /// A group's initial replicas; as in any new cluster, each replica id equals its node id.
     func founders(of group: GroupID) -> [ReplicaID: NodeID] {
         Dictionary(uniqueKeysWithValues: nodes[group, default: []].map { (ReplicaID($0.rawValue), $0) })
     }
 
-    /// The first state of group 0; nil if every member gets every shard, so that the nodes found the cluster as usual.
+    /// The initial state of group 0; nil if every member gets every shard, in which case the nodes bootstrap as usual.
     func controllerState(_ plan: RestorePlan) throws -> ControllerState? {
         guard let replicas else { return nil }
         var founding = ControllerCommand.Plan(
@@ -58,7 +58,7 @@ struct RestoreLayout {
         if case .refused(let reason) = state.apply(.initialize(founding)) {
             throw BackupError(.usage, "the plan cannot found a cluster: \(reason)")
         }
-        // The backup does not say whether clients use several slots together, so the driver must ask before it divides.
+        // Assume that clients use multi-slot requests, so that the driver asks the operator before dividing the group.
         if !state.hasFurtherGroups {
             _ = state.apply(.multiSlotUsed(GroupID(1), atMilliseconds: plan.versionsFrom / 1_000))
         }

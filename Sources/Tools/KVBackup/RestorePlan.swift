@@ -37,7 +37,6 @@ package struct RestorePlan: Equatable, Sendable {
         self.versionsFrom = versionsFrom
     }
 
-    /// The file's text.
     package var text: String {
         var text = "format: \(versionsFrom > 0 ? 2 : 1)\ncluster: \(cluster)\n"
         if versionsFrom > 0 { text += "versions_from: \(versionsFrom)\n" }

@@ -95,7 +95,7 @@ struct RestorePoint {
             case .time(let time): guard entry.time <= time else { return false }
             case .committed: break
             }
-            // An order about another group's shard does not change the shards that are restored from this log.
+            // Only moves of the shards that are restored from this log matter.
             if entry.kind == .commands, let order = ShardOrderEntry(entry.payload),
                 group.tablets.contains(where: { $0.shard == order.shard.rawValue })
             {

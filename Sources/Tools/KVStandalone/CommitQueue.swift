@@ -224,7 +224,8 @@ package final class CommitQueue: @unchecked Sendable {
         gate.lock()
         defer { gate.unlock() }
         if sharesSyncs, lastGroupCount > waiting.count {
-            // Writers that were just acknowledged return within a few microseconds, while a sync takes about 100 µs.
+            // Yield briefly to enlarge the group: the last group's writers return in a few µs, while a sync takes about
+            // 100 µs.
             for _ in 0..<8 where waiting.count < lastGroupCount {
                 gate.unlock()
                 BlockingGate.yield()

@@ -6,7 +6,7 @@ package struct InspectedOperation: Equatable, Sendable {
     package enum Kind: Equatable, Sendable {
         case put
         case delete
-        /// The key is the start, the value the end.
+        /// Deletes the range from `key` up to `value`.
         case deleteRange
     }
     package var kind: Kind

@@ -19,7 +19,7 @@ package enum JournalInspection {
             report.byteCount += journal.files.reduce(0) { $0 + $1.size }
             if case .tornTail(let location) = journal.files.last?.verdict { report.tornTails.append("\(location)") }
         }
-        // A damaged manifest may name a segment that was rightly removed later.
+        // Skip this check if the manifest is damaged, because its readable part may name an obsolete segment.
         if manifest.findings.isEmpty,
             let finding = missingStart(fileSystem, tablet: directory, from: manifest.logNumber)
         {

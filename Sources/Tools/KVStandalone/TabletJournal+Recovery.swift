@@ -45,7 +45,7 @@ extension TabletJournal {
     /// Applies the journal's batches that are not in the tablet's tables.
     static func replay(into tablet: Tablet, firstSegment: UInt64) throws(StorageError) -> LogContents {
         let options = tablet.options
-        // Check first: if that segment is missing, the older ones may be all that is left.
+        // Check before deleting: if `firstSegment` is missing, the older segments may be the only copy of the data.
         try checkStart(options.fileSystem, tablet: options.directory, from: firstSegment)
         removeSegments(options.fileSystem, in: directory(options), before: firstSegment)
         var gathered = GatheredBatches(after: tablet.mark)

@@ -83,7 +83,7 @@ struct Zipf {
         grow(to: count)
     }
 
-    /// For a count whose `zeta` would take too long to add up.
+    /// Takes a precomputed `zeta`, for a count that is too large to sum over.
     init(count: UInt64, zeta: Double) {
         self.count = count
         self.zeta = zeta
@@ -105,7 +105,7 @@ struct Zipf {
 
     func rank(random: UInt64) -> UInt64 { rank(Double(random >> 11) * 0x1p-53) }
 
-    /// The rank for a number from 0 up to 1; 0 is the most frequent.
+    /// Maps a uniform number in [0, 1) to a rank; rank 0 is the most frequent.
     func rank(_ uniform: Double) -> UInt64 {
         let scaled = uniform * zeta
         if scaled < 1 { return 0 }

@@ -28,7 +28,7 @@ struct LoadMeter {
     @inline(__always)
     mutating func nextDue(_ now: UInt64) -> UInt64? {
         guard issued < issuedMax else { return nil }
-        // Operations that are due before the beginning would not be counted.
+        // In a closed loop, nothing is due before `begin`, because earlier operations would not be counted.
         guard let interval else { return now < end ? max(now, begin) : nil }
         let due = begin + UInt64(Double(issued) * interval)
         // An operation that was due before the end is sent even if it is late, up to the timeout.

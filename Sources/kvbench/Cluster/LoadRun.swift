@@ -43,7 +43,8 @@ enum LoadRun {
                 )
             )
         }
-        // A run of a given duration ends by itself, and may be meant to span an outage.
+        // Only a run with a request count fails without a server. A timed run ends anyway, and may span an outage on
+        // purpose.
         let needsServer = settings.requests != nil
         runThreads(loops.map { running in { running.loop.run(needsServer: needsServer) } })
         if let failure = loops.compactMap(\.loop.failure).first { throw failure }

@@ -39,7 +39,7 @@ extension EngineSession {
             if (newDisk, newMemory) != (disk, memory) { seconds = second }
             (disk, memory) = (newDisk, newMemory)
             tally.finished()
-            // The age at which deletions are flushed has passed, and nothing changed since.
+            // Stop after 12 quiet seconds, by which time the deletions have been flushed.
             if second - seconds > 12, tablet.isIdle { break }
         }
         return (

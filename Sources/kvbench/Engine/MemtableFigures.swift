@@ -98,7 +98,7 @@ private final class Keys {
         for number in 0..<count { set(number, at: number) }
     }
 
-    /// A shuffled copy, so that reading it in sequence hits the CPU cache, as reading a request's key does.
+    /// Shuffles the keys in place, so that random keys can be read sequentially without CPU cache misses.
     func shuffled() -> Keys {
         var random = MersenneTwister64(seed: seed)
         var order = (0..<count).map { $0 }

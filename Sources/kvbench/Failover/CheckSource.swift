@@ -1,4 +1,6 @@
-/// Reads back every key that the probes wrote, retrying until it gets an answer, and optionally deletes it.
+/// Reads back every key that the probes wrote, or deletes the keys instead if `removes` is set.
+///
+/// Failed requests are retried until the deadline.
 final class CheckSource: RequestSource {
     /// Each key's value; nil if the key is absent.
     private(set) var values: [Int64?]
@@ -18,7 +20,7 @@ final class CheckSource: RequestSource {
         open = Array((0..<count).reversed())
     }
 
-    /// Keys whose content is not known.
+    /// The number of keys for which no answer has arrived.
     var unansweredCount: Int { answered.count { !$0 } }
 
     func isAnswered(_ number: Int) -> Bool { answered[number] }

@@ -9,10 +9,10 @@ enum GapMeasurement {
     /// This many consecutive successes mean that the cluster is available.
     static let rowLength = 10
 
-    /// The longest outage in nanoseconds; nil unless the cluster is available at both ends of `events`.
+    /// The longest outage in nanoseconds; nil if the cluster was never available.
     ///
-    /// Only runs of at least `rowLength` successes count as available. An outage lasts from the end of one run to the
-    /// start of the next.
+    /// Only runs of at least `rowLength` successes count as available. An outage is the time between two consecutive
+    /// successes in those runs.
     static func longest(_ events: [ProbeEvent]) -> UInt64? {
         var longest: UInt64?
         var lastOfRow: UInt64?

@@ -47,7 +47,8 @@ final class CallConnection {
         self.kind = kind
         host = endpoint.name
         output.append("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
-        // Large windows keep the server from waiting. Its headers are never decoded, so they need no HPACK table.
+        // Large windows keep the server from waiting. The HPACK table size is 0, because response headers are never
+        // decoded.
         append(
             Frame.settings,
             0,

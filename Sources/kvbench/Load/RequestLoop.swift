@@ -44,9 +44,9 @@ final class RequestLoop<Source: RequestSource> {
         close(set)
     }
 
-    /// Runs until the source has no more and all replies came or timed out.
+    /// Runs until the source has no more requests, and each request is answered or has timed out.
     ///
-    /// With `needsServer`, it fails if no connection is open for as long as a request may take.
+    /// With `needsServer`, it fails if no connection has been open for a whole request timeout.
     func run(needsServer: Bool = false) {
         lastConnected = nowNanoseconds()
         var ready = [kv_ready](repeating: kv_ready(), count: 64)

@@ -11,10 +11,10 @@ struct RecordChooser {
         zipf = prefersLatest ? Zipf(count: count) : Zipf(count: 10_000_000_000, zeta: 26.469_028_201_783_02)
     }
 
-    /// The number of a record below `count`, which never shrinks.
+    /// Draws a record number below `count`; `count` must never decrease between calls.
     @inline(__always)
     mutating func draw(_ random: UInt64, count: UInt64) -> UInt64 {
-        // A growing divisor would change which records are popular.
+        // Use the initial count as the modulus, so that inserts do not change which records are popular.
         guard prefersLatest else { return ycsbHash(zipf.rank(random: random)) % initialCount }
         zipf.grow(to: count)
         return count - 1 - zipf.rank(random: random)

@@ -49,9 +49,7 @@ struct RecordCommands {
         appendNumber(count, to: queue)
     }
 
-    /// The upper bits of the number in the key.
-    ///
-    /// A score is a double, which holds 53 bits exactly.
+    /// A record's score in the index: the upper 53 bits of its hash, which a double holds exactly.
     private func score(_ record: UInt64) -> UInt64 { ycsbHash(record) >> 11 }
 
     private func appendKey(_ record: UInt64, to queue: ByteQueue) {

@@ -22,9 +22,9 @@ final class RecordCounter: Sendable {
     /// Returns the number of the new record.
     func beginInsert() -> UInt64 { next.add(1, ordering: .relaxed).oldValue }
 
-    /// As in YCSB, a failed insert also finishes.
+    /// Marks an insert as finished.
     ///
-    /// Otherwise it would hide all later records.
+    /// As in YCSB, call this for failed inserts too, or `count` would stop advancing.
     func finishInsert(_ record: UInt64) {
         finishedEarly.withLock { finished in
             finished.insert(record)

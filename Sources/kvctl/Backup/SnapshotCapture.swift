@@ -133,7 +133,7 @@ struct SnapshotCapture: Sendable {
         }
     }
 
-    /// Asks for all shards if `groups` is nil, which nodes of earlier releases understand too.
+    /// Requests a snapshot of `groups`; nil requests all shards, in the form that older nodes also understand.
     private func ask(_ endpoint: Endpoint, for groups: [UInt32]?) async -> Result<SnapshotPart, ClientError> {
         do {
             let held =

@@ -194,7 +194,7 @@ struct SnapshotVerifyCommand: ParsableCommand {
                     findings.isEmpty
                         ? "\(folder.path): intact, \(total) bytes, \(log)\n" : findings.map { "\($0)\n" }.joined()
                 )
-                // A scheduled job discards standard output.
+                // Also report damage on standard error, because scheduled jobs often discard standard output.
                 if !findings.isEmpty {
                     throw CtlFailure(
                         .corruption,

@@ -7,7 +7,7 @@ import KVClient
 /// changes after a restart is therefore harmless, and the target converges when the stream is drained.
 actor ClusterMirror {
     struct Options {
-        /// The state file; nil if the import does not follow.
+        /// The path of the state file; nil without `--follow`.
         var followsWith: String?
         var resumes = false
         var deletesOthers = false
@@ -24,7 +24,9 @@ actor ClusterMirror {
     private var state = MirrorState()
     private var savedAt = ContinuousClock.now
     private var line = ProgressLine(unit: "keys")
-    /// Whether a listing is complete; from then on, the first signal asks to catch up instead of stopping.
+    /// Whether the initial copy is complete.
+    ///
+    /// From then on, the first signal finishes the import after the pending changes instead of aborting it.
     private(set) var isFollowing = false
     private(set) var isComplete = false
 
@@ -89,7 +91,7 @@ actor ClusterMirror {
         return answers.compactMap { try? $0.result.get().cluster }.first { !$0.isEmpty }
     }
 
-    /// Copies all keys, and returns the position of the listing.
+    /// Copies all keys, and returns the change stream position at which the copy started.
     private func list(deletesOthers: Bool) async throws -> ChangePosition? {
         isFollowing = false
         var page = try await sourcePage(at: nil)
@@ -106,7 +108,8 @@ actor ClusterMirror {
             }
             let last = page.cursor == nil ? nil : page.rows.last?.key ?? sweptThrough
             if deletesOthers, last != sweptThrough {
-                // The range is bounded by keys of the source, except at the start and end of the key space.
+                // Delete the target's keys in this page's range that the source lacks. `sweptThrough` was copied with
+                // the previous page.
                 try await writer.sweep(ScanQuery(start: sweptThrough, end: last)) { [actions, sweptThrough] key in
                     actions[key] == nil && (key != sweptThrough || key.isEmpty)
                 }

@@ -19,7 +19,7 @@ actor MirrorWriter {
     private let target: KVClient
     private let inFlightMax: Int
     private let keyFormat: KeyFormat
-    /// While following, a later event repairs a value that changed during its copy.
+    /// Whether `--follow` is set, in which case a later event repairs a value that changed during its copy.
     private let isFollowing: Bool
     private(set) var keysWritten = 0
     private(set) var keysDeleted = 0

@@ -119,7 +119,7 @@ enum MemberChanges {
 
     /// The placement, if the cluster has more nodes than replicas.
     private static func spreadPlacement(_ client: KVClient) async -> ClusterPlacement? {
-        // An earlier version has no placement, and the change does not depend on this answer.
+        // Errors are ignored, because older nodes have no placement and the change does not depend on it.
         guard let placement = try? await client.placement(), placement.isEnabled else { return nil }
         return placement.nodes.count > placement.replicas ? placement : nil
     }

@@ -18,7 +18,7 @@ enum ZoneWarnings {
         return texts(plan.result, learners: Set(learners), replacing: zone, by: new)
     }
 
-    /// A new node reports its zone only when it joins, so until then the warning has a condition.
+    /// The warnings for a replacement; they are worded conditionally if the new node has not reported its zone yet.
     static func texts(
         _ placement: ClusterPlacement,
         learners: Set<String>,
@@ -65,7 +65,7 @@ enum ZoneWarnings {
         return warnings
     }
 
-    /// If only one zone remains, the cluster did not survive its loss before the removal either.
+    /// Whether the nodes span several zones; otherwise a warning about losing a zone is pointless.
     private static func hasSeveralZones(_ placement: ClusterPlacement) -> Bool {
         Set(placement.nodes.map(\.zone)).count > 1
     }

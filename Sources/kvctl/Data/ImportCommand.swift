@@ -247,13 +247,13 @@ final class FileSource: ByteSource {
         return try file.read(atMost: Self.pieceBytes)
     }
 
-    /// Makes `read` start again, which works if `size` is known.
+    /// Seeks back to the start; this works only for a regular file, whose `size` is known.
     func rewind() throws {
         ahead.withLock { $0 = [] }
         try file.seek(offset: 0, from: .start)
     }
 
-    /// Whether `read` would return without waiting; gives a pipe 100 ms.
+    /// Waits up to 100 ms for input, and returns whether `read` would return without blocking.
     func isReadable() -> Bool {
         var request = pollfd(fd: file.rawValue, events: Int16(POLLIN), revents: 0)
         return ahead.withLock { !$0.isEmpty } || poll(&request, 1, 100) > 0
@@ -268,7 +268,7 @@ final class FileSource: ByteSource {
         }
     }
 
-    /// The first bytes, which `read` returns again; reads on while `needsMore` holds for them.
+    /// Reads ahead while `needsMore` returns true, and returns the bytes without consuming them.
     func peek(while needsMore: ([UInt8]) -> Bool) throws -> [UInt8] {
         var head = ahead.withLock { Array($0.joined()) }
         while needsMore(head) {

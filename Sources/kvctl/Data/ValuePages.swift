@@ -1,6 +1,6 @@
 import KVClient
 
-/// Reads a value page by page, and starts over if its pages do not fit together.
+/// Reads a value page by page, and starts over if a concurrent change makes the pages inconsistent.
 struct ValuePages {
     enum Step {
         /// If `isFirst` is set, discard all earlier pages.
@@ -10,7 +10,7 @@ struct ValuePages {
     }
 
     static let pageElements = 5_000
-    /// How often the reading starts over.
+    /// The most times that reading starts over.
     static let restartsMax = 3
 
     private let read: (_ cursor: String?) async throws -> ValuePage?

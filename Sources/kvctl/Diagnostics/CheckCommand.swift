@@ -38,7 +38,6 @@ struct Latencies: Encodable {
     var text: String { "mean \(meanMs) ms, half below \(p50Ms) ms, 99% below \(p99Ms) ms, longest \(maxMs) ms" }
 }
 
-/// One thing that was checked.
 struct CheckFinding: Encodable {
     let name: String
     let pass: Bool

@@ -135,7 +135,9 @@ private struct DebugBundle: AsyncParsableCommand {
 struct TarWriter {
     private var bytes: [UInt8] = []
 
-    /// - Precondition: the name is ASCII, has at most 255 bytes, and contains a slash if it exceeds 100.
+    /// Appends a file.
+    ///
+    /// The name must be ASCII, and only its last 100 characters are kept.
     mutating func add(_ name: String, _ content: [UInt8]) {
         var header = [UInt8](repeating: 0, count: 512)
         func put(_ text: String, at offset: Int, _ count: Int) {

@@ -18,9 +18,9 @@ private struct PerNode<Value: Encodable>: Encodable {
     }
 }
 
-/// The error that all nodes failed with, if it is the same.
+/// One error for a request that failed on all nodes: any login failure, or else an error common to all.
 ///
-/// It then counts as a full failure, not a partial one.
+/// The command then fails fully instead of partially.
 func commonFailure<Value>(_ answers: [NodeAnswer<Value>]) -> ClientError? {
     let failures = answers.compactMap { answer -> ClientError? in
         if case .failure(let error) = answer.result { error } else { nil }

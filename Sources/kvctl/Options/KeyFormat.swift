@@ -47,7 +47,7 @@ enum KeyFormat: String, ExpressibleByArgument, CaseIterable {
     }
 }
 
-/// Returns printable UTF-8 unchanged, and escapes anything else with `\xNN`.
+/// Returns UTF-8 text unchanged if it has no control character or backslash; otherwise applies `escapedText`.
 func shownText(_ bytes: [UInt8]) -> String {
     if let text = String(validating: bytes, as: UTF8.self),
         !text.unicodeScalars.contains(where: { $0.properties.generalCategory == .control || $0 == "\\" })

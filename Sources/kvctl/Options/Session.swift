@@ -56,7 +56,7 @@ struct Session {
             credentials: try options.security.credentials(context, variables),
             tls: try options.security.clientTLS(context, variables)
         )
-        // Opening a write session costs more than one write. Exit code 4 reports a lost reply instead.
+        // Skip write sessions, which would cost more than the command's single write. A lost reply gives exit code 4.
         configuration.repeatsWrites = false
         configuration.findsLeaders = false
         client = KVClient(configuration)

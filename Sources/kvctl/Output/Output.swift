@@ -120,7 +120,7 @@ func harmlessText(_ text: String) -> String {
     return text.unicodeScalars.map { isObeyed($0) ? escapedText(Array($0.utf8)) : String($0) }.joined()
 }
 
-/// Writes text for people, which may quote names and messages from the cluster.
+/// Writes text with control characters escaped, because it may quote names and messages from the cluster.
 func write(_ text: String, to file: FileDescriptor = .standardOutput) {
     write(Array(harmlessText(text).utf8), to: file)
 }

@@ -55,7 +55,7 @@ enum PlacementTarget: Equatable {
 struct PlacementProgress {
     /// A fixed cost per step, so that steps without data also advance the bar.
     private static let stepCostBytes = Double(1 << 20)
-    /// A wait is announced after this many polls without a step, because elections cause many brief waits.
+    /// A reason for waiting is printed only after this many polls without a step, because elections cause brief waits.
     static let idlePollsMin = 5
 
     private let target: PlacementTarget
@@ -83,7 +83,7 @@ struct PlacementProgress {
             ? "waiting" : counted(steps.count, "step") + (bytes > 0 ? " and \(sizeText(bytes))" : "") + " left"
     }
 
-    /// The steps and reasons that the previous call did not see.
+    /// One line for each step and each reason for waiting that is new since the previous call.
     mutating func news(_ placement: ClusterPlacement) -> String {
         let steps = placement.steps.filter(target.needs).map { (key: Self.identity($0), line: $0.text + "\n") }
         idlePolls = placement.steps.isEmpty ? idlePolls + 1 : 0

@@ -64,7 +64,7 @@ final class KeyWriter: Sendable {
         }
     }
 
-    /// Returns when a write has ended, or after a moment.
+    /// Blocks until a write finishes, for at most 100 ms.
     func waitForProgress() { _ = progressed.wait(timeout: .now() + .milliseconds(100)) }
 
     func takeRefusals() -> [Refusal] { state.withLock { exchange(&$0.refusals, with: []) } }
@@ -111,7 +111,8 @@ final class KeyWriter: Sendable {
                         ValueElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt)
                     },
                     mode: part.isFirst ? .replace : .extend,
-                    // Every part carries the expiry, or a key that expires between two parts would come back for good.
+                    // Every part sets the expiry. Otherwise a key that expires between two parts would be recreated
+                    // without one.
                     expiry: KeyExpiry(part.key.expiresAt)
                 )
             }

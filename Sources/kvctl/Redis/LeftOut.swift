@@ -2,13 +2,13 @@
 struct LeftOut {
     struct Entry: Encodable, Equatable {
         let reason: String
-        /// A key counts once for the snapshot, and again when it changes.
+        /// How often an item was left out; a key counts again each time that it changes during `--follow`.
         var count = 0
         var examples: [String] = []
     }
 
     static let examplesMax = 5
-    /// Further reasons share one entry.
+    /// The most distinct reasons; any further ones are counted under "other reasons".
     static let reasonsMax = 100
 
     static let functions = "functions are not imported; copy them with FUNCTION DUMP and FUNCTION RESTORE"

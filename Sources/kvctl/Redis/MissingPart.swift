@@ -1,6 +1,6 @@
 import KVClient
 
-/// Data that belongs with the source of an import, but is not in it.
+/// Data that an import's source lacks, such as the slots of other Redis Cluster masters.
 struct MissingPart: Equatable {
     let name: String
     let reason: String

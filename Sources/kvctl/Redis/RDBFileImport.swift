@@ -8,7 +8,7 @@ struct RDBFileImport {
 
     private let file: FileSource
     private let job: RedisImport
-    /// The copy of a pipe, which cannot be read again.
+    /// A copy of piped input for the second pass; nil for a regular file.
     private let spool: Spool?
 
     init(_ file: FileSource, job: RedisImport) {
@@ -31,7 +31,7 @@ struct RDBFileImport {
     private func verify() throws -> RDBOrigin {
         var reader = RDBReader(readFirstTime)
         let origin = try reader.verify()
-        // `redis-cli --rdb -` leaves the mark that ends a transfer.
+        // `redis-cli --rdb -` writes the replication end marker after the snapshot, so allow it.
         var rest = Array(reader.unread)
         while rest.count <= RedisReplica.endMarkBytes, case let piece = try readFirstTime(), !piece.isEmpty {
             rest += piece

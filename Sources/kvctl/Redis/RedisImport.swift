@@ -20,7 +20,9 @@ final class RedisImport {
     var onlyDatabase: Database?
     /// Whether the operator knows that the source has only a part of the data.
     var expectsPartialSource = false
-    /// Whether the snapshot is done; from then on, the first signal asks to catch up instead of stopping.
+    /// Whether the snapshot has been imported.
+    ///
+    /// From then on, the first signal finishes the import after the pending changes instead of aborting it.
     var isFollowing = false
     /// The position in the file and the text that the progress line shows.
     var position: UInt64 = 0

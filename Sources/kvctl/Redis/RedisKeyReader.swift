@@ -29,7 +29,7 @@ final class RedisKeyReader {
         }
     }
 
-    /// Redis buffers the values of this many keys for the connection.
+    /// The most keys requested together, which limits the values that Redis buffers for this connection.
     private static let pipelineKeysMax = 128
 
     private let link: RedisLink
@@ -78,7 +78,7 @@ final class RedisKeyReader {
         return keys.compactMap(\.bytes)
     }
 
-    /// Starts writes that give the keys in the cluster the values that they have on the server now.
+    /// Reads the keys' current values from Redis, and starts writing them to the cluster.
     func copy(_ keys: [[UInt8]], in database: UInt64, with job: RedisImport) throws {
         // SELECT is sent only if needed, so a user for database 0 needs no permission for it.
         if exchange(&self.database, with: database) != database { try link.require("SELECT \(database)") }
@@ -112,7 +112,7 @@ final class RedisKeyReader {
             if let stored = job.storedKey(key, in: database) { try job.delete(stored) }
             return
         }
-        // Before Redis 7.0, a key can expire between two commands of a transaction, but it cannot appear.
+        // DUMP found the key, so it also existed when its expiry was read. A negative time therefore means no expiry.
         let expiresAt = time < 0 ? 0 : max(1, UInt64(time) + UInt64(hasAbsoluteExpiry ? 0 : askedAt))
         try loadPayload(of: RedisKey(key, database: database, expiresAt: expiresAt), byteCount: count, job)
     }
@@ -127,7 +127,7 @@ final class RedisKeyReader {
             try spool.append(piece)
             try job.tick()
         }
-        // The end of the line.
+        // Skips the CRLF after the payload.
         try link.skip(2)
         guard let version = check.version else {
             throw link.unexpected("a wrong checksum in the DUMP of \(job.shown(key.name))")

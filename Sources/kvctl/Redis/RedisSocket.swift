@@ -66,7 +66,7 @@ final class RedisSocket {
         }
     }
 
-    /// Whether `receive` would return without waiting; with `waits`, it gives the server a moment.
+    /// Whether `receive` would return without blocking; with `waits`, it first waits up to 100 ms for input.
     func isReadable(waits: Bool) throws -> Bool {
         var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
         if poll(&request, 1, waits ? Self.pollMilliseconds : 0) > 0 { return true }

@@ -40,7 +40,9 @@ private struct Shell {
         return try await Session.$isNamed.withValue(isInteractive) { try await run(isInteractive) }
     }
 
-    /// - Returns: the exit code of the last command that failed; 0 if none did.
+    /// Runs commands until the input ends.
+    ///
+    /// Returns the exit code of the last failed command; 0 if none failed or the shell is interactive.
     private func run(_ isInteractive: Bool) async throws -> Int32 {
         let completion = ShellCompletion()
         var editor = LineEditor(history: ShellHistory()) { completion.candidates(for: $0) }

@@ -52,7 +52,7 @@ public struct ClusterVerdict: Sendable, Equatable {
             if !status.isReady { reasons.append("node \(status.node) is not ready") }
             reasons += status.alarms.map { "node \(status.node): \($0)" }
         }
-        // A peer that was not asked itself still counts as a member.
+        // If all endpoints answered, also report disconnected members that were not queried.
         let asked = Set(statuses.map(\.node))
         let answeredDown = !down.isEmpty
         for peer in Self.peers(statuses) where !peer.isConnected && !asked.contains(peer.id) && !answeredDown {

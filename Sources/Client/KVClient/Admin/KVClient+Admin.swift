@@ -70,7 +70,7 @@ extension KVClient {
         }
         var answers: [NodeAnswer<Body>] = await ask("/admin/v1/digest", configuration.httpEndpoints, limit)
         if ClientError(ofAll: answers) == nil {
-            // If nodes do not report replica counts, only a failed request reveals a missing replica.
+            // Without replica counts in the answers, query unreachable members too, so that their absence is reported.
             let found = answers.compactMap { try? $0.result.get().digests }
             let listsReplicas = found.contains { $0.isEmpty || $0[0].replicas != nil }
             answers += await ask("/admin/v1/digest", unnamedNodes(withSilent: !listsReplicas), limit)

@@ -16,9 +16,9 @@ extension KVClient {
         return answers.map { NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.level), elapsed: $0.elapsed) }
     }
 
-    /// The newest slow requests of every node, newest first, at most 128 each; asked in parallel.
+    /// Queries all nodes in parallel for their slow requests, newest first and at most 128 each.
     ///
-    /// Running nodes that were not named are asked too, and come last.
+    /// Reachable members that are not among the endpoints come last.
     public func slowRequests(limit count: Int, within limit: Duration? = nil) async -> [NodeAnswer<[SlowRequest]>] {
         struct Body: Decodable, Sendable {
             let slowRequests: [SlowRequest]
@@ -38,7 +38,7 @@ extension KVClient {
         let settings: [NodeSetting]
     }
 
-    /// Every setting of every node; asked in parallel.
+    /// Queries all configured endpoints in parallel for their settings.
     public func settings(within limit: Duration? = nil) async -> [NodeAnswer<[NodeSetting]>] {
         let answers: [NodeAnswer<SettingsBody>] = await ask(
             "/admin/v1/config",

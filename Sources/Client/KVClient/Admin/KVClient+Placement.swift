@@ -2,13 +2,13 @@ import FoundationEssentials
 
 /// A request to change which nodes hold which groups.
 public enum PlacementChange: Sendable, Equatable {
-    /// Turns placement on for good, or changes the number of replicas; nil keeps the present number, at most 5.
+    /// Turns placement on permanently, or changes the replica count; nil keeps the current count, capped at 5.
     case turnOn(replicas: Int?)
     /// Keeps the driver from beginning new steps.
     case pause
     /// Ends a pause.
     case resume
-    /// Agrees that groups are divided even if they served requests over several slots.
+    /// Allows the driver to divide groups even if they have served multi-slot requests, which may then fail.
     case agreeToDivide
     /// Moves one replica of a group to another node, and pins the group.
     case move(group: String, from: String, to: String)

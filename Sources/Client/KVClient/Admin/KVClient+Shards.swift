@@ -8,7 +8,7 @@ public enum ShardChange: Sendable, Equatable {
     case move(shard: String, to: String)
     /// Gives a group its share of the shards.
     case join(group: String)
-    /// A group gives all its shards to the others.
+    /// Moves all of a group's shards to the other groups.
     case leave(group: String)
     /// Evens out the number of shards among the groups that own any.
     case rebalance

@@ -1,7 +1,6 @@
 import FoundationEssentials
 
-// Any node forwards a change to the leader of group 0. Nodes of earlier releases refuse it, and the leader is looked
-// up.
+// Any node forwards a change to the leader of group 0. If an older node refuses instead, the client finds the leader.
 
 extension KVClient {
     /// Lists all users.

@@ -2,8 +2,9 @@ import FoundationEssentials
 
 /// One change to one key, or the removal of a database's keys in some hash slots.
 public struct ChangeEvent: Sendable, Equatable {
-    /// `set` for a new value or a changed collection, `expire` or `persist` for a new expiry, or `del`, `expired` or
-    /// `flush`.
+    /// The kind of change: `set`, `expire`, `persist`, `del`, `expired` or `flush`.
+    ///
+    /// `set` means a new value or a changed collection. `expire` and `persist` change only the expiry.
     public var kind: String
     /// The key's name in its database; empty for a flush.
     public var key: [UInt8]
@@ -11,9 +12,11 @@ public struct ChangeEvent: Sendable, Equatable {
     public var database = 0
     /// The type of the value after the change; nil if the key is gone.
     public var type: KeyType?
-    /// The string after the change; nil for a collection, a removal, a superseded event, and with `keysOnly`.
+    /// The string value after the change.
+    ///
+    /// Nil for collections, removals and superseded events, and if the query has `keysOnly`.
     public var value: [UInt8]?
-    /// When the key expires, in milliseconds since 1970; 0 for never, and if the event is superseded.
+    /// When the key expires, in milliseconds since 1970; 0 if it never expires or the event is superseded.
     public var expiresAt: UInt64 = 0
     /// Whether the key has changed again, so that a later event follows.
     public var isSuperseded = false

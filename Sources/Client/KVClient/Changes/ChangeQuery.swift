@@ -1,6 +1,6 @@
 /// A place in a cluster's history, from which a change stream can start at any node.
 public struct ChangePosition: Sendable, Hashable, CustomStringConvertible {
-    /// After every write that is acknowledged when the stream is first read.
+    /// The end of the history at the time when the stream is first read.
     public static let now = ChangePosition("now")
     /// At the oldest change that the cluster keeps.
     public static let oldest = ChangePosition("oldest")

@@ -24,7 +24,7 @@ package struct ChangeReader: Sendable {
     ///
     /// If not, the next request skips long polling, to get a position immediately.
     private var isConnected = false
-    /// The requests that have timed out since the last quick page.
+    /// The number of timeouts since a page last arrived quickly; it lengthens `patience`.
     private var timeouts = 0
 
     package init(_ client: KVClient, _ query: ChangeQuery, from position: ChangePosition) {
@@ -54,9 +54,9 @@ package struct ChangeReader: Sendable {
         }
     }
 
-    /// The time that a node has for a page.
+    /// The timeout for fetching one page.
     ///
-    /// If every node is too slow, the cause is a large page or a slow link, so each further round gets twice the time.
+    /// It doubles each time that all nodes have timed out, because the cause is then a large page or a slow link.
     var patience: Duration {
         let rounds = timeouts / max(1, client.configuration.httpEndpoints.count)
         return client.watching.attemptTimeout * (1 << min(rounds, Self.doublingsMax))

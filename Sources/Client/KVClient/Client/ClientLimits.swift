@@ -25,6 +25,6 @@ enum ClientLimits {
     ///
     /// This bounds an import's memory.
     static let importSpanMax = 1 << 18
-    /// An import aborts if more records than this are rejected.
+    /// An import aborts once this many records have been refused.
     static let importRejectedMax = 10_000
 }

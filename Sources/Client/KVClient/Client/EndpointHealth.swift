@@ -16,7 +16,7 @@ struct EndpointHealth {
         silentAt[endpoint] = nil
     }
 
-    /// An endpoint did not answer in time.
+    /// Records that an endpoint did not answer in time.
     mutating func wasSilent(_ endpoint: Endpoint, at now: ContinuousClock.Instant) {
         silentAt[endpoint] = now
         answeredAt[endpoint] = nil

@@ -68,7 +68,7 @@ final class HTTPAccess: Sendable {
         members.withLock { $0.note(id, at: endpoint) }
     }
 
-    /// The given endpoints and then the other known members, which still answer if the given nodes stop or leave.
+    /// The configured endpoints, followed by the other known members as a fallback.
     var knownEndpoints: [Endpoint] { ordered(endpoints) + ordered(members.withLock { $0.announced }) }
 
     /// Sends one request to one node.
@@ -97,7 +97,9 @@ final class HTTPAccess: Sendable {
         return answer
     }
 
-    /// Prefers a member's own address; if no route works, a request to that address gives the best error.
+    /// Finds a route to a member: its own address, or else a relay through a configured endpoint.
+    ///
+    /// If neither works, it returns the direct route, which gives the clearer error.
     private func route(to member: String, at endpoint: Endpoint, within limit: Duration) async -> MemberRoutes.Route {
         if let known = members.withLock({ $0[member] }) { return known }
         let direct = MemberRoutes.Route(endpoint: endpoint)
@@ -190,7 +192,7 @@ final class HTTPAccess: Sendable {
             throw .closed
         } catch {
             let text = "\(endpoint): \(RESPConnection.reason(error))"
-            // Anything else may have come after the request was sent.
+            // Any error other than a failure to connect may have occurred after the request was sent.
             throw Self.isOfConnecting(error) ? .cannotConnect(text) : .connectionLost(text)
         }
     }
@@ -208,7 +210,7 @@ final class HTTPAccess: Sendable {
                 throw HTTPClientError.deadlineExceeded
             }
             defer { group.cancelAll() }
-            // Two tasks were added, so there is a first.
+            // The group has two tasks, so `next` cannot return nil.
             guard let first = try await group.next() else { throw HTTPClientError.cancelled }
             return first
         }
@@ -284,7 +286,7 @@ final class HTTPAccess: Sendable {
         return line.isEmpty ? "HTTP \(answer.status)" : String(decoding: line, as: UTF8.self)
     }
 
-    /// Every byte but letters, digits and `-._~` as `%XX`.
+    /// Encodes every byte as `%XX`, except letters, digits and `-._~`.
     static func percentEncoded(_ bytes: [UInt8]) -> String {
         let digits = Array("0123456789ABCDEF".utf8)
         var out: [UInt8] = []

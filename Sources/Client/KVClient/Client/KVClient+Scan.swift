@@ -43,7 +43,7 @@ public struct ScanPage: Sendable, Equatable {
     public struct Row: Sendable, Equatable {
         /// The key.
         public var key: [UInt8]
-        /// The value; empty for a collection, and if only keys were asked for.
+        /// The value; empty if the key holds a collection or the query has `keysOnly`.
         public var value: [UInt8]
         /// The key's version; 0 if the node does not report it.
         public var version: UInt64
@@ -65,7 +65,7 @@ public struct ScanPage: Sendable, Equatable {
     public var rows: [Row]
     /// Where the next page starts; nil after the last.
     public var cursor: String?
-    /// A change stream from here misses no change after this listing.
+    /// The position from which a change stream reports every change after this scan.
     ///
     /// Only the first page has a position, and only if the stream is on and the consistency is not `stale`.
     public var position: ChangePosition?

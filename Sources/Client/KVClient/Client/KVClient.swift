@@ -41,7 +41,7 @@ public final class KVClient: Sendable {
         public var backOffMax: Duration
         /// Whether writes carry sequence numbers, so that they can be retried and still take effect only once.
         public var repeatsWrites = true
-        /// Whether requests go to the node that leads their key's shard if that is known.
+        /// Whether each request goes directly to the leader of its key's shard, if the leader is known.
         public var findsLeaders = true
         /// The credentials; nil if the cluster does not require authentication.
         public var credentials: Credentials?
@@ -83,7 +83,7 @@ public final class KVClient: Sendable {
     public enum Consistency: String, Sendable, CaseIterable {
         /// Sees every write that was acknowledged before the read began.
         case linearizable
-        /// Uses the leader's lease for the same guarantee, or falls back to `linearizable` if leases are disabled.
+        /// Like `linearizable`, but relies on the leader's lease if leases are enabled.
         case lease
         /// Reads the nearest replica, however old its data is.
         case stale
@@ -95,7 +95,7 @@ public final class KVClient: Sendable {
     private let preferred = Atomic<Int>(0)
     private let leaders: LeaderCache
     let http: HTTPAccess
-    /// Change streams occupy their connections, so they do not share those of `http`.
+    /// A separate connection pool for change streams, whose long polls would block the requests of `http`.
     let watching: HTTPAccess
     let sessions = WriteSessions()
 
@@ -248,7 +248,7 @@ public final class KVClient: Sendable {
             }
             let pause = backOff.next()
             guard ContinuousClock.now + pause < deadline else {
-                // The next request must not begin at the node that used up this one's time.
+                // Start the next request at another node, because the last node tried may be hung.
                 if leader == nil { preferred.store(index % slots.count, ordering: .relaxed) }
                 let text = refusals.joined(separator: "; ")
                 if mayHaveBeenDone { throw .unknownOutcome(text) }

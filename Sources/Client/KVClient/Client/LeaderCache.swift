@@ -54,7 +54,7 @@ final class LeaderCache: Sendable {
         return state.withLock { state in
             guard let range = state.ranges.first(where: { $0.slots.contains(slot.rawValue) }) else { return nil }
             if let index = state.nodes.firstIndex(of: range.node) { return state.isAside(index, now) ? nil : index }
-            // The leader must be an endpoint whose id is still unknown. Every eighth request tries such an endpoint.
+            // The leader may be an endpoint whose id is still unknown, so every eighth request tries such an endpoint.
             state.turn += 1
             guard state.turn % 8 == 1 else { return nil }
             return state.nodes.indices.first { state.nodes[$0] == nil && !state.isAside($0, now) }
@@ -77,7 +77,7 @@ final class LeaderCache: Sendable {
         }
     }
 
-    /// An endpoint did not serve a request.
+    /// Records that an endpoint failed a request, so that it is avoided and the cache is refreshed early.
     func failed(_ index: Int, now: ContinuousClock.Instant = .now) {
         guard isUseful else { return }
         state.withLock { state in

@@ -26,7 +26,7 @@ final class WriteSessions: Sendable {
     /// Use in one shard does not keep a session alive in other shards. The other half of its lifetime is left for
     /// retries.
     static let ageMax = Duration.milliseconds(lifeMilliseconds / 2)
-    /// Half of the 256 results that a shard keeps per session.
+    /// The most unanswered writes in one session: half of the 256 results that a shard keeps for it.
     static let outstandingMax = 128
     /// How far sequence numbers may run ahead of the oldest outstanding write before nodes would drop its result.
     static let spanMax: UInt64 = 250

@@ -1,4 +1,4 @@
-/// Sends the commands of one key for the typed calls.
+/// Sends commands on one key for `HashKey`, `ListKey`, `SetKey` and `SortedSetKey`.
 struct CollectionKey: Sendable {
     let client: KVClient
     let key: [UInt8]

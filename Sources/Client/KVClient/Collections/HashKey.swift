@@ -58,7 +58,7 @@ public struct HashKey: Sendable {
 }
 
 extension KVClient {
-    /// The calls for the hash at this key; nothing is sent yet.
+    /// A handle for the hash at this key; creating it sends no request.
     public func hash(_ key: some BytesConvertible) -> HashKey {
         HashKey(target: CollectionKey(client: self, key: key.storedBytes))
     }

@@ -10,7 +10,9 @@ public struct ValuePage: Sendable, Equatable {
     public var version: UInt64
     /// When the key expires, in milliseconds since 1970; 0 for never.
     public var expiresAt: UInt64
-    /// The elements, in order only for a list or a stream; a page can be empty although more pages follow.
+    /// The page's elements, which are ordered only for lists and streams.
+    ///
+    /// A page can be empty even if more pages follow.
     public var elements: [ValueElement]
     /// Where the next page starts; nil after the last page.
     public var cursor: String?
@@ -33,14 +35,14 @@ extension KVClient {
         guard (1...10_000).contains(size) else {
             throw .invalidArgument("invalid page size \(size); expected 1 to 10000 elements")
         }
-        // In the query, because a URL's path cannot hold every key.
+        // The key goes into the query, because a URL path cannot represent every key.
         var path = "/v1/collections?key=\(HTTPAccess.percentEncoded(key.storedBytes))&limit=\(size)"
         if let cursor { path += "&cursor=\(HTTPAccess.percentEncoded(Array(cursor.utf8)))" }
         if consistency != .linearizable { path += "&consistency=\(consistency.rawValue)" }
         let answer = try await http.read(path)
         guard answer.status == 200 else {
             let message = HTTPAccess.message(answer)
-            // A node that does not know the route answers 404 too.
+            // Check the error code, because an older node without this route also answers 404.
             if answer.status == 404, message.hasPrefix("key_not_found") { return nil }
             throw .httpStatus(answer.status, message: message)
         }

@@ -13,7 +13,7 @@ public struct ListKey: Sendable {
         try await target.read("LINDEX", [index.argument]).optionalBytes()
     }
 
-    /// The elements from one index through another.
+    /// The elements from index `start` through `stop`.
     ///
     /// One reply has at most 64 MiB and a million elements.
     public func range(_ start: Int = 0, through stop: Int = -1) async throws(ClientError) -> [[UInt8]] {
@@ -53,7 +53,7 @@ public struct ListKey: Sendable {
         try await target.write("LREM", [0.argument, element.storedBytes]).count()
     }
 
-    /// Removes all elements but those from one index through another.
+    /// Keeps only the elements from index `start` through `stop`.
     public func trim(to start: Int, through stop: Int) async throws(ClientError) {
         _ = try await target.write("LTRIM", [start.argument, stop.argument])
     }
@@ -65,7 +65,7 @@ public struct ListKey: Sendable {
 }
 
 extension KVClient {
-    /// The calls for the list at this key; nothing is sent yet.
+    /// A handle for the list at this key; creating it sends no request.
     public func list(_ key: some BytesConvertible) -> ListKey {
         ListKey(target: CollectionKey(client: self, key: key.storedBytes))
     }

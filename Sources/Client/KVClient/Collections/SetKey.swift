@@ -8,7 +8,7 @@ public struct SetKey: Sendable {
     /// The number of members.
     public func count() async throws(ClientError) -> Int { try await target.read("SCARD").count() }
 
-    /// Whether this is a member.
+    /// Whether the set contains `member`.
     public func contains(_ member: some BytesConvertible) async throws(ClientError) -> Bool {
         try await target.read("SISMEMBER", [member.storedBytes]).count() > 0
     }
@@ -37,7 +37,7 @@ public struct SetKey: Sendable {
 }
 
 extension KVClient {
-    /// The calls for the set at this key; nothing is sent yet.
+    /// A handle for the set at this key; creating it sends no request.
     public func set(_ key: some BytesConvertible) -> SetKey {
         SetKey(target: CollectionKey(client: self, key: key.storedBytes))
     }

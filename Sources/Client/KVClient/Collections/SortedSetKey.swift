@@ -21,7 +21,7 @@ public struct SortedSetKey: Sendable {
         return reply.isNull ? nil : try reply.count()
     }
 
-    /// The members from one rank through another, with their scores; the highest score is first if `isReversed`.
+    /// The members from rank `start` through `stop`, with their scores; `isReversed` ranks the highest score first.
     public func range(
         _ start: Int = 0,
         through stop: Int = -1,
@@ -88,7 +88,7 @@ extension CollectionReply {
 }
 
 extension KVClient {
-    /// The calls for the sorted set at this key; nothing is sent yet.
+    /// A handle for the sorted set at this key; creating it sends no request.
     public func sortedSet(_ key: some BytesConvertible) -> SortedSetKey {
         SortedSetKey(target: CollectionKey(client: self, key: key.storedBytes))
     }

@@ -6,7 +6,7 @@ public enum KeyType: String, Sendable, CaseIterable {
     case string
     /// Fields with values.
     case hash
-    /// Elements in the order in which they were put there.
+    /// An ordered sequence of elements.
     case list
     /// Distinct members.
     case set
@@ -14,8 +14,8 @@ public enum KeyType: String, Sendable, CaseIterable {
     case sortedSet = "zset"
     /// Entries with ids, and consumer groups.
     ///
-    /// Each element is an entry or a fact about the stream or a group. Pass them to `load` unchanged to copy the
-    /// stream.
+    /// Each element is an entry, or metadata of the stream or a group. To copy a stream, pass its elements to `load`
+    /// unchanged.
     case stream
 
     /// Whether its elements have a value beside their member.

@@ -65,7 +65,7 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
         )
         if timer == nil { startTimer(at: deadline) }
         channel.write(commands.buffer, promise: nil)
-        // Requests of many tasks that arrive in one turn of the loop leave in one write.
+        // Flush once per turn of the event loop, so that requests from many tasks share one write.
         guard !isFlushScheduled else { return }
         isFlushScheduled = true
         eventLoop.execute {
@@ -78,7 +78,7 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
         timer = eventLoop.assumeIsolated().scheduleTask(deadline: deadline) { self.timerFired() }
     }
 
-    /// The head has the earliest deadline, since all wait equally long.
+    /// Checks only the oldest request, because all requests have the same timeout.
     private func timerFired() {
         timer = nil
         guard let head = pending.first, !isClosed else { return }

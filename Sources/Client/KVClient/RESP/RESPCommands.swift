@@ -6,15 +6,15 @@ public struct RESPCommands: Sendable {
     public private(set) var buffer: ByteBuffer
     /// How many requests, and so how many replies to expect.
     public private(set) var count = 0
-    /// For each transaction, by its position among the requests: how many replies precede that of its EXEC.
+    /// Maps a transaction's request index to the number of replies that precede its EXEC reply.
     private(set) var queuedReplies: [Int: Int] = [:]
 
-    /// No requests yet, with room for `bytes`.
+    /// Creates an empty batch with a capacity of `bytes`.
     public init(reserving bytes: Int = 256) {
         buffer = ByteBufferAllocator().buffer(capacity: bytes)
     }
 
-    /// One request of these words.
+    /// Creates a batch with one command.
     public init(_ words: [[UInt8]]) {
         self.init(reserving: words.reduce(16) { $0 + $1.count + 16 })
         append(words)

@@ -21,7 +21,7 @@ struct TransactionReplies {
             return nil
         }
         defer { (position, received, refusal) = (position + 1, 0, nil) }
-        // EXECABORT does not say why a command was refused.
+        // Prefer the queued command's own error, because EXECABORT gives no reason.
         guard case .array(let results) = reply else { return refusal ?? reply }
         return results.first(where: Self.isError) ?? .simple("OK")
     }

@@ -129,7 +129,7 @@ struct ImportRun {
         guard stopped == nil else { return }
         let connection = RESPConnection.Options(
             connectTimeout: options.connectTimeout,
-            // A record that one endpoint leaves unanswered has to reach another before the import gives up.
+            // With several endpoints, time out early enough to retry on another one before the import gives up.
             requestTimeout: connections.count > 1
                 ? min(options.requestTimeout, options.giveUpAfter / 3) : options.requestTimeout,
             inFlightMax: max(1, options.inFlightMax),
@@ -288,7 +288,8 @@ struct ImportRun {
                     let (sequence, record) = ledger.take()
                 {
                     if let part = record.collection {
-                        // A resumed import resends the refused part, which would undo the parts after it.
+                        // Refuse all parts after a refused part: a resumed import resends that part, which would undo
+                        // the later ones.
                         guard part.number == 1 || !refused.contains(record.ordinal - 1) else {
                             refuse(sequence, "an earlier part of this key was refused")
                             continue

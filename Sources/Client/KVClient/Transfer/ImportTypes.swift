@@ -52,7 +52,7 @@ public struct ImportProgress: Sendable, Equatable {
     public var bytesRead: UInt64
     /// The time since the import started.
     public var elapsed: Duration
-    /// Records sent more than once.
+    /// How often a record was sent again.
     public var retried: UInt64
 }
 
@@ -70,7 +70,7 @@ public struct ImportSummary: Sendable, Equatable, Codable {
     public var unacknowledged: UInt64
     /// How often a record was sent again.
     public var retried: UInt64
-    /// How long it took.
+    /// The duration of this run.
     public var seconds: Double
     /// The rate of acknowledgements in this run.
     public var recordsPerSecond: Double

@@ -85,7 +85,7 @@ final class RecordFeed: Sendable {
 }
 
 extension DispatchSemaphore {
-    /// A semaphore that may be released while permits are taken; one created with `init(value:)` would trap.
+    /// Creates a semaphore that can be deallocated while permits are taken, which traps after `init(value:)`.
     convenience init(permits: Int) {
         self.init(value: 0)
         for _ in 0..<permits { signal() }

@@ -7,9 +7,10 @@ package import KVRequests
 /// Only the leader of group 0 accepts changes; other nodes answer `notLeader`. Repeating a change is not an error.
 /// Thread-safe.
 package protocol PlacementAdministration: AnyObject, Sendable {
-    /// Reports where the groups are, and what the driver does and does not do.
+    /// Reports the nodes of each group, and the driver's current steps and reasons for waiting.
     ///
-    /// Any node answers, by asking the leader of group 0. Without a leader it gives its own view, and `driver` is nil.
+    /// Any node answers, by asking the leader of group 0. Without a leader, the node gives its own view, and `driver`
+    /// is nil.
     func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void)
     /// Computes all steps that the driver would take until it is at rest; only the leader of group 0 answers.
     func placementPlan(completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void)
@@ -23,11 +24,11 @@ package protocol PlacementAdministration: AnyObject, Sendable {
 
 /// An administrator's request to change placement, with parsed ids.
 package enum ParsedPlacementChange: Sendable, Equatable {
-    /// Turns placement on, or changes the number of replicas; nil keeps the present number, at most 5.
+    /// Turns placement on, or changes the replica count; nil keeps the current count, capped at 5.
     case turnOn(replicas: Int?)
     case pause
     case resume
-    /// Agrees that groups are divided even if they served requests over several slots.
+    /// Allows the driver to divide groups even if they have served multi-slot requests, which may then fail.
     case agreeToDivide
     /// Moves one replica, and pins the group so that balancing does not move it back.
     case move(GroupID, from: NodeID, to: NodeID)

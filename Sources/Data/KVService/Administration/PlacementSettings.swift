@@ -25,7 +25,7 @@ package struct PlacementSettings: Sendable, Equatable {
 
     /// Whether the driver may divide a group, which can make requests over several slots fail.
     package enum Divide: String, Sendable, CaseIterable {
-        /// A group that served such requests in the last week is divided only after the operator agrees.
+        /// A group that served multi-slot requests in the last week is divided only after the operator agrees.
         case ask
         case auto
         case never

@@ -32,7 +32,7 @@ package enum ParsedShardChange: Sendable, Equatable {
     case move(ShardID, to: GroupID)
     /// A group gets its share of the shards.
     case join(GroupID)
-    /// A group gives all its shards to the others.
+    /// Moves all of a group's shards to the other groups.
     case leave(GroupID)
     /// Evens out the number of shards among the groups that own any.
     case rebalance

@@ -4,7 +4,7 @@ import NIOHPACK
 ///
 /// grpc-swift handles all other calls, including those with a session, compression or unknown metadata.
 struct PlainCall {
-    /// A call on one key, or Pipeline.
+    /// A unary method on one key, or `Pipeline`.
     let method: GRPCMethod
     /// The `authorization` field.
     private(set) var authorization: String?

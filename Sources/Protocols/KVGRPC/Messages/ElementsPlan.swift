@@ -35,14 +35,15 @@ struct ElementsPlan: Sendable {
     /// Whether the command is sent in a transaction, behind a check of the condition.
     var isChecked: Bool { condition != .none && !onlyCreates }
 
-    /// The reply to the command itself.
+    /// Extracts the command's reply, which is the transaction's last reply if a condition was checked.
     func commandReply(in reply: borrowing Reply) throws(GRPCFailure) -> OwnedReply {
         try reply.expectNoFailure()
         var last = isChecked ? nil : OwnedReply(copying: reply)
         if isChecked, reply.outcome == .done, let bytes = reply.value {
             try? ReplyFormat.decode(bytes) { _, inner in last = OwnedReply(copying: inner) }
         }
-        // A session or a token answers with the reply that it stored first.
+        // A reused sequence number or token returns the stored reply of an earlier request, which may be of another
+        // kind.
         guard let last, last.outcome == .result else {
             throw .badRequest("nothing was changed: this sequence number or token was used for a different request")
         }

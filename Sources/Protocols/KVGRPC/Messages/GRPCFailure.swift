@@ -12,11 +12,11 @@ struct GRPCFailure: Error, Equatable {
     static let domain = "kv"
 
     var code: RPCError.Code
-    /// The service's code in capitals, `NO_LEADER`.
+    /// The service's error code in capitals, such as `NO_LEADER`.
     var reason: String
     var message: String
     var isRetryable = false
-    /// Whether a later retry may succeed.
+    /// Whether the error advises the client to wait `retryMilliseconds` before a retry.
     var waits = false
     /// The leader's node, if known.
     var leader: NodeID?

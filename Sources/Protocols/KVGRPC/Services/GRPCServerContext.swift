@@ -18,7 +18,7 @@ final class GRPCServerContext: Sendable {
     let metrics: GRPCMetrics
     let logger: Logger
     let reader: RequestReader
-    /// The answers of all pipelines that wait to be read.
+    /// The budget for unread answers, shared by all pipelines.
     let unread: ByteBudget
     /// The budget for partly received messages, shared by all clients.
     let unfinished: ByteBudget
@@ -42,7 +42,6 @@ final class GRPCServerContext: Sendable {
 
     // MARK: Calls with one answer
 
-    /// Runs a call and answers it.
     func serve<Answer: Sendable>(
         _ method: GRPCMethod,
         _ metadata: Metadata,

@@ -3,7 +3,9 @@ import KVAccess
 import KVRequests
 import NIOCore
 
-/// Authenticates a call before its message is read, so an unauthenticated client can fill only one stream window.
+/// Authenticates a call before its message is read.
+///
+/// An unauthenticated client can therefore make the server buffer only one flow-control window per call.
 struct Gatekeeper: ServerInterceptor {
     /// The session of the current call; nil if no login is required.
     @TaskLocal static var admitted: ClientSession?

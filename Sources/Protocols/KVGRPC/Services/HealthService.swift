@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// Like `/readyz`, it needs no login. The result is cached briefly, so that many callers cannot overload the node.
 final class HealthService: Grpc_Health_V1_Health.ServiceProtocol {
-    /// The names that have a state: the server as a whole, and the store.
+    /// The service names that can be checked; the empty name means the whole server.
     static let services: Set<String> = ["", Kv_V1_KV.descriptor.fullyQualifiedService]
     private static let freshness = TimeAmount.milliseconds(100)
 

@@ -10,7 +10,7 @@ struct OneCall: Sendable {
     let session: ClientSession
     /// The client's `x-request-id` if it is valid, or else a generated id.
     let requestID: String
-    /// Slightly earlier than the client's own deadline; a call that ends after this time has timed out.
+    /// Slightly earlier than the client's own deadline; a call that is cancelled after this time counts as timed out.
     let deadline: NIODeadline?
     let metadata: Metadata
 
@@ -81,7 +81,7 @@ struct GRPCTimeout {
             let count = Int64(text.dropLast())
         else { return nil }
         switch unit {
-        // Capping the timeout at a day keeps its nanoseconds from overflowing.
+        // Hours and minutes are capped at a day, so that the conversion to nanoseconds cannot overflow.
         case UInt8(ascii: "H"): amount = .hours(min(count, 24))
         case UInt8(ascii: "M"): amount = .minutes(min(count, 24 * 60))
         case UInt8(ascii: "S"): amount = .seconds(count)

@@ -47,7 +47,7 @@ final class PipelineSink: ReplySink {
         var unanswered: Int { underWay.count + ready.count + leaving }
     }
 
-    /// Large replies wait while the client has this much to read.
+    /// Large replies are delayed while the client has at least this many unread bytes.
     private static let aheadBytesMax = 4 << 20
 
     private let countMax: Int

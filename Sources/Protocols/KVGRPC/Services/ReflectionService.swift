@@ -55,9 +55,7 @@ struct DescriptorIndex: Sendable {
     private var files: [String: File] = [:]
     private var fileOfSymbol: [String: String] = [:]
 
-    /// - Parameter bytes: A serialized `FileDescriptorSet`.
-    ///
-    /// Malformed bytes give an empty index.
+    /// Indexes a serialized `FileDescriptorSet`; malformed bytes give an empty index.
     init(_ bytes: [UInt8]) {
         guard let set = try? Google_Protobuf_FileDescriptorSet(serializedBytes: bytes) else { return }
         for file in set.file {

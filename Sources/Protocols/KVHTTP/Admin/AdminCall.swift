@@ -12,7 +12,7 @@ final class AdminCall: Sendable {
     struct Findings {
         /// The body, which can be read only once; it may be a password, so it is never logged.
         var body: [UInt8] = []
-        /// The known fields of a JSON body.
+        /// A summary of the JSON body's fields, for the audit log.
         var subject = ""
         var isDryRun = false
         var forwardedTo: NodeID?
@@ -31,7 +31,7 @@ final class AdminCall: Sendable {
         self.principal = principal
     }
 
-    /// Writes one line if the request made a change or tried to; `sender` is the node that forwarded it.
+    /// Writes an audit log line, except for GET and HEAD; `sender` is the node that forwarded the request.
     func audit(
         _ request: Request,
         _ server: HTTPServerContext,

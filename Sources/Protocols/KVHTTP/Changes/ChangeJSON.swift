@@ -24,7 +24,7 @@ extension ChangeEvent {
 }
 
 extension ChangePage {
-    /// Takes the position's text, which a stream also needs for the id.
+    /// Writes `position` and `hasMore`; the caller encodes the position, because a stream also uses it as the event id.
     func writeProgress(_ positionText: String, to json: inout JSONText) {
         json.field("position", positionText)
         json.field("hasMore", hasMore)

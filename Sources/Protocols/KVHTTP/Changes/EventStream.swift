@@ -40,7 +40,7 @@ struct EventStream: Sendable {
     }
 
     var response: Response {
-        // The last field keeps nginx from collecting events before it passes them on.
+        // `x-accel-buffering` keeps nginx from buffering the events.
         let headers: HTTPFields = [
             .contentType: Self.contentType, .connection: "close", .field("x-accel-buffering"): "no",
         ]
@@ -70,7 +70,9 @@ struct EventStream: Sendable {
         if let first = first.take() { try first.get() } else { try await follower.next() }
     }
 
-    /// Repeats the client's position, because the standard lets a new connection's first event clear the last id.
+    /// The first event of the stream.
+    ///
+    /// It repeats the client's position, because a browser may otherwise clear its last event id.
     private var opening: ByteBuffer {
         let id = if case .after(let position) = start { "id: \(position.text)\n" } else { "" }
         return ByteBuffer(string: "retry: \(Self.retryMilliseconds)\n\(id)\n")

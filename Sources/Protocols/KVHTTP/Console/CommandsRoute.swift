@@ -48,7 +48,7 @@ extension HTTPServerContext {
 extension CommandSeries {
     static let commandsMax = 1_000
 
-    /// The series in a request's body.
+    /// Parses the commands, the database and the watched keys from a request's body.
     init(_ body: JSONValue) throws(HTTPFailure) {
         let fields = try RequestFields(body, "the body", RequestLimits())
         try fields.check(["commands", "database", "watch"])
@@ -91,7 +91,7 @@ extension CommandSeries {
 }
 
 extension JSONText {
-    /// Writes text as a string and an array as an array; every other type is an object that names it.
+    /// Writes a reply as JSON; a type that JSON lacks becomes an object such as `{"status": "OK"}`.
     fileprivate mutating func write(_ reply: CommandReply) {
         switch reply {
         case .null: raw("null")

@@ -50,7 +50,7 @@ struct PlainRequest {
             // Switching on the length leaves only one or two names to compare.
             switch name.utf8.count {
             case 4 where name.isField("host"): hosts += 1
-            // A browser gets the checks and headers of `BrowserGuard`.
+            // Browsers take the normal path, which applies `BrowserGuard`.
             case 10 where name.isField("user-agent"): if BrowserGuard.isBrowser(userAgent: value) { return nil }
             // These headers do not affect the routes for one key.
             case 6 where name.isField("accept"),

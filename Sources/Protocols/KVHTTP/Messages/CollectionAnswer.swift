@@ -8,7 +8,7 @@ struct CollectionAnswer {
         case elements(ValueType, [CollectionElement])
         case integer(name: String, Int64)
         case sum(Double)
-        /// A page of a key that is absent.
+        /// A page was requested, but the key is absent.
         case nothing
     }
 

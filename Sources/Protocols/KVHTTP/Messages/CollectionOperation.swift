@@ -1,8 +1,8 @@
 import KVRequests
 
-/// One operation on a collection, as the command that carries it out.
+/// An HTTP operation on a collection, translated into a collection command.
 ///
-/// A query, a body and an operation of a batch have the same fields. docs/use/http.md
+/// The fields are the same in a query, in a body and in a batch. See docs/use/http.md.
 struct CollectionOperation {
     enum Kind: String {
         case read
@@ -16,9 +16,9 @@ struct CollectionOperation {
     /// The meaning of the command's result.
     enum Shape {
         case page
-        /// A hash's value, a set's 0 or 1, or a score, for this member.
+        /// The lookup of one member: a value from a hash, 0 or 1 from a set, or a score from a sorted set.
         case element(ValueType, member: [UInt8])
-        /// Members, each followed by its score in a sorted set.
+        /// A list of members; for a sorted set, each member is followed by its score.
         case elements(ValueType)
         /// The number of elements after the command.
         case count
@@ -219,7 +219,7 @@ private struct Reader {
         }
     }
 
-    /// A score, which is excluded from the range if `(` precedes it.
+    /// Reads one end of a score range; a leading `(` makes it exclusive.
     private func bound(_ name: String) throws(HTTPFailure) -> String? {
         guard let text = try fields.numberText(name) else { return nil }
         let mark = text.hasPrefix("(") ? "(" : ""

@@ -45,7 +45,7 @@ func unsent(_ version: UInt64, _ headers: HTTPFields) throws(HTTPFailure) -> HTT
 
 /// Whether a list of entity tags has this one, or is `*`.
 private func lists(_ list: String, _ tag: String) -> Bool {
-    // Our tags contain no comma or space, so fragments of foreign tags that do cannot match.
+    // Splitting may break up a tag that contains a comma or a space, but our own tags contain neither.
     list == "*" || list.split { $0 == "," || $0 == " " || $0 == "\t" }.contains { $0 == tag }
 }
 

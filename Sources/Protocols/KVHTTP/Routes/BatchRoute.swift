@@ -115,7 +115,7 @@ private struct BatchPlan {
         }
     }
 
-    /// The batch as one request.
+    /// Joins the requests into one transaction, and copies `redirects` from `settings`.
     func batch(_ settings: RequestBatch) -> RequestBatch {
         var batch = requests
         batch.redirects = settings.redirects

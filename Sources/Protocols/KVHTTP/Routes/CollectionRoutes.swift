@@ -93,7 +93,7 @@ extension HTTPServerContext {
         return response(.ok, try await perform(operation, on: key, if: condition, request, target))
     }
 
-    /// Sends a write; with a condition, both form one transaction.
+    /// Sends a write; a condition is checked in the same transaction.
     private func perform(
         _ operation: CollectionOperation,
         on key: [UInt8],
@@ -125,7 +125,7 @@ extension HTTPServerContext {
         return try RequestFields(try JSONValue(body), "the body", limits)
     }
 
-    /// The parameters of a read, as a batch would have them.
+    /// Converts a read's query parameters to the JSON fields that the same read has in a batch.
     private func fields(of target: Target) throws(HTTPFailure) -> RequestFields {
         var members: [String: JSONValue] = [:]
         for name in Self.readParameters {

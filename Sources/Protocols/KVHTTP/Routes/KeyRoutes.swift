@@ -40,8 +40,7 @@ extension HTTPServerContext {
         }
         var response = Response(status: .ok, headers: headers(reply))
         response.headers[.kvType] = reply.type.name
-        // A collection has no bytes at this path. Without any length, the server would end the response with an empty
-        // chunk.
+        // A collection reports length 0. Without Content-Length, the server would end the response with an empty chunk.
         response.headers[.contentLength] = reply.type == .string ? String(reply.integer) : "0"
         if reply.type != .string { response.headers[.contentType] = nil }
         return response
@@ -168,7 +167,7 @@ extension HTTPServerContext {
 }
 
 extension HTTPFailure {
-    /// A read of a key that is absent.
+    /// The error for reading an absent key.
     static let noSuchKey = HTTPFailure(.notFound, "key_not_found", "there is no such key")
 }
 

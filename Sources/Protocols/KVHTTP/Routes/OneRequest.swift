@@ -56,7 +56,7 @@ extension HTTPServerContext {
         }
     }
 
-    /// 307 to the same target on the node that leads.
+    /// A 307 redirect to the same path and query on the leader.
     private func redirect(_ request: Request, to leader: NodeID, _ error: ServiceError) async -> HTTPFailure {
         let status = await service.status()
         guard let address = status.peers.first(where: { $0.id == leader.description })?.addresses["http"] else {

@@ -21,7 +21,7 @@ extension HTTPServerContext {
         }
         let cursor = try cursor(target, &request)
         let asked = request
-        // Only the first page has a position: a later one would skip changes to the keys that were already listed.
+        // Only the first page has a change stream position. A later position would skip changes to keys already listed.
         let position = try await serve { service throws(ServiceError) in
             cursor == nil ? try await service.listingPosition(asked.consistency) : nil
         }

@@ -6,7 +6,7 @@ import KVShard
 
 /// A command from a log entry, decoded for display.
 struct LoggedCommand {
-    /// No node logs deeper nesting than a transaction in a session.
+    /// The deepest nesting in a log is a transaction inside a session.
     private static let depthMax = 2
 
     let shard: ShardID
@@ -16,7 +16,7 @@ struct LoggedCommand {
     var value: [UInt8]?
     /// Options such as the condition and the expiry, unless they have their defaults.
     var details: [(name: String, value: JSONValue)] = []
-    /// The arguments of a command on collections, as they follow the name of the Redis command.
+    /// For a collection command, the arguments after the Redis command's name.
     private var arguments: [[UInt8]]?
     /// The other keys that the command names.
     private var otherKeys: [[UInt8]] = []

@@ -4,11 +4,13 @@ import KVRaft
 import KVRequests
 import KVShard
 
-/// Finds the commands of writes that were logged in parts; it must see a group's entries in order.
+/// Reassembles large writes that were logged in several parts.
+///
+/// Pass it a group's entries in log order.
 struct PartedCommands {
-    /// The parts that have not run yet.
+    /// The stored parts that no `runParts` command has used yet.
     private var parts: [PageKey: [UInt8]] = [:]
-    /// Whether an entry has run parts that were no longer in the log.
+    /// Whether a `runParts` command referred to parts that are no longer in the log.
     private(set) var isIncomplete = false
 
     /// The entry's commands; if the entry completes a write logged in parts, that write's commands follow.
@@ -17,7 +19,7 @@ struct PartedCommands {
         return own.isEmpty ? [] : own + commands(runBy: entry)
     }
 
-    /// Also keeps the parts that the entry stores.
+    /// Remembers the parts that the entry stores, and returns the commands of the multi-part writes that it executes.
     private mutating func commands(runBy entry: Entry) -> [LoggedCommand] {
         entry.payload.withUnsafeBytes { payload in
             var (reader, commands) = (EntryReader(payload), [LoggedCommand]())

@@ -100,7 +100,7 @@ package struct WALReplay {
 
     // MARK: Summary and state
 
-    /// The files of a log and how each ends.
+    /// Prints the files of a log, how each file ends, and the state of each group.
     package func summary(_ names: [String]) throws(ToolFailure) -> ToolExit {
         let (targets, findings) = try readAll(names)
         let files = targets.flatMap(\.files)
@@ -131,7 +131,7 @@ package struct WALReplay {
         }
     }
 
-    /// Term, vote, commit and bounds of each group.
+    /// Prints each group's term, vote, commit index and log range.
     package func state(_ names: [String]) throws(ToolFailure) -> ToolExit {
         let (targets, findings) = try readAll(names)
         let exit = conclude(targets, findings, "the state of each group according to the log")

@@ -300,7 +300,7 @@ struct NodeLook {
 }
 
 extension NodeLook {
-    /// The log lacks entries that the node had.
+    /// A finding for a log that has lost acknowledged entries.
     private func lostLog(_ path: String, _ what: String) -> InspectionFinding {
         var finding = InspectionFinding(file: path, offset: 0, length: 0, what: what)
         finding.lost = "acknowledged entries of the log"

@@ -41,10 +41,10 @@ package struct OfflineTablet {
     /// Queues the tablet's background work.
     package let pool = StepPool()
 
-    /// A batch is written at this size.
+    /// The size at which tools write out a batch that they are collecting.
     static let batchBytes = 1 << 20
 
-    /// Makes the tablet, or opens the one that was copied there.
+    /// Creates a tablet in `directory`, or opens the existing one if `creates` is false.
     package init(
         _ environment: ToolEnvironment,
         directory: String,

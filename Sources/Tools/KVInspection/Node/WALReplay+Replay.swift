@@ -257,7 +257,7 @@ private struct ReplaySource {
             guard held < logEnd else { return held }
             throw ToolFailure(.damage, "cannot read the log of group \(group) from index \(held + 1): \(error)")
         }
-        // No later entry is old enough, so the tablets themselves may already be past the requested time.
+        // If no log entry was selected, the tablets themselves may already be past the requested time.
         if !isBefore, let mark = manifestTime, mark > time {
             throw ToolFailure(
                 .usage,

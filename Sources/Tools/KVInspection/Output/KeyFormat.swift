@@ -40,7 +40,9 @@ package enum ByteText {
         String(decoding: bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }, as: UTF8.self)
     }
 
-    /// Keeps printable UTF-8, doubles backslashes, and writes other bytes as `\xNN`.
+    /// Doubles backslashes.
+    ///
+    /// Unless the whole input is printable UTF-8, bytes outside printable ASCII become `\xNN`.
     package static func escaped(_ bytes: [UInt8]) -> String {
         if let text = String(validating: bytes, as: UTF8.self), text.unicodeScalars.allSatisfy(isPrintable) {
             return text.contains("\\")

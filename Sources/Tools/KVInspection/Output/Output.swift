@@ -21,7 +21,7 @@ package final class Output {
     package let showsRawKeys: Bool
     private let sink: ([UInt8]) -> Void
     private var buffer: [UInt8] = []
-    /// Whether the first line is written.
+    /// Whether the verdict has been written.
     package private(set) var hasVerdict = false
 
     private static let bufferBytes = 64 * 1024
@@ -45,7 +45,7 @@ package final class Output {
         buffer.removeAll(keepingCapacity: true)
     }
 
-    /// The first line.
+    /// Writes the verdict as the first line.
     /// - Precondition: nothing was written before.
     package func verdict(_ verdict: Verdict) {
         precondition(!hasVerdict && buffer.isEmpty, "a verdict behind other lines")
@@ -100,7 +100,7 @@ package final class Output {
     /// Writes a remark that does not indicate damage.
     package func note(_ text: String) { row("note", [("note", .text(text))], "note: \(text)") }
 
-    /// Rows under the names of their columns.
+    /// Writes a table with column headings, or one JSON object per row.
     package func table(_ type: String, _ columns: [String], _ rows: [[JSONValue]]) {
         if format == .json {
             for row in rows { put(.object([("type", .text(type))] + zip(columns, row).map { ($0, $1) })) }
@@ -201,7 +201,7 @@ package enum StoredKey: Equatable, Sendable {
     case user([UInt8])
     /// An internal key.
     case system([UInt8])
-    /// The head or a page of a spread collection.
+    /// The head or a page of a collection that is spread over several rows.
     case collection(PageKey)
     /// A row of the history of changes, with its last revision.
     case history(UInt64)

@@ -1,4 +1,4 @@
-/// Times as people read them, and as `--until` takes them.
+/// Formats UTC times in the syntax that `--until` accepts.
 enum UTCTime {
     /// Milliseconds since 1970 as `2026-03-01T12:00:00.000Z`.
     static func text(_ milliseconds: UInt64) -> String {

@@ -33,7 +33,7 @@ package struct Verdict: Equatable, Sendable {
         case torn
         /// Stored data is corrupt.
         case damaged
-        /// A file could not be read, which says nothing about its bytes.
+        /// A file could not be read, so it is unknown whether the file is damaged.
         case unreadable
     }
     package let kind: Kind

@@ -77,7 +77,7 @@ extension SSTDump {
 
     /// Drops outdated tablets, whose shard has since moved to another group of the same node.
     private func newestOfEachShard(_ targets: [SSTableTarget]) -> [SSTableTarget] {
-        /// Parses a tablet's directory name (`GroupManifestState.TabletName`) into its node's shard and its epoch.
+        /// Parses a tablet's directory name; `shard` includes the node's path, so that different nodes never match.
         func shardAndEpoch(_ target: SSTableTarget) -> (shard: String, epoch: UInt64)? {
             guard let directory = target.directory else { return nil }
             let parts = fileName(of: directory).split(separator: "-")

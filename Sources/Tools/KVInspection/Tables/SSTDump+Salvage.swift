@@ -32,7 +32,7 @@ extension SSTDump {
             var mark = tablet.tablet.mark
             var merge = SSTableMerge(targets.flatMap(\.inspectors))
             var batch = WriteBatch()
-            // A history with holes must not look complete.
+            // Restart the change history, because the salvaged one may have gaps.
             mark.restartHistory(in: &batch)
             var bytes = 0
             while let key = merge.next() {

@@ -176,7 +176,7 @@ package struct SSTDump {
 
     // MARK: Manifest
 
-    /// The history of edits and the tables by level.
+    /// Prints the manifest's edits, and the current tables by level.
     package func manifest(_ names: [String]) throws(ToolFailure) -> ToolExit {
         let targets = try paths.targets(names)
         guard targets.contains(where: { $0.directory != nil }) else {
@@ -239,7 +239,7 @@ package struct SSTDump {
 
     // MARK: Stats
 
-    /// Sums for each level.
+    /// Prints table statistics for each level.
     package func stats(_ names: [String]) throws(ToolFailure) -> ToolExit {
         let targets = try paths.targets(names)
         let exit = conclude(targets, Self.count(targets.reduce(0) { $0 + $1.tables.count }, "table"))

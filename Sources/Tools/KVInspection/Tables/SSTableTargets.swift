@@ -4,7 +4,6 @@ import KVLog
 import KVReplication
 import KVStorage
 
-/// A table under inspection.
 struct SSTableLook {
     let path: String
     /// Nil if the table cannot be opened.
@@ -89,7 +88,7 @@ struct Paths {
         return targets
     }
 
-    /// The tablet of a non-table file, which a shell wildcard may have included.
+    /// The tablet directory of a CURRENT or MANIFEST-* file, which a shell wildcard may have matched; otherwise nil.
     ///
     /// - Throws: `usage` for a file that needs another tool.
     private func tablet(ofFile path: String) throws(ToolFailure) -> String? {

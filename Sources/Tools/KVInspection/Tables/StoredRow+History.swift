@@ -3,7 +3,7 @@ import KVRequests
 import KVShard
 
 extension StoredRow {
-    /// The time and the number of a history row's changes; with `listsChanges`, the changes instead.
+    /// Describes a history row by its time and number of changes, or lists the changes if `listsChanges` is set.
     func history(
         through revision: UInt64,
         listsChanges: Bool,

@@ -49,7 +49,8 @@ struct StoredRow {
         return (fields, text)
     }
 
-    /// The bytes, or the elements of a packed collection; nothing if the elements are in other rows.
+    /// Formats the row's value, or its elements if it holds a whole collection; empty if the elements are in other
+    /// rows.
     func content(_ keyFormat: KeyFormat) -> (fields: [(String, JSONValue)], text: String) {
         if case .collection(let page) = key, page.part == .head { return ([], "") }
         if case .history(let revision) = key { return history(through: revision, listsChanges: true, keyFormat) }

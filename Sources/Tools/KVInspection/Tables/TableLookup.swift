@@ -21,7 +21,7 @@ final class TableLookup {
 
     init(_ inspectors: [SSTableInspector]) { self.inspectors = inspectors }
 
-    /// The value that a reader sees.
+    /// The key's newest value; nil if the key is absent or deleted.
     func value(of key: [UInt8]) -> [UInt8]? {
         let newest = tables.indices.compactMap { entry(of: key, inTable: $0) }.max { $0.sequence < $1.sequence }
         guard let newest, !newest.isDeletion else { return nil }
@@ -30,7 +30,7 @@ final class TableLookup {
 
     private static func table(_ inspector: SSTableInspector) -> Table {
         let blocks = inspector.blocks.filter { $0.kind == .data }.compactMap { block in
-            // If the index is damaged, only the block itself tells its keys.
+            // If the index is damaged, read the block to find its last key.
             (block.separator ?? inspector.entries(of: block)?.last?.key).map { (block, $0) }
         }
         return Table(inspector: inspector, blocks: blocks)

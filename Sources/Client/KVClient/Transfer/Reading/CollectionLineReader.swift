@@ -5,7 +5,7 @@ struct CollectionLineReader {
     typealias Members = [String: JSONLineScanner.Member]
     typealias Failure = JSONLineScanner.Failure
 
-    /// The conditions that the next record must meet to continue a part's collection.
+    /// The values that the next record must have to be the next part of the current collection.
     private struct Continuation {
         let ordinal: UInt64
         let key: [UInt8]

@@ -1,6 +1,6 @@
-/// The columns that a header names.
+/// The column names in a header.
 ///
-/// A name is looked up as it is typed, then without regard to letter case and the spaces around it.
+/// A lookup tries the exact name first, and then ignores case and surrounding spaces.
 struct ColumnNames {
     private(set) var all: [String] = []
     private var exact: [String: Int] = [:]

@@ -49,7 +49,7 @@ struct InputSample {
             guard rest.first == UInt8(ascii: "{"), !isTruncated else { return false }
             var scan = JSONDepth()
             for byte in rest { scan.take(byte) }
-            // A line that ends anywhere but after `{` or `,` is malformed, not the start of a multi-line object.
+            // The first line of a multi-line object ends in `{` or `,`. Any other unfinished line is malformed.
             return scan.depth > 0 && !scan.isInString && [UInt8(ascii: "{"), UInt8(ascii: ",")].contains(rest.last)
         }
 

@@ -40,7 +40,7 @@ struct JSONLineScanner {
         return members
     }
 
-    /// The members of each object in an array, whose text `members(of:)` has returned.
+    /// Parses the raw text of an array of objects, and returns each object's members.
     static func objects(in array: [UInt8]) throws(Failure) -> [[String: Member]] {
         var scanner = JSONLineScanner(array[...])
         var objects: [[String: Member]] = []

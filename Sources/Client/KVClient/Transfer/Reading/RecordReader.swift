@@ -146,7 +146,7 @@ public struct RecordReader {
     private static func isText(_ piece: [UInt8], isLast: Bool) -> Bool {
         let isContinuation = { (byte: UInt8) in byte & 0xc0 == 0x80 }
         let start = piece.prefix(3).prefix(while: isContinuation).count
-        // The last character starts among the last four bytes; its record is checked by itself.
+        // Leave out the last character, which may be incomplete. Its record is validated separately.
         let cut = isLast ? nil : piece.dropFirst(start).suffix(4).lastIndex { !isContinuation($0) }
         let end = cut ?? piece.count
         guard start < end else { return true }
@@ -214,7 +214,7 @@ public struct RecordReader {
 
     /// Whether a row has only separators or spaces, like an empty spreadsheet row.
     ///
-    /// A first TSV row with two empty columns may be an exported empty key, which sorts first.
+    /// Two empty TSV columns do not count as blank if they may be an exported empty key with an empty value.
     private var isBlank: Bool {
         guard !parser.hasQuotes else { return false }
         if parser.count == 1 { return parser.bytes.allSatisfy { $0 == space || $0 == tab } && !parser.bytes.isEmpty }

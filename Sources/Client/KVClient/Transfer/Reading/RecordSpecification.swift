@@ -41,13 +41,15 @@ public enum Column: Hashable, Sendable, CustomStringConvertible {
 
 /// How a file's records become keys and values.
 public struct RecordSpecification: Sendable, Equatable {
-    /// The layout.
+    /// The file format.
     public var format: RecordFormat
     /// The columns that make the key, in this order.
     public var keyColumns: [Column]
     /// The bytes that join the key columns.
     public var keySeparator: [UInt8]
-    /// The column that is the value; nil for the only one that is not in the key (`value` in JSON lines).
+    /// The column that holds the value.
+    ///
+    /// If nil, it is the only column outside the key, or `value` in JSON lines.
     public var valueColumn: Column?
     /// Whether the first record names the columns.
     public var hasHeader: Bool

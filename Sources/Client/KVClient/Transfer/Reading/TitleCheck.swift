@@ -51,7 +51,7 @@ struct TitleCheck {
 
     private func filledCount(_ row: InputSample.Row) -> Int { cells(row).count { !$0.isEmpty } }
 
-    /// An export is plain TSV in key order with LF line endings, and any of its values may be empty.
+    /// Whether two rows could come from an export: plain TSV in key order with LF endings, here with an empty value.
     private func mayBeExport(_ first: InputSample.Row, _ next: InputSample.Row) -> Bool {
         guard layout.quote == nil, first.text.last == tab, !first.endsWithReturn else { return false }
         return next.text.starts(with: base64Mark) || first.text.lexicographicallyPrecedes(next.text)
