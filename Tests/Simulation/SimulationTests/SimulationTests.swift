@@ -292,8 +292,8 @@ struct SimulationTests {
 
     @Test(.thorough)
     func `a follower whose power goes while it takes a snapshot in has it whole afterwards, or as it was`() throws {
-        // Tests every fourth operation. Daily seeds are multiples of 4, so only KV_SIMULATION_FROM varies the start.
-        let first = 1 + Int(Seeds.firstNew % 4)
+        // Tests every fourth operation. The start changes with the seed, which grows by 1,000 each day.
+        let first = 1 + Int((Seeds.firstNew + Seeds.firstNew / 1_000) % 4)
         let outcome = try SnapshotCrashRun.run(
             seed: Seeds.firstNew,
             inOperations: Array(stride(from: first, to: 160, by: 4))
