@@ -100,7 +100,7 @@ struct ClusterMap: Sendable {
         (addresses["resp_redirect"] ?? addresses["resp"]).flatMap { ClientAddress($0) }
     }
 
-    /// The node that was asked, as a master; nil if it is a replica.
+    /// This node as a master; nil if it is a replica.
     var own: Master? { masters.first { $0.node.id == ownID } }
 
     /// The slots that this node leads.

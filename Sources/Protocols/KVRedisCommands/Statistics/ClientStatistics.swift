@@ -22,6 +22,9 @@ struct ClientStatistics: SessionPart {
         nonmutating _modify { yield &session.statisticsState }
     }
 
+    /// Only a command with one of these flags can name a key, a pattern or a channel.
+    private static var flagsWithSubject: Command.Flags { [.readOnly, .write, .script, .container, .publishes] }
+
     var isTiming: Bool { state.times.slowNanoseconds > 0 }
 
     var activity: ClientActivity {
@@ -73,7 +76,12 @@ struct ClientStatistics: SessionPart {
 
     /// Starts timing the command that is about to run.
     func startTiming(_ index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) {
-        let key = entry.firstKey == 1 && arguments.count > 1 ? KeyStart(arguments[1]) : subject(index, arguments)
+        var key = KeyStart()
+        if entry.firstKey == 1, arguments.count > 1 {
+            key = KeyStart(arguments[1])
+        } else if !entry.flags.isDisjoint(with: Self.flagsWithSubject.union(.transaction)) {
+            key = subject(index, arguments)
+        }
         state.times.append(
             .init(
                 sequence: session.replies.tail,
@@ -121,7 +129,7 @@ struct ClientStatistics: SessionPart {
 
     private func ownSubject(_ index: Int, _ arguments: Arguments) -> KeyStart? {
         let entry = shared.table.entries[index]
-        guard arguments.count > 1, !entry.flags.isDisjoint(with: [.readOnly, .write, .script, .container, .publishes])
+        guard arguments.count > 1, !entry.flags.isDisjoint(with: Self.flagsWithSubject)
         else { return nil }
         if entry.firstKey == 1 { return KeyStart(arguments[1]) }
         let command = shared.table.commands[index]
