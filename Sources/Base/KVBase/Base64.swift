@@ -1,4 +1,6 @@
-/// RFC 4648: the standard alphabet with padding for values, the URL-safe one without for cursors.
+/// Base64 as in RFC 4648.
+///
+/// Values use the standard alphabet with padding. Cursors use the URL-safe alphabet without padding.
 package enum Base64 {
     private static let standard = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
     private static let urlSafe = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".utf8)

@@ -14,7 +14,7 @@ package enum CRC32C {
         bytes.withUnsafeBytes { checksum($0, seed: seed) }
     }
 
-    /// The checksum continued over the eight little-endian bytes of `value`.
+    /// The checksum of the eight little-endian bytes of `value`, continuing from `seed`.
     package static func checksum(of value: UInt64, seed: UInt32 = 0) -> UInt32 {
         withUnsafeBytes(of: value.littleEndian) { checksum($0, seed: seed) }
     }

@@ -58,9 +58,9 @@ package struct Database: Hashable, Comparable, Sendable {
     package static func < (a: Self, b: Self) -> Bool { a.number < b.number }
 }
 
-/// Some of the databases that clients can select.
+/// A set of the databases that clients can select.
 package struct DatabaseSet: Equatable, Sendable {
-    /// One bit for each database; the number is stored and sent.
+    /// One bit for each database; this value is part of the disk and wire formats.
     package var rawValue: UInt16
 
     package static let all = DatabaseSet(rawValue: .max)

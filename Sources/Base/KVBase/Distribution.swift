@@ -4,7 +4,9 @@
 package struct Distribution: Sendable, Equatable {
     /// The upper bounds, ascending, inclusive.
     package let bounds: [UInt64]
-    /// How many observations fell into each bucket, not cumulative; the last one has no bound.
+    /// The number of observations in each bucket, not cumulative.
+    ///
+    /// The last bucket has no upper bound.
     package private(set) var counts: [UInt64]
     /// The sum of all observations.
     package private(set) var sum: UInt64 = 0

@@ -2,7 +2,7 @@
 package enum FeatureLevel {
     /// Hashes, lists, sets, sorted sets and bit commands.
     package static let collections: UInt8 = 4
-    /// Requests over several slots, programs, blocking commands, streams, databases and messages.
+    /// Multi-slot requests, programs, blocking commands, streams, numbered databases and Pub/Sub messages.
     package static let applications: UInt8 = 5
     /// The history of changes.
     package static let changes: UInt8 = 6

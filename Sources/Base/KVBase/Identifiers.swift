@@ -1,4 +1,4 @@
-// The ids of the system, each a type of its own, so that a group is never passed where a shard is meant.
+// Each kind of id has its own type, so that a group id cannot be passed as a shard id by mistake.
 
 /// A node's id, chosen by the operator; at least 1, and never reused for another node.
 @usableFromInline
@@ -13,9 +13,9 @@ package struct NodeID: Hashable, Comparable, Sendable, RawRepresentable, CustomS
     @usableFromInline package var description: String { String(rawValue) }
 }
 
-/// A voter's or learner's id inside one Raft group.
+/// A voter's or learner's id within one Raft group.
 ///
-/// Never reused: a host that lost its log comes back under a new one.
+/// Ids are never reused: a host that lost its log rejoins with a new id.
 @usableFromInline
 package struct ReplicaID: Hashable, Comparable, Sendable, RawRepresentable, CustomStringConvertible {
     /// At least 1; on disk and on the wire, 0 means no replica.
@@ -44,7 +44,9 @@ package struct GroupID: Hashable, Comparable, Sendable, RawRepresentable, Custom
     package static let controller = GroupID(0)
 }
 
-/// A fixed, contiguous range of slots; 0 ..< the cluster's shard count.
+/// Identifies a shard, which is a fixed, contiguous range of slots.
+///
+/// Shards are numbered from 0.
 @usableFromInline
 package struct ShardID: Hashable, Comparable, Sendable, RawRepresentable, CustomStringConvertible {
     @usableFromInline package let rawValue: UInt32
@@ -73,10 +75,14 @@ package struct Epoch: Hashable, Comparable, Sendable, RawRepresentable, CustomSt
 /// A Raft term (Ongaro, "Consensus: Bridging Theory and Practice", 3.3); 0 before the first election.
 package typealias Term = UInt64
 
-/// A place in a group's log; the first entry has 1, and 0 means "before the log".
+/// A position in a group's log.
+///
+/// The first entry has index 1, and 0 means "before the log".
 package typealias LogIndex = UInt64
 
-/// Which cluster a node belongs to: 128 random bits, drawn when the cluster is created and again by a restore.
+/// Identifies a cluster by 128 random bits.
+///
+/// A new id is generated when a cluster is created or restored.
 package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
     package let high: UInt64
     package let low: UInt64

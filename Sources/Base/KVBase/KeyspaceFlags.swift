@@ -1,9 +1,11 @@
 /// The value of `notify-keyspace-events`: which changes to keys are published, and on which channels.
 package struct KeyspaceFlags: OptionSet, Sendable, CustomStringConvertible {
-    /// One bit for each of `letters`; the number is sent between nodes.
+    /// One bit for each character of `letters`; this value is part of the peer protocol.
     package let rawValue: UInt16
 
-    /// Redis's letters in the order of their bits; `A` stands for the first ten.
+    /// Redis's flag letters, in bit order.
+    ///
+    /// `A` is shorthand for the first ten letters.
     package static let letters = "g$lshzxetdnKEm"
     /// Publishes the event's name on the key's channel.
     package static let keyspace = KeyspaceFlags(rawValue: 1 << 11)
@@ -11,7 +13,7 @@ package struct KeyspaceFlags: OptionSet, Sendable, CustomStringConvertible {
     package static let keyevent = KeyspaceFlags(rawValue: 1 << 12)
     package static let expired = KeyspaceFlags(rawValue: 1 << 6)
     package static let new = KeyspaceFlags(rawValue: 1 << 10)
-    /// The classes that `A` stands for.
+    /// The event classes that the letter `A` enables.
     package static let usual = KeyspaceFlags(rawValue: 1 << 10 - 1)
     private static let classes = KeyspaceFlags(rawValue: 1 << 11 - 1)
 
@@ -31,7 +33,7 @@ package struct KeyspaceFlags: OptionSet, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Whether it names both a class of events and a kind of channel.
+    /// Whether anything is published, which requires at least one event class and one kind of channel.
     package var publishes: Bool { !isDisjoint(with: .classes) && !isDisjoint(with: [.keyspace, .keyevent]) }
 
     /// The letters as CONFIG GET shows them.

@@ -12,21 +12,22 @@ package enum Limits {
     package static let valueBytesDefault = 4 * 1024 * 1024
     /// The longest write batch, in bytes: the longest key and value, plus room for framing.
     package static let batchBytesMax = valueBytesMax + keyBytesMax + 4 * 1024
-    /// The longest log entry, in bytes; peer messages must be able to carry it.
+    /// The maximum size of a log entry in bytes; a peer message must be able to carry this much.
     ///
-    /// An almost full entry must still have room for one more write, or atomic group of writes, of `batchBytesMax`.
+    /// An almost full entry must still have room for one more write or atomic group of writes, which can take
+    /// `batchBytesMax`.
     package static let entryBytesMax = batchBytesMax + (2 << 20)
-    /// The most bytes of rows that one entry writes to one tablet.
+    /// The maximum total size of the rows that one entry writes to one tablet.
     ///
-    /// This includes long values that short commands rewrite.
+    /// The rows can be larger than the entry, because a short command may rewrite a long value.
     package static let stagedBytesMax = 3 * batchBytesMax
     /// The most bytes that an entry's collection commands write to one tablet, in addition to `stagedBytesMax`.
     package static let stagedCollectionBytesMax = 64 << 20
-    /// The most bytes that a script or a request over several slots can be configured to write.
+    /// The highest configurable limit on the bytes written by one script or multi-slot request.
     package static let atomicBytesMax = 512 << 20
-    /// The longest batch that one entry writes to one tablet, in bytes.
+    /// The maximum size in bytes of the batch that one entry writes to one tablet.
     ///
-    /// It holds the rows of the largest atomic write, and the change history that repeats their keys.
+    /// It allows for the rows of the largest atomic write, plus the change history, which stores their keys again.
     package static let appliedBytesMax = 4 * atomicBytesMax + stagedBytesMax
     /// The default number of shards in a new cluster.
     package static let shardCountDefault = 16

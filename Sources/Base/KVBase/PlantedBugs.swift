@@ -1,7 +1,7 @@
 /// Bugs that tests switch on, to prove that the simulator finds them.
 ///
-/// The set is empty by default, and no setting or flag of the server can fill it. Each bug is guarded by
-/// `plantedBugs.contains(…)`; `scripts/mutate` skips the lines that say so.
+/// The set is empty by default, and no server setting or flag can enable a bug. Each bug is guarded by
+/// `plantedBugs.contains(…)`, and `scripts/mutate` skips lines with that guard.
 package struct PlantedBugs: OptionSet, Sendable {
     /// One bit for each bug.
     package let rawValue: UInt64
@@ -15,19 +15,19 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let voteNotSynced = PlantedBugs(rawValue: 1 << 1)
     /// Entries of earlier terms are committed by counting their replicas (Raft 5.4.2).
     package static let commitOldTermByCounting = PlantedBugs(rawValue: 1 << 2)
-    /// A follower does not compare the entry before an append.
+    /// A follower appends entries without checking that its preceding entry matches the leader's.
     package static let skipPreviousEntryCheck = PlantedBugs(rawValue: 1 << 3)
     /// A stale durability report is accepted for entries that have since been overwritten.
     package static let stalePersistedAckAccepted = PlantedBugs(rawValue: 1 << 4)
-    /// Entries are acknowledged, and the leader counts itself, before they are durable.
+    /// Entries are acknowledged before they are durable, and the leader counts its own unsynced copy toward the quorum.
     package static let acknowledgeBeforeSync = PlantedBugs(rawValue: 1 << 5)
-    /// A membership change that needs a joint step takes effect without one.
+    /// A membership change skips joint consensus although it is required.
     package static let skipsJoint = PlantedBugs(rawValue: 1 << 6)
     /// A leader serves reads without confirming that it still leads.
     package static let readsWithoutRound = PlantedBugs(rawValue: 1 << 7)
     /// A follower serves reads at its applied index, without asking its leader.
     package static let followerReadsWithoutIndex = PlantedBugs(rawValue: 1 << 8)
-    /// A lease counts from the arrival of the followers' answers.
+    /// A lease starts when the followers' replies arrive, instead of when the leader sent its messages.
     package static let leaseFromReceiveTime = PlantedBugs(rawValue: 1 << 9)
     /// A removed replica still counts for a commit.
     package static let removedStillCounted = PlantedBugs(rawValue: 1 << 10)
@@ -54,7 +54,7 @@ package struct PlantedBugs: OptionSet, Sendable {
 
     /// A shard that is frozen for a move still takes writes.
     package static let writesFrozenShard = PlantedBugs(rawValue: 1 << 17)
-    /// A shard is taken over, frozen or not, without comparing its hash.
+    /// The target group takes over a shard without checking that it is frozen or that its hash matches.
     package static let skipsMoveCheck = PlantedBugs(rawValue: 1 << 18)
     /// A shard that is taken over loses the writes that were not yet flushed.
     package static let moveLosesLastWrites = PlantedBugs(rawValue: 1 << 19)
@@ -66,7 +66,7 @@ package struct PlantedBugs: OptionSet, Sendable {
 
     // MARK: Placement
 
-    /// A replica is reported gone before a majority has stored the configuration without it.
+    /// A replica is reported as removed before a majority has stored the new configuration.
     package static let dropsReplicaEarly = PlantedBugs(rawValue: 1 << 21)
     /// A replica is deleted without a record in the node's log.
     package static let forgetsLogWithoutRecord = PlantedBugs(rawValue: 1 << 22)
@@ -80,7 +80,7 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let asksByOldConfiguration = PlantedBugs(rawValue: 1 << 26)
     /// A leader changes its membership based on a view of group 0 that predates the group's last change.
     package static let pursuesOldAim = PlantedBugs(rawValue: 1 << 27)
-    /// A new group gets the group and replica numbers of a removed one.
+    /// A new group reuses the group id and replica ids of a removed group.
     package static let reusesGroupNumber = PlantedBugs(rawValue: 1 << 28)
     /// A shard move counts as settled before a majority of the target has stored the shard.
     package static let settlesTooEarly = PlantedBugs(rawValue: 1 << 29)
@@ -89,35 +89,35 @@ package struct PlantedBugs: OptionSet, Sendable {
 
     /// A transaction that is rolled back restores a collection's counter, but not its pages.
     package static let rollbackKeepsPages = PlantedBugs(rawValue: 1 << 30)
-    /// RENAME does not tell the collector the new name of a collection.
+    /// RENAME does not tell the garbage collector the collection's new name.
     package static let collectorOverlooksRename = PlantedBugs(rawValue: 1 << 31)
-    /// Other writes are logged between a program's run and its own entry.
+    /// Other writes can enter the log after a program has run but before its result is logged.
     package static let releasesExecutorEarly = PlantedBugs(rawValue: 1 << 32)
-    /// Collections are logged before all members have confirmed that they know them.
+    /// Collection commands are logged before all members have confirmed support for them.
     package static let logsCollectionsEarly = PlantedBugs(rawValue: 1 << 33)
-    /// A shard applies its part of an entry only if the entry's other shards have not changed since.
+    /// A shard skips its part of a multi-shard entry if one of the other shards has changed in the meantime.
     package static let decidesConditionsAtApply = PlantedBugs(rawValue: 1 << 34)
-    /// The leader executor proposes a round although another node has led since the round began.
+    /// The leader executor proposes its results although another node became leader while they were being computed.
     package static let proposesRoundInLaterTerm = PlantedBugs(rawValue: 1 << 35)
 
     // MARK: Joined requests
 
-    /// A transaction is split by slot although one part can fail alone.
+    /// A transaction is split by slot even if one part could fail while the other parts succeed.
     package static let chainsWhatMayFail = PlantedBugs(rawValue: 1 << 50)
-    /// Joined writes follow others in an entry that may have no room left for them.
+    /// Writes that must be logged together are added to a partly filled entry, which may not have room for all of them.
     package static let joinsFullEntry = PlantedBugs(rawValue: 1 << 51)
-    /// Each of several joined writes waits for a leader until a deadline of its own.
+    /// Writes that must be logged together time out separately while they wait for a leader.
     package static let partsWaitApart = PlantedBugs(rawValue: 1 << 52)
-    /// Joined reads are served one by one.
+    /// Reads that must be served together are served one by one.
     package static let readsKeysApart = PlantedBugs(rawValue: 1 << 53)
 
     // MARK: Blocking commands
 
-    /// An element is taken for a blocked client without a claim.
+    /// An element is popped for a blocked client without recording the claim that makes a retry safe.
     package static let popsWithoutClaim = PlantedBugs(rawValue: 1 << 36)
-    /// After a failure, a blocked client looks for its claim in the shard of its first key alone.
+    /// After a failure, a blocked client checks only its first key's shard for an element that it has already claimed.
     package static let retryPopsSecondKey = PlantedBugs(rawValue: 1 << 37)
-    /// A push that is logged as rows, such as LMOVE between two slots, wakes nobody.
+    /// A push does not wake blocked clients if it is logged as rows, as an LMOVE between two slots is.
     package static let pushWakesNobody = PlantedBugs(rawValue: 1 << 38)
 
     // MARK: The change stream

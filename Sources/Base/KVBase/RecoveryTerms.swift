@@ -1,7 +1,7 @@
 /// Numbers the Raft terms of a group that was recovered after losing its majority.
 ///
-/// A recovery skips to the next multiple of a billion. The recovered group thus outranks any leader that the lost
-/// replicas elected, and a term shows which side of a recovery it belongs to.
+/// A recovery advances the term to the next multiple of a billion, which exceeds any term that the lost replicas
+/// reached. A term therefore also shows whether it came before or after a recovery.
 package enum RecoveryTerms {
     private static let span: UInt64 = 1_000_000_000
 

@@ -1,4 +1,6 @@
-/// Decodes text files in UTF-8, with or without a byte-order mark, or in UTF-16 with one, as Windows writes them.
+/// Decodes text files in UTF-8 or UTF-16.
+///
+/// The byte-order mark is optional for UTF-8. It is required for UTF-16, which Windows writes.
 package enum SavedText {
     private static let markOfUTF8: [UInt8] = [0xef, 0xbb, 0xbf]
 

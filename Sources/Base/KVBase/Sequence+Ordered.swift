@@ -11,7 +11,7 @@ extension Sequence {
         var elements = Array(self)
         guard elements.count > 1 else { return elements }
         elements.withUnsafeMutableBufferPointer { buffer in
-            // SAFETY: both closures get positions below the count, and neither escapes.
+            // SAFETY: both closures receive only valid indices, and neither escapes.
             let all = buffer
             sortPositions(count: all.count, by: { precedes(all[$0], all[$1]) }, swap: { all.swapAt($0, $1) })
         }

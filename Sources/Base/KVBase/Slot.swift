@@ -52,7 +52,7 @@ package struct Slot: Hashable, Comparable, Sendable, RawRepresentable, CustomStr
     }
 }
 
-/// At `256 * n + byte`, the CRC of that byte followed by `n` zero bytes.
+/// Entry `256 * n + byte` holds the CRC of `byte` followed by `n` zero bytes.
 private let crc16Table: [UInt16] = (0..<8 * 256).map { index in
     var crc = UInt16(index % 256) << 8
     for _ in 0..<8 * (1 + index / 256) { crc = crc & 0x8000 != 0 ? (crc << 1) ^ 0x1021 : crc << 1 }

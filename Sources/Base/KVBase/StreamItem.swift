@@ -56,7 +56,7 @@ package enum StreamItem: Equatable, Sendable {
     case consumer(ArraySlice<UInt8>, group: ArraySlice<UInt8>, seenAt: Int64, activeAt: Int64)
     case pending(StreamID, group: ArraySlice<UInt8>, consumer: ArraySlice<UInt8>, deliveredAt: Int64, deliveries: Int64)
 
-    /// Decodes an element; nil if it is malformed.
+    /// Decodes an item from a member and a value; nil if they are malformed.
     package init?(member: ArraySlice<UInt8>, value: ArraySlice<UInt8>) {
         guard let words = Self.words(in: value) else { return nil }
         func id(_ index: Int) -> StreamID? { StreamID(text: words[index]) }
@@ -82,7 +82,7 @@ package enum StreamItem: Equatable, Sendable {
         }
     }
 
-    /// The item as an element.
+    /// Encodes the item as a member and a value.
     package var encoded: (member: [UInt8], value: [UInt8]) {
         func word(_ value: some CustomStringConvertible) -> ArraySlice<UInt8> { ArraySlice(value.description.utf8) }
         let (member, words): (String, [ArraySlice<UInt8>]) =

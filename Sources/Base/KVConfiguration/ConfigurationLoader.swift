@@ -10,11 +10,13 @@ package enum ConfigurationLoader {
     package struct Sources: Sendable {
         /// The configuration file, if any; its name is used in error messages.
         package var file: (name: String, bytes: [UInt8])?
-        /// The environment; only names with the prefix are looked at.
+        /// The environment variables; only names that start with `KVNODE_` are used.
         package var environment: [String: String]
         /// Command-line overrides, each `path=value`; the last one for a path wins.
         package var flags: [String]
-        /// Whether `cluster.nodes` may omit this node, because it is joining or the caller only queries a running node.
+        /// Whether `cluster.nodes` may omit this node.
+        ///
+        /// That is allowed if the node joins an existing cluster, or if the caller only queries a running node.
         package var isLatecomer: Bool
 
         package init(
@@ -30,7 +32,8 @@ package enum ConfigurationLoader {
         }
     }
 
-    /// Loads, overrides, fills in and checks.
+    /// Loads the file, applies overrides and defaults, and validates the result.
+    ///
     /// - Throws: every problem found.
     package static func load(_ sources: Sources) throws(ConfigurationError) -> LoadedConfiguration {
         var gatherer = SettingGatherer()
@@ -103,7 +106,7 @@ package struct LoadedConfiguration: Sendable {
 
     /// Derives the advertised addresses and the default member list.
     ///
-    /// A single node, or one that joined later, lists only itself.
+    /// A standalone node lists only itself, and so does a node that joined the cluster later.
     fileprivate mutating func complete(isLatecomer: Bool) {
         if let own = configuration.cluster.nodes.first(where: { $0.id == configuration.node.id }) {
             configuration.peer.advertise = configuration.peer.advertise ?? own.peer

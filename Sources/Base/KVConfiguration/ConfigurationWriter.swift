@@ -90,7 +90,8 @@ package enum ConfigurationWriter {
                 {
                     text += "# \(section.documentation)\n"
                 }
-                // An empty mapping would be an error, so a section without set keys is commented out too.
+                // If no key of a section is set, comment out its heading too, because the loader rejects an empty
+                // section.
                 let path = parents[...depth].joined(separator: ".") + "."
                 let isSet = written.contains { $0.line.isSet && $0.setting.path.hasPrefix(path) }
                 text += indentation(depth) + (isSet ? "" : "# ") + "\(parents[depth]):\n"

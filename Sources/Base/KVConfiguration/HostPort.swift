@@ -25,7 +25,7 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
     /// `host:port`, with an IPv6 address in brackets.
     package var description: String { host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
-    /// Whether it stands for every address of the machine.
+    /// Whether the host is a wildcard address, such as `0.0.0.0`.
     package var isWildcard: Bool {
         if host == "0.0.0.0" { return true }
         return host.utf8.contains(UInt8(ascii: ":"))
@@ -83,13 +83,13 @@ private func isIPv4(_ text: Substring) -> Bool {
         && parts.allSatisfy { (1...3).contains($0.utf8.count) && $0.utf8.allSatisfy(isDigit) && Int($0) ?? 256 <= 255 }
 }
 
-/// RFC 4291, 2.2; with an optional `%zone`.
+/// Validates an IPv6 address (RFC 4291, 2.2), which may end in `%zone`.
 private func isIPv6(_ text: Substring) -> Bool {
     let zoned = text.split(separator: "%", maxSplits: 1, omittingEmptySubsequences: false)
     guard let address = zoned.first, zoned.count == 1 || !zoned[1].isEmpty else { return false }
     let pieces = address.split(separator: ":", omittingEmptySubsequences: false)
     guard (3...9).contains(pieces.count) else { return false }
-    // Empty pieces come from one "::" only: one in the middle, or two at an end.
+    // Only one "::" is allowed. It yields one empty piece in the middle of the address, or two at either end.
     var groups = 0
     var gaps = 0
     for (index, piece) in pieces.enumerated() {

@@ -7,7 +7,9 @@ extension LoadedConfiguration {
             + keyspaceContradictions()
     }
 
-    /// Creates a problem located at the origin of `path`, or of `other` if `path` has its default.
+    /// Creates a problem that points to where `path` was set.
+    ///
+    /// If `path` was not set, the problem points to where `other` was set.
     private func problem(_ path: String, with other: String? = nil, _ message: String) -> ConfigurationProblem {
         let origins = [path, other].compactMap { $0 }.compactMap { settings[$0]?.origin }
         let origin = origins.first { $0 != .byDefault } ?? .byDefault
@@ -53,7 +55,7 @@ extension LoadedConfiguration {
             problems.append(problem("node.id", "node \(id) is not in cluster.nodes; expected one of \(ids)"))
             return problems
         }
-        // A single node may change its address, because nodes that join later learn the advertised one.
+        // A one-node cluster may change its address, because nodes that join later learn the advertised address.
         if nodes.count > 1, own.peer != configuration.peer.advertised {
             problems.append(
                 problem(
@@ -106,7 +108,7 @@ extension LoadedConfiguration {
         return problems
     }
 
-    /// The protection that an externally reachable listener is missing, if any.
+    /// The security setting that must still be enabled before `listener` may be exposed; nil if none is missing.
     private func lack(of listener: String) -> String? {
         let tls = configuration.tls
         if listener == "peer" { return tls.isOnPeer ? nil : "peer.tls" }

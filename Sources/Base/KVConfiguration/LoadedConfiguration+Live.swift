@@ -20,9 +20,9 @@ extension LoadedConfiguration {
         "placement.rest_after_move", "placement.capacity",
     ]
 
-    /// Every setting in the order of the reference file.
+    /// Every setting, in the order of the reference file.
     ///
-    /// None of them is a secret: passwords and keys are named by their files.
+    /// No value is secret, because settings hold only the paths of password and key files.
     package var shown: [ShownSetting] {
         Schema.all.map { setting in
             ShownSetting(
@@ -34,7 +34,7 @@ extension LoadedConfiguration {
         }
     }
 
-    /// Why a change of a running process's setting is refused.
+    /// Why a setting cannot be changed at run time.
     package enum ChangeError: Error, Sendable, Equatable {
         /// There is no such setting; `nearest` suggests a similar name.
         case unknown(nearest: String?)

@@ -25,7 +25,9 @@ extension Member {
         return .right(members)
     }
 
-    /// Parses a decimal node id in 1 ..< 2^63, a range that clients with only signed integers can represent.
+    /// Parses a decimal node id in 1 ..< 2^63.
+    ///
+    /// The upper limit lets clients store ids in signed integers.
     static func nodeID(_ text: String) -> NodeID? {
         guard !text.isEmpty, text.utf8.allSatisfy(isDigit), let number = Int(text), number >= 1 else { return nil }
         return NodeID(UInt64(number))

@@ -3,7 +3,7 @@
 /// Memtables, buffers, indexes and log entries each have a bound, and together these bounds fit into the limit. The
 /// block cache uses what they leave free, and shrinks when they grow.
 package struct MemoryPlan: Sendable, Equatable {
-    /// The smallest limit; its buffers still hold a command of the greatest size.
+    /// The smallest allowed memory limit, which still leaves enough buffer space for the largest command.
     package static let limitBytesMin = 256 << 20
     /// The memory set aside for the program's code, stacks and small tables.
     private static let baseBytes = 64 << 20
@@ -14,33 +14,39 @@ package struct MemoryPlan: Sendable, Equatable {
     private static let usualMemtableBytes = 512 << 20
     private static let cacheBytesMin = 1 << 20
 
-    /// The bound of the node's resident memory.
+    /// The limit on the node's resident memory.
     package let limitBytes: Int
-    /// The bound of all memtables.
+    /// The memory limit for all memtables together.
     package let memtableBytes: Int
-    /// The bound of the block cache while nothing else needs the memory.
+    /// The block cache's maximum size; the cache shrinks if other components need the memory.
     package let blockCacheBytes: Int
-    /// The bound of the indexes and filters of open tables.
+    /// The memory limit for the indexes and filters of open tables.
     package let indexBytes: Int
-    /// The bound of all clients' unfinished requests.
+    /// The memory limit for the unfinished requests of all clients.
     package let bufferBytes: Int
-    /// Large results wait once pending replies use this many bytes; buffering more would not speed up sockets.
+    /// Once unsent replies use this many bytes, further large results must wait.
+    ///
+    /// Buffering more would not make the sockets faster.
     package var replyBytes: Int { min(limitBytes / 6, 256 << 20) }
-    /// The bound of the large values that one atomic write reads and writes; each is copied several times.
+    /// The limit on the total size of the large values that one atomic write reads or writes.
+    ///
+    /// It is low because each value is copied several times.
     package var touchedBytes: Int { limitBytes / 5 }
     /// The most memory that one command, such as SORT_RO, may use to gather elements.
     package var workingBytes: Int { limitBytes / 3 * 2 }
-    /// The bound of the recent log entries of all groups.
+    /// The memory limit for the recent log entries of all groups.
     package let logBytes: Int
-    /// The bound of a group's uncommitted writes; the queue of the log holds twice as much.
+    /// The size limit for a group's uncommitted writes.
+    ///
+    /// The log's write queue may hold twice this amount.
     package let uncommittedBytes: Int
-    /// The bound of the send queue for each peer.
+    /// The size limit for each peer's send queue.
     package let peerQueueBytes: Int
-    /// The bound of the data that one script or one request over several slots writes.
+    /// The most data that one script or multi-slot request may write.
     package let atomicBytes: Int
-    /// The bound of one script's memory in Lua.
+    /// The most memory that one Lua script may use.
     package let scriptBytes: Int
-    /// The bound of the requests that were forwarded to leaders, and of those that wait for a leader or a shard.
+    /// The memory limit for requests that have been forwarded to a leader, or are waiting for a leader or a shard.
     package var waitingBytes: Int { limitBytes / 24 }
 
     /// The plan for a process that may use `machineBytes` at most.
@@ -61,35 +67,38 @@ package struct MemoryPlan: Sendable, Equatable {
         bufferBytes = rest / 2
         indexBytes = rest / 4
         logBytes = rest / 8
-        // A twelfth of the smallest limit still holds the longest write. The default limit leaves half of the machine
-        // free.
+        // A queue gets a twelfth of an explicit memory limit, which always fits the largest write. The default limit
+        // leaves half of the machine's memory free, so it does not cap the queues.
         let queueBytes = limit.map { $0 / 12 } ?? .max
         uncommittedBytes = min(configuration.raft.uncommittedBytesMax, queueBytes)
         peerQueueBytes = min(configuration.peerLinks.queueBytesMax, queueBytes)
-        // An atomic write is copied several times. A sixteenth of the smallest limit still holds the longest value.
+        // An atomic write is copied several times, so it gets only a sixteenth of the limit. The largest value always
+        // fits.
         atomicBytes = configuration.limits.atomicBytes ?? min(limitBytes / 16, 128 << 20)
         scriptBytes = configuration.limits.scriptMemoryBytes ?? max(4 * atomicBytes, 128 << 20)
     }
 
-    /// The smallest limit, in whole MiB, that leaves enough for everything else if storage takes `bytes`.
+    /// The smallest memory limit that gives storage `bytes` and leaves enough for the rest, rounded up to whole MiB.
     static func limitBytes(holding bytes: Int) -> Int {
         let mebibyte = 1 << 20
         return (baseBytes + bytes + max(bytes / 2, 128 * mebibyte) + mebibyte - 1) / mebibyte * mebibyte
     }
 
-    /// Above this resident memory, the block cache shrinks; the margin absorbs growth until the next measurement.
+    /// The block cache shrinks when resident memory exceeds this size.
+    ///
+    /// The gap to `limitBytes` allows for growth between two measurements.
     package var targetBytes: Int { limitBytes - limitBytes / 8 }
 
-    /// The capacity of the block cache, if it holds `cachedBytes` of the process's `residentBytes`.
+    /// Computes the block cache's capacity from the process's resident memory and the cache's current size.
     package func cacheCapacity(residentBytes: Int, cachedBytes: Int) -> Int {
         min(blockCacheBytes, max(Self.cacheBytesMin, cachedBytes + targetBytes - residentBytes))
     }
 
-    /// The capacity of the buffers, if they hold `bufferedBytes` and the process uses `uncachedBytes` outside the
-    /// cache.
+    /// Computes the capacity of the request buffers, which always fits the largest write.
     ///
-    /// A buffered request is copied on its way to a memtable, so the capacity shrinks before the process reaches three
-    /// quarters of the limit. It always holds the longest write.
+    /// `bufferedBytes` is their current size, and `uncachedBytes` is the process's memory without the block cache.
+    /// Requests are copied on their way to a memtable, so the capacity starts shrinking before memory use reaches three
+    /// quarters of the limit.
     package func bufferCapacity(uncachedBytes: Int, bufferedBytes: Int) -> Int {
         let free = limitBytes / 4 * 3 - uncachedBytes
         return min(bufferBytes, max(bufferBytes / 3, bufferedBytes + free / 2))

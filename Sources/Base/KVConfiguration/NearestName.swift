@@ -15,7 +15,7 @@ func nearestName(to name: String, among candidates: [String]) -> String? {
     return best?.name
 }
 
-/// How many insertions, deletions, replacements and swaps of neighbours turn `a` into `b` (Damerau, restricted form).
+/// The restricted Damerau-Levenshtein distance, which counts insertions, deletions, replacements and adjacent swaps.
 func editDistance(_ a: [UInt8], _ b: [UInt8]) -> Int {
     var beforeLast: [Int] = []
     var last = Array(0...b.count)

@@ -51,7 +51,9 @@ package struct NodeConfiguration: Sendable, Equatable {
     package struct Cluster: Sendable, Equatable {
         /// The value of `cluster.name`.
         package var name = ""
-        /// The value of `cluster.nodes`; never empty once loaded: a node without a list is a cluster of one.
+        /// The value of `cluster.nodes`.
+        ///
+        /// If the setting is absent, the loader lists just this node, so the array is never empty.
         package var nodes: [Member] = []
         /// The value of `cluster.shards`.
         package var shards = 0
@@ -62,7 +64,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var advertise: HostPort?
         package var advertised: HostPort { advertise ?? listen }
     }
-    /// The settings under `tls`, and which listeners use it.
+    /// The settings under `tls`, and which listeners use TLS.
     package struct TLS: Sendable, Equatable {
         /// The value of `tls.certificate`.
         package var certificate: String?
@@ -80,7 +82,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var isOnGRPC = false
         /// The value of `peer.tls`.
         package var isOnPeer = false
-        /// Whether any listener uses it.
+        /// Whether any listener uses TLS.
         package var isOn: Bool { isOnRESP || isOnHTTP || isOnGRPC || isOnPeer }
     }
     /// The settings under `auth`.
@@ -162,7 +164,7 @@ package struct NodeConfiguration: Sendable, Equatable {
     }
     /// The settings under `log`.
     package struct Log: Sendable, Equatable {
-        /// The value of `log.dir`; nil is `log` in the data directory.
+        /// The value of `log.dir`; nil means the `log` folder in the data directory.
         package var directory: String?
         /// The value of `log.segment_bytes`.
         package var segmentBytes = 0

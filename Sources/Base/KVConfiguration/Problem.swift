@@ -1,8 +1,8 @@
 /// A place in a configuration file, counted from 1 as editors do.
 package struct SourcePosition: Hashable, Comparable, Sendable {
-    /// The line, 1….
+    /// The line, counted from 1.
     package let line: Int
-    /// The column in characters, 1….
+    /// The column in characters, counted from 1.
     package let column: Int
 
     package init(line: Int, column: Int) {
@@ -15,13 +15,13 @@ package struct SourcePosition: Hashable, Comparable, Sendable {
 
 /// Where a value came from.
 package enum Origin: Hashable, Sendable, CustomStringConvertible {
-    /// Nobody set it.
+    /// The built-in default.
     case byDefault
-    /// The file, at this place.
+    /// A configuration file, with the position of the value.
     case file(String, SourcePosition)
-    /// This variable of the environment.
+    /// The named environment variable.
     case environment(String)
-    /// A flag of the command line that set this path.
+    /// A `--set` flag for the given path.
     case flag(String)
     /// Set by an administrator at run time.
     case live
@@ -50,7 +50,9 @@ package struct ConfigurationProblem: Hashable, Sendable, CustomStringConvertible
 
 /// Everything that is wrong with a configuration, not only the first thing.
 package struct ConfigurationError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// At least one problem, in the order of the file, then of the environment, then of the flags.
+    /// The problems, never empty.
+    ///
+    /// Problems in the file come first, followed by problems in the environment and in the flags.
     package let problems: [ConfigurationProblem]
 
     /// One problem a line.

@@ -26,7 +26,7 @@ extension NodeConfiguration {
         package var shardsPerGroup = 0
         /// The value of `placement.rest_after_move`.
         package var restAfterMove = Duration.zero
-        /// The value of `placement.capacity`; 0 is the size of the disk.
+        /// The value of `placement.capacity`; 0 means the size of the disk.
         package var capacityBytes = 0
     }
 }

@@ -8,9 +8,9 @@ struct Setting: Sendable {
     enum Fallback: Sendable, Equatable {
         /// This text is parsed as the default.
         case text(String)
-        /// The field stays empty; the sentence says what that means.
+        /// The field stays nil; the string documents the resulting behaviour.
         case none(String)
-        /// It must be set; the reference file shows this text.
+        /// The key must be set; the reference file shows `example` as its value.
         case required(example: String)
     }
 
@@ -23,7 +23,7 @@ struct Setting: Sendable {
     /// Stores a value; returns false if it has the wrong kind, which is a bug in `Schema`.
     let store: @Sendable (inout NodeConfiguration, SettingValue) -> Bool
 
-    /// The variable that overrides it.
+    /// The environment variable that overrides this setting.
     var variable: String { Schema.variablePrefix + path.uppercased().split(separator: ".").joined(separator: "_") }
 }
 

@@ -3,7 +3,7 @@ import KVBase
 /// Collects values and problems from all sources; later sources override earlier ones.
 struct SettingGatherer {
     private(set) var found: [String: FoundSetting] = [:]
-    /// Paths that a source set to something wrong.
+    /// The paths of settings that were given an invalid value.
     private(set) var failedPaths: Set<String> = []
     var problems: [ConfigurationProblem] = []
 
@@ -24,7 +24,7 @@ struct SettingGatherer {
 
     // MARK: The file
 
-    /// Takes every setting of a document.
+    /// Collects the settings from a YAML document.
     mutating func gather(_ root: YAMLNode, file: String) {
         guard case .mapping = root.content else {
             report(.file(file, root.position), "the file holds \(root.kindName); expected a mapping of settings")
@@ -61,7 +61,7 @@ struct SettingGatherer {
             return
         }
         let names = Self.names(under: path)
-        // Prefer suggesting the same name in another section to a similar name in this section.
+        // If another section has a key of this exact name, suggest it. Otherwise suggest a similar name.
         let moved = Schema.all.map(\.path).filter { $0.split(separator: ".").last.map(String.init) == pair.key }
         let nearest =
             (moved.count == 1 ? moved.first : nil) ?? nearestName(to: pair.key, among: names)
@@ -178,7 +178,7 @@ struct SettingGatherer {
 
     // MARK: Environment and flags
 
-    /// Takes every variable with the prefix; one that names no setting is a problem.
+    /// Collects the `KVNODE_` variables, and reports any that do not match a setting.
     mutating func gather(environment: [String: String]) {
         let byVariable = Dictionary(uniqueKeysWithValues: Schema.all.map { ($0.variable, $0) })
         let links = ServiceLinks(environment)
@@ -196,7 +196,7 @@ struct SettingGatherer {
         }
     }
 
-    /// Takes one `path=value`.
+    /// Collects one flag of the form `path=value`.
     mutating func gather(flag: String) {
         guard let equals = flag.firstIndex(of: "=") else {
             report(.flag(flag), "no value; expected path=value, such as raft.election_timeout=250ms")

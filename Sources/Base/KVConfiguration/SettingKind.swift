@@ -24,7 +24,7 @@ enum SettingKind: Sendable {
     case count(ClosedRange<Int>)
     case bytes(ClosedRange<Int>)
     case duration(ClosedRange<Duration>)
-    /// Text of 1 … this many bytes.
+    /// Non-empty text of at most `bytesMax` bytes.
     case text(bytesMax: Int)
     case choice([String])
     case address
@@ -50,7 +50,7 @@ enum SettingKind: Sendable {
         switch self {
         case .flag:
             switch text {
-            // YAML's three spellings; Python templates write `True`.
+            // Accept all three YAML spellings, because Python templates write `True`.
             case "true", "True", "TRUE": return .right(.flag(true))
             case "false", "False", "FALSE": return .right(.flag(false))
             default:
@@ -186,15 +186,15 @@ func milliseconds(_ duration: Duration) -> Int {
     return Int(seconds) * 1000 + Int(attoseconds / 1_000_000_000_000_000)
 }
 
-/// The bytes of a size such as `64MiB`; nil if the text is not a positive size.
+/// Parses a size such as `64MiB` into bytes; nil if the text is not a positive size.
 package func parseBytes(_ text: String) -> Int? {
     if case .right(.bytes(let bytes)) = SettingKind.bytes(1...Int.max).parse(text) { bytes } else { nil }
 }
 
-/// A size in the greatest unit that divides it.
+/// Formats a size in the largest unit that gives a whole number.
 package func formatBytes(_ bytes: Int) -> String { format(bytes, sizeUnits) }
 
-/// A duration in the greatest unit that divides it.
+/// Formats a duration in the largest unit that gives a whole number.
 package func formatDuration(_ duration: Duration) -> String { format(milliseconds(duration), durationUnits) }
 
 private func format(_ number: Int, _ units: [Unit]) -> String {

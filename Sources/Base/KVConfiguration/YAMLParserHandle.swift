@@ -1,14 +1,14 @@
 import CLibYAML
 
-/// libyaml's parser over the bytes of a file.
+/// Wraps a libyaml parser and its input.
 ///
-/// The parser holds pointers to itself (`read_handler_data`) and into the text, so both have a place on the heap that
-/// never moves.
+/// The parser holds pointers to itself (`read_handler_data`) and into the input, so both are allocated at fixed
+/// addresses.
 final class YAMLParserHandle {
     private let parser: UnsafeMutablePointer<yaml_parser_t>
     private let text: UnsafeMutableBufferPointer<UInt8>
 
-    /// A parser of a copy of these bytes, which are UTF-8; nil if there is no memory.
+    /// Creates a parser for a copy of the UTF-8 `bytes`; nil if memory runs out.
     init?(_ bytes: [UInt8]) {
         // SAFETY: the parser and the text are allocated here, freed in `deinit`, and never escape.
         parser = .allocate(capacity: 1)
@@ -30,7 +30,7 @@ final class YAMLParserHandle {
     /// Reads the next event, which the caller must delete; returns false and no event on a syntax error.
     func parse(_ event: inout yaml_event_t) -> Bool { yaml_parser_parse(parser, &event) == 1 }
 
-    /// Why `parse` failed: what is wrong, and where, counted from 1.
+    /// The error message of a failed `parse`, with its line and column counted from 1.
     var syntaxError: (text: String, line: Int, column: Int) {
         // libyaml's texts are constants: "did not find expected key", "while parsing a block mapping".
         let what = parser.pointee.problem.map { String(cString: $0) } ?? "the text cannot be read"

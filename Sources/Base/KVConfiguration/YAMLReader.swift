@@ -11,19 +11,21 @@ import KVBase
 struct YAMLReader {
     /// The longest file that is read.
     static let fileBytesMax = 1024 * 1024
-    /// How deep mappings and lists may nest: the schema needs four.
+    /// The maximum nesting depth of mappings and lists; the schema needs only four levels.
     static let depthMax = 16
 
     private let name: String
     private(set) var problems: [ConfigurationProblem] = []
     private var hasFailed = false
 
-    /// A reader whose problems name the file `name`.
+    /// `name` is the file name to show in error messages.
     init(name: String) {
         self.name = name
     }
 
-    /// The document's root, or nil if it has none that can be used; `problems` says why.
+    /// Parses the document and returns its root.
+    ///
+    /// If the result is nil, `problems` says why.
     mutating func read(_ saved: [UInt8]) -> YAMLNode? {
         let bytes = SavedText.utf8(saved)
         guard check(bytes) else { return nil }

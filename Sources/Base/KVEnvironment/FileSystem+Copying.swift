@@ -13,7 +13,7 @@ extension FileSystem {
             case .notFound, .exists, .noSpace, .inputOutput, .locked: throw error
             }
         }
-        // Leave room for writes, which are more urgent than this copy.
+        // Use at most half of the free space, because client writes need it more than this copy does.
         guard try freeSpace(parentDirectory(of: to)) / 2 >= size(from) else {
             throw FileError(.copy, path: to, reason: .noSpace)
         }

@@ -99,7 +99,7 @@ package protocol File: AnyObject, Sendable {
 }
 
 extension File {
-    /// Without a cache, every read may wait.
+    /// By default there is no cache, so this always returns false.
     package func readIfCached(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) -> Bool { false }
 
     /// By default, the hint is ignored.
@@ -125,7 +125,7 @@ package protocol FileSystem: Sendable {
     func open(_ path: String, _ mode: OpenMode) throws(FileError) -> any File
     /// Makes a directory and its parents; no error if it exists already.
     func createDirectory(_ path: String) throws(FileError)
-    /// Returns after the names in the directory (made, renamed, removed) are on stable storage.
+    /// Makes all file creations, renames and removals in the directory durable.
     func synchronizeDirectory(_ path: String) throws(FileError)
     /// The names in a directory, sorted.
     func list(_ path: String) throws(FileError) -> [String]
@@ -141,8 +141,9 @@ package protocol FileSystem: Sendable {
     func removeTree(_ path: String) throws(FileError)
     /// Gives the file `from` a second name `to` (hard link).
     func link(_ from: String, to: String) throws(FileError)
-    /// Takes an exclusive lock on `path`, made if absent, without waiting.
-    /// - Throws: `locked` if another holder has it.
+    /// Takes an exclusive lock on `path` without waiting, and creates the file if necessary.
+    ///
+    /// - Throws: `locked` if the lock is already held.
     func lock(_ path: String) throws(FileError) -> any FileLock
     func space(_ path: String) throws(FileError) -> DiskSpace
 }

@@ -8,7 +8,7 @@ package protocol ParallelLoops: AnyObject, Sendable {
 
     /// Calls `job` once for each of `loops`, and returns when all calls have finished.
     ///
-    /// Once the caller is free, it runs any job that its loop has not started. `runner` is the loop that actually runs
-    /// the job.
+    /// If a loop has not started its job by the time the calling thread is free, the calling thread runs that job.
+    /// `runner` is the loop that actually runs the job.
     func run(_ loops: [Int], _ job: @escaping @Sendable (_ loop: Int, _ runner: Int) -> Void)
 }

@@ -6,9 +6,9 @@ package struct JSONText {
     private var needsComma = false
     private let escapesDelete: Bool
 
-    /// JSON allows the control character DEL both as it is and as `\u007f`.
+    /// `escapesDelete` writes the control character DEL as `\u007f`, which is optional in JSON.
     ///
-    /// HTTP responses escape it. Exports, logs and the offline tools do not.
+    /// HTTP responses escape DEL. Exports, logs and the offline tools do not.
     package init(escapesDelete: Bool = true) { self.escapesDelete = escapesDelete }
 
     package var text: String { String(decoding: utf8, as: UTF8.self) }
@@ -151,7 +151,9 @@ extension JSONText {
         array(objects) { json, value in json.object { write(&$0, value) } }
     }
 
-    /// Bytes as `name` in base64, and as `nameUtf8` if they are valid UTF-8.
+    /// Writes the bytes in base64 as the field `name`.
+    ///
+    /// If they are valid UTF-8, it also writes them as text in a second field with the suffix `Utf8`.
     package mutating func bytes(_ name: String, _ bytes: [UInt8]) {
         field(name, Base64.encode(bytes))
         if let text = String(validating: bytes, as: UTF8.self) { field(name + "Utf8", text) }

@@ -2,7 +2,7 @@ import Glibc
 
 /// Reserves file descriptors for the node's own files; a node that cannot open its log has to stop.
 package enum DescriptorReserve {
-    /// The users of a listener, which determine how much of the reserve it may use.
+    /// The kind of caller that a listener serves; this determines how much of the reserve the listener may use.
     package enum Callers: Sendable {
         /// Clients may not use the reserve.
         case clients
@@ -17,7 +17,7 @@ package enum DescriptorReserve {
     /// The size of the reserve: a quarter of `all` descriptors, at most 1,024.
     package static func count(of all: Int) -> Int { min(countMax, all / 4) }
 
-    /// Whether another connection would exceed the share of `callers`.
+    /// Whether too few descriptors are left to accept another connection from `callers`.
     ///
     /// The system allocates the lowest free descriptor, so a new descriptor's number shows how many are in use.
     /// Thread-safe.

@@ -24,7 +24,8 @@ package final class QueuedOutput: ChannelOutboundHandler {
 
     /// `count` receives each change in queued bytes; `evicts` decides whether to disconnect a stalled client now.
     ///
-    /// `countsAll` includes small writes, for a channel that gets only the bytes for which its socket had no room.
+    /// Small writes are counted only if `countsAll` is set. Set it if writes go directly to the socket, and only the
+    /// overflow reaches the channel.
     package init(countsAll: Bool = false, count: @escaping (Int) -> Void, evicts: @escaping () -> Bool) {
         (self.countsAll, self.count, self.evicts) = (countsAll, count, evicts)
     }
@@ -59,7 +60,9 @@ package final class QueuedOutput: ChannelOutboundHandler {
         }
     }
 
-    /// Includes the kernel's buffer, because a slow reader can take seconds to make its socket writable again.
+    /// The number of unsent bytes, including the bytes in the kernel's send buffer.
+    ///
+    /// That buffer shows the progress of a slow reader, whose socket can take seconds to become writable again.
     private func unsentBytes(of channel: any Channel) -> Int {
         guard let socket = channel as? any NIOTransportAccessibleChannelCore<NIOBSDSocket.Handle> else {
             return queuedBytes

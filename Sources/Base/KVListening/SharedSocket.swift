@@ -9,7 +9,7 @@ package struct SharedSocket: Sendable {
     private static let backlog: CInt = 1_024
 
     package let address: SocketAddress
-    /// One for each loop; the loop must pass it to a channel or close it.
+    /// One descriptor for each event loop, which must either pass it to a channel or close it.
     package let descriptors: [CInt]
 
     /// Starts listening; `loop` is used only during this call.

@@ -1,15 +1,15 @@
 package import NIOCore
 package import NIOPosix
 
-/// Makes an event loop look at its sockets while chains of tasks keep it busy.
+/// Makes an event loop poll its sockets even while chains of tasks keep it busy.
 ///
-/// SwiftNIO polls only when no task is left, so tasks that queue further tasks can shut out all clients and peers. A
-/// delay in each chain is not enough, because one chain works while another pauses. Here, all chains of a loop pause
-/// together.
+/// SwiftNIO polls only when no task is left, so tasks that queue further tasks can starve all clients and peers.
+/// Pausing each chain separately is not enough, because another chain would run during the pause. This class pauses all
+/// chains of a loop together.
 ///
 /// SENDABLE: each loop has its own instance, which only that loop touches.
 package final class SocketTurns: @unchecked Sendable {
-    /// Pass this to an event loop group; the loops of other groups never pause.
+    /// Enables `SocketTurns` on an event loop group when passed as the group's metrics delegate.
     package struct Observer: NIOEventLoopMetricsDelegate {
         package init() {}
 
@@ -20,7 +20,7 @@ package final class SocketTurns: @unchecked Sendable {
     }
 
     private static let current = ThreadSpecificVariable<SocketTurns>()
-    /// How long tasks may follow each other between two polls.
+    /// How long a loop may run tasks before it must poll its sockets again.
     private static let slice = TimeAmount.milliseconds(2)
     private static let pauseMin = TimeAmount.microseconds(20)
     private static let pauseMax = TimeAmount.milliseconds(1)
@@ -29,7 +29,9 @@ package final class SocketTurns: @unchecked Sendable {
     private var sliceEnd: NIODeadline?
     private var held = CircularBuffer<@Sendable () -> Void>()
 
-    /// The instance of the caller's loop if a task must wait for the next poll; nil if the task may run now.
+    /// Returns nil if a task may run now.
+    ///
+    /// Otherwise it returns the current loop's instance, which must `hold` the task until the next poll.
     package static var due: SocketTurns? {
         guard let turns = current.currentValue, !turns.held.isEmpty || turns.isSliceOver() else { return nil }
         return turns
@@ -50,7 +52,7 @@ package final class SocketTurns: @unchecked Sendable {
 
     private func resume(on loop: any EventLoop, after pause: TimeAmount) {
         loop.scheduleTask(in: pause) { [self] in
-            // The timer can be due before the loop runs out of tasks.
+            // The timer may fire before the loop has polled. In that case, wait again for longer.
             guard sliceEnd == nil else { return resume(on: loop, after: min(pause * 2, Self.pauseMax)) }
             while !isSliceOver(), let task = held.popFirst() { task() }
             if !held.isEmpty { resume(on: loop, after: Self.pauseMin) }
@@ -59,7 +61,9 @@ package final class SocketTurns: @unchecked Sendable {
 }
 
 extension EventLoop {
-    /// Like `execute`, for a task that may lead to further tasks; such tasks keep their order among themselves.
+    /// Like `execute`, but lets the loop poll its sockets even if tasks keep queuing further tasks.
+    ///
+    /// Tasks submitted this way run in order.
     package func executeFairly(_ task: @escaping @Sendable () -> Void) {
         execute { if let turns = SocketTurns.due { turns.hold(on: self, task) } else { task() } }
     }

@@ -9,8 +9,9 @@ package import NIOCore
 /// Confined to the channel's event loop.
 package final class SocketWriter {
     private let channel: any Channel
-    /// The pipeline's `withUnsafeTransportIfAvailable` would repeat this cast for each write, at a cost of
-    /// microseconds.
+    /// The channel, cast once to access its socket.
+    ///
+    /// `withUnsafeTransportIfAvailable` would repeat the cast for each write, which costs microseconds.
     private let socket: any NIOTransportAccessibleChannelCore<NIOBSDSocket.Handle>
     /// How many writes the channel has not finished; later bytes must not overtake them.
     private var queuedCount = 0

@@ -19,7 +19,7 @@ package final class UnexpectedTLS: ChannelInboundHandler, RemovableChannelHandle
         private let setting: String
         private let saidAt = Mutex<NIODeadline?>(nil)
 
-        /// `setting` is the one that would turn TLS on.
+        /// `setting` names the setting that enables TLS for this listener.
         package init(_ logger: Logger, _ setting: String) {
             self.logger = logger
             self.setting = setting

@@ -12,7 +12,7 @@ import KVEnvironment
 struct DirectWriter: ~Copyable, @unchecked Sendable {
     /// A multiple of every disk's block size.
     static let blockBytes = 4096
-    /// How much is written with one call, at most.
+    /// The most bytes to write in one system call.
     private static let pieceBytes = 256 << 10
 
     /// The value of `O_DIRECT`, which Swift does not import from the C header.
@@ -24,7 +24,7 @@ struct DirectWriter: ~Copyable, @unchecked Sendable {
 
     private let descriptor: Int32
     private let memory: UnsafeMutableRawPointer
-    /// Where in the file the buffer's first byte belongs, a multiple of `blockBytes`.
+    /// The file offset of the buffer's first byte; a multiple of `blockBytes`.
     private var start: UInt64 = 0
     /// How many bytes of the block at `start` are in the buffer.
     private var kept = 0

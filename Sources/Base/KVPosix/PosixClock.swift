@@ -10,7 +10,7 @@ package final class PosixClock: Clock {
     package var wallMilliseconds: UInt64 { now(CLOCK_REALTIME) / 1_000_000 }
 }
 
-/// Nanoseconds that a clock shows.
+/// Reads a clock, in nanoseconds.
 func now(_ clock: clockid_t) -> UInt64 {
     var time = timespec()
     let result = clock_gettime(clock, &time)

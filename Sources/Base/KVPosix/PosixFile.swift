@@ -12,7 +12,7 @@ final class PosixFile: File {
     private let descriptor: Int32
     /// Bit 0 means close requested, bit 1 means closed, and the higher bits count the calls in progress.
     private let state = Atomic<Int>(0)
-    /// Whether `direct` holds a writer, so that buffered I/O can skip its lock.
+    /// Whether `direct` holds a writer; lets buffered I/O avoid locking `direct`.
     private let isDirect = Atomic<Bool>(false)
     private let direct = Mutex<DirectWriter?>(nil)
 
@@ -27,7 +27,7 @@ final class PosixFile: File {
         try begin(.read)
         defer { end() }
         useCache()
-        // No file is that long.
+        // An offset that would overflow `off_t` is past the end of any file.
         guard offset <= UInt64(off_t.max - off_t(buffer.count)) else { return 0 }
         var done = 0
         while done < buffer.count {
@@ -46,7 +46,7 @@ final class PosixFile: File {
     func readIfCached(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) -> Bool {
         guard let offset = Int64(exactly: offset), (try? begin(.read)) != nil else { return false }
         defer { end() }
-        // With direct I/O, the call would wait for the disk after all.
+        // Direct I/O bypasses the cache, so the read would wait for the disk.
         guard !isDirect.load(ordering: .acquiring) else { return false }
         return kv_read_without_waiting(descriptor, buffer.baseAddress, buffer.count, offset) == buffer.count
     }

@@ -16,7 +16,8 @@ package struct PosixFileSystem: FileSystem {
             case .readWrite: O_RDWR
             case .createNew: O_RDWR | O_CREAT | O_EXCL
             }
-        // Opening a pipe without a writer would block forever. A shell's `<(…)`, under /dev/, does have a writer.
+        // Reject pipes, because opening one without a writer blocks forever. Paths under /dev/ are exempt, since a
+        // shell's `<(…)` does have a writer.
         let isGiven = path.hasPrefix("/dev/")
         let descriptor = retryingInterrupts {
             Glibc.open(path, flags | O_CLOEXEC | (isGiven ? 0 : O_NONBLOCK), 0o600)
@@ -105,7 +106,7 @@ package struct PosixFileSystem: FileSystem {
     /// Truncates an unlinked file in steps, unless it is still open or linked elsewhere.
     private static func shrink(_ file: CInt) {
         var status = stat()
-        // A write lease is granted only if no one else has the file open, and an unlinked file cannot be reopened.
+        // Take a write lease to check that no one else has the file open. It is unlinked, so no one can open it later.
         guard fstat(file, &status) == 0, status.st_nlink == 0, fcntl(file, setLease, F_WRLCK) == 0,
             fcntl(file, setLease, F_UNLCK) == 0
         else { return }
@@ -165,7 +166,7 @@ package struct PosixFileSystem: FileSystem {
     }
 }
 
-/// Calls again while a signal interrupts.
+/// Retries `call` for as long as it fails with `EINTR`.
 func retryingInterrupts(_ call: () -> Int32) -> Int32 {
     while true {
         let result = call()
@@ -186,7 +187,7 @@ extension FileError {
             case EACCES, EPERM, EROFS: .permission
             default: .other(number)
             }
-        // Linux reports a lack of inodes with the same number as a lack of bytes.
+        // Linux reports `ENOSPC` both for a full disk and for a lack of inodes.
         let mayLackInodes = number == ENOSPC && [.create, .link, .lock].contains(operation)
         let space = mayLackInodes ? try? PosixFileSystem().space(parentDirectory(of: path)) : nil
         let isOutOfInodes = space.map { $0.freeFiles == 0 && $0.freeBytes > 0 } ?? false

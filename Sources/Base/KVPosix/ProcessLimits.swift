@@ -19,7 +19,9 @@ package struct ProcessLimits {
         }
     }
 
-    /// The least of the host's processors, the affinity and all quotas; a quota is rounded up.
+    /// The number of usable processors, limited by the affinity mask and by cgroup CPU quotas.
+    ///
+    /// Fractional quotas are rounded up.
     package func processors(online: Int) -> Int {
         let quotas = groups(of: "cpu").compactMap { folder, isVersion2 -> Int? in
             let files = isVersion2 ? ["cpu.max"] : ["cpu.cfs_quota_us", "cpu.cfs_period_us"]
@@ -30,11 +32,11 @@ package struct ProcessLimits {
         return max(1, quotas.reduce(min(online, affinity ?? online), min))
     }
 
-    /// The least of the host's memory and the limits of all enclosing groups.
+    /// The usable memory: the installed amount, capped by the limits of all enclosing cgroups.
     package func memoryBytes(installed: UInt64) -> UInt64 {
         groups(of: "memory").flatMap { folder, isVersion2 -> [UInt64] in
             if isVersion2 { return numbers(in: "\(folder)/memory.max") + numbers(in: "\(folder)/memory.high") }
-            // This figure also covers the parents that a container cannot see.
+            // This limit also accounts for parent cgroups that are not visible inside a container.
             let inherited = field("hierarchical_memory_limit", in: "\(folder)/memory.stat").flatMap { UInt64($0) }
             return numbers(in: "\(folder)/memory.limit_in_bytes") + [inherited ?? .max]
         }.filter { $0 > 0 }.reduce(installed, min)
@@ -45,10 +47,12 @@ package struct ProcessLimits {
         field("Cpus_allowed:", in: "/proc/self/status")?.reduce(0) { $0 + ($1.hexDigitValue ?? 0).nonzeroBitCount }
     }
 
-    /// The folders of the process's group and of all its parents; a container may see its own group as the root.
+    /// The folders of the process's cgroup and all its ancestors.
+    ///
+    /// In a container, the process's own cgroup may appear as the root.
     private func groups(of controller: Substring) -> [(folder: String, isVersion2: Bool)] {
         read("/proc/self/cgroup").split(separator: "\n").flatMap { line -> [(folder: String, isVersion2: Bool)] in
-            // A line is number:controllers:path, and version 2 names no controllers.
+            // Each line is `number:controllers:path`. In cgroup v2, the controllers field is empty.
             let parts = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
             guard parts.count == 3, parts[1].isEmpty || parts[1].split(separator: ",").contains(controller) else {
                 return []
@@ -59,7 +63,7 @@ package struct ProcessLimits {
         }
     }
 
-    /// Leaves out `max` and `-1`, which stand for no limit.
+    /// Reads the numbers in a file, skipping `max` and `-1`, which mean no limit.
     private func numbers(in path: String) -> [UInt64] {
         read(path).split(whereSeparator: \.isWhitespace).compactMap { UInt64($0) }
     }

@@ -1,8 +1,8 @@
 import Glibc
 
-/// A mutex and a condition at one fixed place in memory, which pthread demands.
+/// A mutex and a condition variable, allocated at fixed addresses as pthread requires.
 ///
-/// The condition's time is CLOCK_MONOTONIC.
+/// Timed waits use CLOCK_MONOTONIC.
 final class ThreadGate {
     private let mutex: UnsafeMutablePointer<pthread_mutex_t>
     private let condition: UnsafeMutablePointer<pthread_cond_t>
@@ -53,7 +53,9 @@ final class ThreadGate {
     }
 }
 
-/// Starts a thread that runs `body`; its name (15 bytes are shown) is for people with `top` and debuggers.
+/// Starts a thread that runs `body`.
+///
+/// Debuggers and `top` show the first 15 bytes of `name`.
 func startThread(_ name: String, _ body: @escaping @Sendable () -> Void) -> pthread_t {
     final class Start {
         let name: String

@@ -132,7 +132,9 @@ private final class ThreadTimer: ScheduledJob, @unchecked Sendable {
     }
 }
 
-/// A binary heap of timers, earliest first; equal times in the order they were made.
+/// A binary heap of timers, earliest first.
+///
+/// Timers with the same deadline fire in creation order.
 private struct TimerHeap {
     private var timers: [ThreadTimer] = []
     private var nextSequence: UInt64 = 0

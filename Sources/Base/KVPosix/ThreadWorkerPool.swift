@@ -8,7 +8,7 @@ import KVEnvironment
 package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
     private let gate = ThreadGate()
     private var jobs: [@Sendable () -> Void] = []
-    /// How many of `jobs`, from the front, were taken.
+    /// The number of jobs at the front of `jobs` that threads have already taken.
     private var takenCount = 0
     private var isStopping = false
     private var isJoined = false

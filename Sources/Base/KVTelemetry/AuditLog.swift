@@ -1,7 +1,9 @@
 package import Logging
 
 extension Logger {
-    /// Logs an administrator's action or attempt at any log level, so that changing the level cannot hide it.
+    /// Writes an audit line for an administrator's action or attempted action.
+    ///
+    /// It ignores the log level, so that changing the level cannot hide the line.
     package func audit(_ metadata: Logger.Metadata) {
         var own = self
         own.logLevel = .notice

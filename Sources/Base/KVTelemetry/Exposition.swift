@@ -36,7 +36,9 @@ private struct MediaRange {
         weight = quality.map { Double($0.dropFirst(2).prefix { $0 != " " && $0 != "\t" }) ?? 0 } ?? 1
     }
 
-    /// The weight of the most specific range that matches `type`; the highest if there are several.
+    /// The weight of the most specific media range that matches `type`.
+    ///
+    /// Among equally specific ranges, the highest weight wins.
     static func weight(of type: String, in ranges: [MediaRange]) -> (weight: Double, isNamed: Bool) {
         let group = "\(type.prefix { $0 != "/" })/*"
         for (name, isNamed) in [(type, true), (group, false), ("*/*", false)] {
@@ -76,8 +78,8 @@ extension MetricFamily {
         if format == .openMetrics, metric.kind == .counter {
             let base = name.hasSuffix("_total") ? String(name.dropLast("_total".count)) : name
             if base != name, names.contains(base) {
-                // A gauge already has the shortened name (`kv_connections`). With type `unknown`, the counter can keep
-                // its full name.
+                // Dropping `_total` would clash with a gauge, such as `kv_connections`. Declaring the type `unknown`
+                // lets the counter keep its full name.
                 kind = "unknown"
             } else {
                 (name, sample) = (base, base + "_total")
@@ -92,7 +94,7 @@ extension MetricFamily {
             switch one.instrument {
             case .counter(let counter):
                 text.append(sampleBytes, one.labels)
-                // Counters of seconds count nanoseconds.
+                // Time counters store nanoseconds, but are exposed in seconds.
                 if metric.unit == .seconds {
                     text.append(Double(counter.value) / 1e9)
                 } else {
@@ -127,7 +129,7 @@ extension MetricFamily {
     }
 }
 
-/// The text of a scrape as it grows.
+/// Builds the response text of a scrape.
 struct ExpositionText {
     private(set) var bytes: [UInt8] = []
 

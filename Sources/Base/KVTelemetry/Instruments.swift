@@ -3,7 +3,7 @@ import Synchronization
 
 /// A number that only grows.
 ///
-/// Any thread; an update is one relaxed atomic addition and allocates nothing.
+/// Thread-safe: an update is one relaxed atomic addition and allocates nothing.
 package final class Counter: Sendable {
     private let bits = Atomic<UInt64>(0)
 
@@ -79,7 +79,7 @@ package final class Histogram: Sendable {
         cells.deallocate()
     }
 
-    /// Which bucket an observation belongs to; `bounds.count` is the one without a bound.
+    /// The index of the bucket for an observation; index `bounds.count` is the overflow bucket.
     package func bucket(of value: UInt64) -> Int {
         parts.withUnsafeBufferPointer { parts in
             var index = 0

@@ -1,6 +1,8 @@
 package import Logging
 
-/// The keys of log metadata, each written once, so that a search for one finds every line.
+/// The keys of log metadata.
+///
+/// Each key is spelled in only one place, so a search of the logs finds every line that uses it.
 package enum LogKey: String, CaseIterable, Sendable {
     /// The action in an audit line.
     case action

@@ -1,4 +1,4 @@
-// The history of changes that the shards keep.
+// The metrics of the shards' change history.
 
 extension Metric {
     package static let historyBytes = Metric(

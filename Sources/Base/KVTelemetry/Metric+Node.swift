@@ -1,4 +1,4 @@
-// The metrics of a node and its modules. Metric+Names.swift has the basic ones and those of the protocol servers.
+// The metrics of a node and its modules. The basic metrics and the protocol servers' metrics are in Metric+Names.swift.
 
 extension Metric {
     // MARK: Consensus

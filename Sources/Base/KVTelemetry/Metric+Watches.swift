@@ -1,4 +1,4 @@
-// The consumers of the change stream.
+// The metrics of change stream consumers.
 
 extension Metric {
     package static let watches = Metric(

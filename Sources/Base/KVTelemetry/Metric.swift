@@ -1,6 +1,6 @@
 import KVBase
 
-/// A label's name, with one definition for each.
+/// The name of a metric label.
 package struct LabelName: Hashable, Sendable, RawRepresentable {
     /// The name as it is exposed.
     package let rawValue: String
@@ -15,12 +15,12 @@ package struct LabelName: Hashable, Sendable, RawRepresentable {
     package static let outcome = LabelName("outcome")
     /// An HTTP method.
     package static let method = LabelName("method")
-    /// A route, never a key.
+    /// The route's pattern, which never includes a client's key.
     package static let endpoint = LabelName("endpoint")
     /// A status code.
     package static let code = LabelName("code")
     package static let group = LabelName("group")
-    /// One of the loops that work for groups.
+    /// The number of a thread that does work for Raft groups.
     package static let loop = LabelName("loop")
     package static let shard = LabelName("shard")
     /// Another node.
@@ -49,7 +49,9 @@ package struct Metric: Hashable, Sendable {
         case counter
         /// Goes up and down.
         case gauge
-        /// Counts observations by size; the upper bounds, ascending, in the metric's unit.
+        /// Counts observations in buckets.
+        ///
+        /// `bounds` holds the buckets' upper bounds in ascending order, in the metric's unit.
         case histogram(bounds: [Double])
     }
 

@@ -15,7 +15,7 @@ struct MetricFamily {
     }
 
     let metric: Metric
-    /// By label values, ascending.
+    /// Sorted by label values.
     private(set) var series: [Series] = []
     private var instruments: [[String]: Instrument] = [:]
     /// The `le="…"` label of each bucket, ending with `+Inf`; empty unless the metric is a histogram.

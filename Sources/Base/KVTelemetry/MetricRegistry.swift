@@ -64,7 +64,7 @@ package final class MetricRegistry: Sendable {
         state.withLock { $0.collectors.append(body) }
     }
 
-    /// Forgets all instruments of a metric, so that labels that are gone (a removed peer) do not stay.
+    /// Removes all series of a metric, so that obsolete series, such as a removed peer's, are no longer exposed.
     package func removeAll(_ metric: Metric) {
         state.withLock { state in
             state.count -= state.families[metric.name]?.series.count ?? 0

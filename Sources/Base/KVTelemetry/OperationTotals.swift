@@ -1,16 +1,16 @@
 /// The operations of all protocols together, since the process started.
 package struct OperationTotals: Sendable, Equatable {
     package var count: UInt64 = 0
-    /// How many of them failed or have an unknown outcome.
+    /// The number of operations that failed or have an unknown outcome.
     package var failures: UInt64 = 0
-    /// The timed operations in each bucket of `Metric.latencyBounds`, and those above all bounds.
+    /// The number of operations in each bucket of `Metric.latencyBounds`, followed by an overflow bucket.
     package var latencyCounts = [UInt64](repeating: 0, count: Metric.latencyBounds.count + 1)
 }
 
 extension MetricRegistry {
     /// Adds up all `OperationMetrics`, without running the collectors.
     ///
-    /// The operations in `untimed` wait on purpose, so their latency is left out.
+    /// `untimed` names the operations that block by design; their latency is excluded.
     package func operationTotals(untimed: Set<String>) -> OperationTotals {
         var totals = OperationTotals()
         let failing = [OperationOutcome.failed.label, OperationOutcome.unknown.label]

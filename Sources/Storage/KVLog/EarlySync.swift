@@ -23,7 +23,7 @@ final class EarlySync: Sendable {
         return error.withLock { $0 }
     }
 
-    /// Starts to sync the file at `path`, unless one is under way.
+    /// Starts syncing the file at `path`, unless a sync is already running.
     func start(_ path: String) {
         guard isUnderWay.compareExchange(expected: false, desired: true, ordering: .acquiring).exchanged else { return }
         pool.submit { [self] in

@@ -3,12 +3,12 @@ package import KVEnvironment
 
 /// The log's record count at its last clean close, stored in a file next to the segments.
 ///
-/// Each segment records its predecessor's length, so only this file can reveal the loss of the last segment. The count
-/// stays valid as a lower bound when the log grows again, but does not protect the later records.
+/// A segment's length is recorded by its successor. The last segment has no successor, so only this file can reveal its
+/// loss. If the log grows again, the count remains a valid lower bound, but does not cover the new records.
 package enum LogEnd: Equatable, Sendable {
     /// The log was never closed, or was closed by an older release.
     case unknown
-    /// The sequence of the last record at the close.
+    /// The sequence number of the last record when the log was closed.
     case through(UInt64)
     /// The END file is unreadable; the log itself may be intact.
     case damaged
@@ -32,7 +32,7 @@ package enum LogEnd: Equatable, Sendable {
         self = Self.decode(try fileSystem.readAll(path))
     }
 
-    /// Notes the number of the last record; returns after that is durable.
+    /// Durably stores the sequence number of the last record.
     static func record(_ last: UInt64, _ fileSystem: any FileSystem, directory: String) throws(FileError) {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: magic)

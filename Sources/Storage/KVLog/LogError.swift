@@ -6,7 +6,9 @@ package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
     case file(FileError)
     /// An earlier write or sync failed; the log must be reopened and recovered.
     case poisoned(FileError)
-    /// The next segment cannot be made, for this reason; nothing was written, and the call may be tried again.
+    /// The next segment could not be created.
+    ///
+    /// Nothing was written, so the call can be retried.
     case segmentUnavailable(FileError)
     case closed
     /// The record is longer than `LogFormat.recordBytesMax`.
@@ -71,9 +73,9 @@ package enum LogVerdict: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Describes the damage if a padded file's size shows that it was truncated.
+    /// Returns an error message if a padded file's size shows that it was truncated.
     ///
-    /// A file truncated between two records would otherwise pass as an older version of itself.
+    /// Without this check, a file that was truncated between two records would look valid.
     package func lossOfEnd(ofPadded fileBytes: UInt64) -> String? {
         if LogFormat.isPadded(fileBytes) { return nil }
         if case .cleanEnd(_, isClosed: true) = self { return nil }
@@ -99,11 +101,11 @@ package enum LogDamage: Equatable, Sendable, CustomStringConvertible {
     case badHeader
     /// A segment between two others is not there.
     case missingSegment(UInt32)
-    /// The file is shorter than its successor says.
+    /// The segment is shorter than the length recorded in the next segment's header.
     case shortFile(expected: UInt64, found: UInt64)
     /// The segment's record count disagrees with its successor's header.
     case recordCount(expected: UInt64, found: UInt64)
-    /// A successor does not begin where its predecessor ends.
+    /// A segment does not begin where the previous segment ends.
     case disconnected(expected: UInt64, found: UInt64)
     /// A record is framed correctly, but its payload is invalid.
     case badRecord

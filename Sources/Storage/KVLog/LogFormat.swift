@@ -8,7 +8,7 @@ package enum LogFormat {
     package static let blockBytes = 32 * 1024
     /// If fewer bytes than this remain in a block, they are filled with zeros.
     package static let chunkHeaderBytes = 20
-    /// The least size of a padded file.
+    /// The minimum size of a padded file.
     static let paddedBytesMin: UInt64 = 32 * 1024
     /// The longest record: a write batch, the Raft log's framing and the kind byte.
     package static let recordBytesMax = Limits.batchBytesMax * 2
@@ -25,7 +25,9 @@ package enum LogFormat {
     enum Position: UInt8 {
         /// Bytes that were zero-filled and never written.
         case zeroed = 0
-        /// A whole record or, with length 0, a marker that only carries the durable position.
+        /// The chunk holds a whole record.
+        ///
+        /// If its length is 0, it holds no record and only stores the durable position.
         case full = 1
         case first = 2
         case middle = 3
@@ -56,7 +58,9 @@ package enum LogFormat {
     /// `walreplay truncate` names its backups with the segment's name, this infix and a number.
     package static let backupInfix = ".backup-"
 
-    /// Finds a backup made by `walreplay truncate`, which shows that the log is incomplete.
+    /// Finds a backup file made by `walreplay truncate`.
+    ///
+    /// If such a file exists, the log is incomplete.
     package static func backup(in names: [String]) -> String? {
         names.ordered().first { name in
             guard let range = name.firstRange(of: backupInfix) else { return false }

@@ -22,7 +22,7 @@ final class LogFrames {
     private var chunkStart = 0
     private var chunkLeft = 0
 
-    /// The buffer goes back to this size when a long record made it grow.
+    /// If a long record made the buffer grow, it shrinks back to this size afterwards.
     private static let capacityKept = 1 << 20
 
     init(fileOffset: UInt64) {
@@ -95,7 +95,7 @@ final class LogFrames {
         isOpen = false
     }
 
-    /// Adds a chunk without a record, which marks the durable position or the end of the file.
+    /// Adds an empty chunk, which records the durable position or marks the end of the file.
     func putEmptyChunk(_ position: LogFormat.Position, number: UInt32, synced: UInt64) {
         precondition(!isOpen, "a record is under way")
         self.number = number

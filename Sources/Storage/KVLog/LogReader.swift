@@ -7,7 +7,7 @@ package struct LogRecord {
     /// The bytes after the kind; valid only during the callback.
     package let payload: UnsafeRawBufferPointer
     package let location: LogRecordLocation
-    /// Its number over the whole log, from 1.
+    /// The record's number within the whole log, starting at 1.
     package let sequence: UInt64
 }
 
@@ -15,11 +15,11 @@ package struct LogRecord {
 package struct LogSegment: Equatable, Sendable {
     package var number: UInt32
     package var path: String
-    /// The position of its first byte over the whole log.
+    /// The offset of the segment's first byte from the start of the whole log.
     package var start: UInt64
-    /// How many of its bytes are part of the log, as far as they were read.
+    /// The number of valid log bytes that were read from this segment.
     package var length: UInt64
-    /// How many records the log holds before it.
+    /// The number of records in the log before this segment.
     package var sequenceBefore: UInt64
     /// How many records were read from it, excluding the header.
     package var recordCount: UInt64
@@ -31,7 +31,7 @@ package struct LogContents: Equatable, Sendable {
     package var segments: [LogSegment] = []
     /// The position after the last whole record.
     package var end: UInt64 = 0
-    /// The greatest position that any chunk says was durable.
+    /// The highest durable log position recorded in any chunk.
     package var provenThrough: UInt64 = 0
     /// The number of the last record.
     package var lastSequence: UInt64 = 0
@@ -190,7 +190,7 @@ package enum LogReader {
         let location = LogLocation(path: path, offset: 0, position: 0)
         guard reader.next(), reader.kind == .header, reader.recordOffset == 0 else {
             if case .inputOutput(let error) = reader.verdict { return .failed(.inputOutput(error)) }
-            // A segment is named only after its header is synced, so a bad header is corruption.
+            // A segment gets its final name only after its header is synced, so a bad header means corruption.
             return .failed(.corruption(location, provenDurableThrough: reader.provenThrough, .badHeader))
         }
         let header: LogHeader

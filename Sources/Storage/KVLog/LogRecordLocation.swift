@@ -1,8 +1,8 @@
 /// The location of a record in a log.
 package struct LogRecordLocation: Equatable, Sendable {
-    /// The segment.
+    /// The segment's number.
     package var number: UInt32
-    /// The offset in the file at or before the record's first chunk.
+    /// The file offset of the record's first chunk, or of the padding before that chunk.
     package var offset: UInt64
     /// The same location as `offset`, counted from the start of the whole log.
     package var position: UInt64

@@ -18,9 +18,9 @@ package final class LogSegmentReader {
     package private(set) var recordOffset: UInt64 = 0
     /// The file offset just after the last complete record.
     package private(set) var endOffset: UInt64 = 0
-    /// The durable position that the last read chunk names.
+    /// The durable log position recorded in the most recently read chunk.
     package private(set) var claimedPosition: UInt64 = 0
-    /// The greatest durable position that any read chunk names.
+    /// The highest durable log position recorded in any chunk read so far.
     package private(set) var provenThrough: UInt64 = 0
     /// How the file ends, after `next` returned false.
     package private(set) var verdict: LogVerdict?
@@ -171,7 +171,7 @@ package final class LogSegmentReader {
 
     /// Reads the second end-of-file chunk.
     ///
-    /// A clean close writes it after the first is durable, so damage to either one is detectable.
+    /// A clean close writes two such chunks with a sync in between, so that damage to either chunk is detectable.
     private func takeSecondEnd() throws(FileError) {
         if let limit, offset >= limit { return }
         let before = offset
@@ -204,7 +204,7 @@ package final class LogSegmentReader {
         return false
     }
 
-    /// Scans the rest of the file for non-zero bytes, and for the highest durable position claimed beyond `cut`.
+    /// Scans the rest of the file for non-zero bytes, and for chunks which prove that bytes after `cut` were durable.
     ///
     /// Chunk boundaries are unknown after damage, so every offset is tried. Checking the file number first keeps this
     /// fast.
@@ -247,9 +247,9 @@ package final class LogSegmentReader {
 
     // MARK: Resuming after damage
 
-    /// Skips to the first valid chunk at or after `offset` that begins a record, for salvage tools.
+    /// Skips to the next valid start of a record at or after `offset`, for salvage tools.
     ///
-    /// Returns its offset, or nil if there is none.
+    /// Returns the new offset, or nil if no record follows.
     package func resume(from offset: UInt64) throws(FileError) -> UInt64? {
         var block = offset - offset % UInt64(LogFormat.blockBytes)
         while block < size {
@@ -295,9 +295,9 @@ package final class LogSegmentReader {
         return chunk(in: bytes, at: inBlock, fileOffset: offset)
     }
 
-    /// The chunk at `offset` of a block's bytes; nil if none is valid.
+    /// Parses the chunk at `offset` in a block; nil if it is invalid.
     ///
-    /// A header of zeros is the chunk `zeroed`.
+    /// An all-zero header yields a `zeroed` chunk.
     private func chunk(in bytes: UnsafeRawBufferPointer, at offset: Int, fileOffset: UInt64) -> Chunk? {
         let header = UnsafeRawBufferPointer(rebasing: bytes[offset..<(offset + LogFormat.chunkHeaderBytes)])
         let length = Int(
@@ -320,7 +320,8 @@ package final class LogSegmentReader {
             littleEndian: header.loadUnaligned(fromByteOffset: LogFormat.checksumOffset, as: UInt32.self)
         )
         guard CRC32C.checksum(checked) == checksum else { return nil }
-        // A chunk cannot claim later bytes as durable. The first chunk is exempt, because `start` is not yet known.
+        // The durable position stored in a chunk cannot lie after the chunk itself. The first chunk is exempt, because
+        // `start` is not known yet.
         guard fileOffset == 0 || synced <= start &+ fileOffset else { return nil }
         if position == .endOfFile && length != 0 { return nil }
         return Chunk(

@@ -16,7 +16,7 @@ package final class LogWriter {
     package private(set) var number: UInt32
     /// The path of the file that is written now.
     package private(set) var path: String
-    /// The position, counted over the whole log, after the last appended byte.
+    /// The end of the appended data, as an offset from the start of the whole log.
     package var position: UInt64 { start + fileOffset }
     /// The position before which everything is durable.
     package private(set) var durablePosition: UInt64
@@ -39,7 +39,9 @@ package final class LogWriter {
     /// The number of long writes to this segment; after `longBatchesMax`, direct I/O is turned off.
     private var longBatches = 0
     private static let longBatchesMax = 16
-    /// If syncs average at least this many bytes, the next segment is not zero-filled and uses buffered I/O.
+    /// The threshold for a long batch.
+    ///
+    /// If the average sync covers this many bytes, the next segment uses buffered I/O and is not zero-filled.
     private static let longBatchBytes: UInt64 = 32 * 1024
     /// The error that poisoned the writer.
     package private(set) var failure: FileError?
@@ -52,7 +54,7 @@ package final class LogWriter {
     private var file: any File
     /// How much of the file is written.
     private var writtenOffset: UInt64
-    /// The durable position that the last framed chunk names.
+    /// The durable position recorded in the most recently appended chunk.
     private var claimedPosition: UInt64
     private var hasUnsyncedRecords = false
     private var recordsInFile: UInt64 = 0
@@ -240,13 +242,14 @@ package final class LogWriter {
         return location
     }
 
-    /// Puts the next bytes of the record that `begin` began.
+    /// Adds bytes to the current record; call `begin` first.
     package func put(_ bytes: UnsafeRawBufferPointer) {
         frames.put(bytes)
     }
 
-    /// Ends the record that `begin` began.
-    /// - Precondition: exactly as many bytes were put as `begin` was told.
+    /// Ends the current record.
+    ///
+    /// - Precondition: `put` received exactly the number of bytes passed to `begin`.
     /// - Throws: `file` if a full buffer could not be written.
     package func end() throws(LogError) {
         frames.end()
@@ -261,7 +264,7 @@ package final class LogWriter {
 
     /// Whether a record of `count` bytes needs a new segment.
     ///
-    /// An owner that begins each segment with its own record checks this, and calls `roll` itself.
+    /// If the caller needs to write a special first record in each segment, it checks this and calls `roll` itself.
     package func wouldRoll(_ count: Int) -> Bool {
         guard segments != nil, recordsInFile > 0 else { return false }
         return fileOffset + UInt64(LogFrames.sizeMax(count + 1) + LogFormat.chunkHeaderBytes) > segmentBytes
@@ -396,15 +399,15 @@ package final class LogWriter {
         var size = max(filledThrough, LogFormat.paddedBytesMin)
         while size < end { size *= 2 }
         try file.truncate(to: size)
-        // Sync the size before writing records, or a crash could leave an invalid size. Nothing refers to a new file
-        // yet, so it needs no sync.
+        // Sync the new size before writing records, or a crash could leave an invalid size. A newly created file skips
+        // this sync, because nothing refers to it yet.
         if filledThrough > 0 { try file.synchronize() }
         filledThrough = size
     }
 
-    /// Zero-fills ahead of the records in a preallocated segment, if its batches turn out to be small.
+    /// Writes zeros ahead of the records in a preallocated segment, if the batches are small.
     ///
-    /// A sync that changes no file metadata is a third cheaper.
+    /// Later syncs then change no file metadata, which makes them a third cheaper.
     private func fillAhead() throws(FileError) {
         guard segments != nil, syncsInFile >= Self.fillAheadAfterSyncs,
             fileOffset / syncsInFile < Self.fillAheadBatchBytesMax
@@ -419,14 +422,14 @@ package final class LogWriter {
         filledThrough = end + count
     }
 
-    /// Starts writeback piece by piece in a segment that has had no sync, to shorten the final one.
+    /// Starts incremental writeback of a segment that was never synced, to shorten its eventual sync.
     ///
-    /// The last piece is left out, because the next record would block on its pages.
+    /// The most recently written range is skipped, because appending the next record would block on its pages.
     private func startWriteback() {
         guard segments != nil, syncsInFile == 0, writtenOffset - hastenedThrough >= 2 * Self.writebackBytes else {
             return
         }
-        // One flush may have written several pieces, so include all complete pieces except the last.
+        // One flush may write several multiples of `writebackBytes`. Write back every complete range except the newest.
         let end = (writtenOffset / Self.writebackBytes - 1) * Self.writebackBytes
         file.startWriteback(hastenedThrough..<end)
         hastenedThrough = end
@@ -536,9 +539,9 @@ package final class LogWriter {
         return made
     }
 
-    /// Truncates zero-fill and torn tails from older segments, once the new header records their ends.
+    /// Truncates trailing zeros and torn tails from older segments, so that checksums cover every remaining byte.
     ///
-    /// Checksums then cover all their bytes.
+    /// This runs after the new segment's header has recorded where the log ends.
     private static func trimSlack(_ fileSystem: any FileSystem, _ segments: [LogSegment]) throws(LogError) {
         do throws(FileError) {
             for segment in segments where try fileSystem.size(segment.path) > segment.length {

@@ -97,9 +97,10 @@ package final class SegmentPreparer: Sendable {
         }
     }
 
-    /// Removes the prepared file, or else the spare, to free space, and reports a full disk.
+    /// Frees space by removing the prepared file, and reports a full disk.
     ///
-    /// This is for file systems on which even overwriting a filled file needs free space.
+    /// If there is no prepared file, the spare file is removed instead. This is for file systems that need free space
+    /// even to overwrite existing data.
     package func giveUp() {
         guard let pool else { return giveBack(.max) }
         pool.submit { [self] in giveBack(.max) }
@@ -151,7 +152,7 @@ package final class SegmentPreparer: Sendable {
     private func makeSpare(_ number: Int) {
         guard spareBytes > 0, !hasSpare else { return }
         let path = directory + "/spare-\(number)" + LogFormat.temporarySuffix
-        // Without a spare, the log can still use the rest of its current segment.
+        // The spare file is optional: without it, the log can still use the rest of its current segment.
         guard let file = try? reserved(path, spareBytes) else {
             try? fileSystem.remove(path)
             return
@@ -219,7 +220,7 @@ package final class SegmentPreparer: Sendable {
             }
             offset += UInt64(count)
         }
-        // Direct writes may have padded the last block. Truncating also ends direct I/O, which not every log uses.
+        // Truncate the padding that direct writes may have added. This also restores buffered I/O, which some logs use.
         try file.truncate(to: segmentBytes)
         try file.synchronize()
         try fileSystem.synchronizeDirectory(directory)

@@ -11,7 +11,7 @@ package struct ChunkDiagnosis: Equatable, Sendable {
     package var resumesAt: UInt64?
     /// The file offset of the damaged byte, if a single flipped bit explains the damage.
     package var flippedByte: UInt64?
-    /// The bit of that byte, 0 the lowest.
+    /// The flipped bit within `flippedByte`; 0 is the least significant bit.
     package var flippedBit: Int?
 
     package static func == (a: Self, b: Self) -> Bool {
@@ -32,7 +32,8 @@ extension LogInspection {
         let file = try fileSystem.open(path, .read)
         defer { file.close() }
         let reader = try LogSegmentReader(file, number: number)
-        // The file's start position may be lost, so accept any durable position that a chunk claims.
+        // The header with the file's start position may be damaged. A huge `start` disables the check of each chunk's
+        // durable position.
         reader.start = 1 << 62
         result.resumesAt = try reader.resume(from: offset + 1)
         let blockEnd = (offset / UInt64(LogFormat.blockBytes) + 1) * UInt64(LogFormat.blockBytes)
@@ -59,7 +60,8 @@ extension LogInspection {
 
     /// Finds a bit whose flipping makes `chunk` valid.
     private static func flippedBit(_ chunk: [UInt8], number: UInt32) -> Int? {
-        // A flipped length bit changes the checksummed range, so try each of those. Other bits follow from the CRC.
+        // A flip in the length field changes the checksummed range, so try each length bit. A flip elsewhere can be
+        // located from the CRC.
         let lengthBits = (0..<16).map { LogFormat.lengthOffset * 8 + $0 }
         for bit in lengthBits where holds(flipping(chunk, bit), number) { return bit }
         guard let (stored, found) = checksums(chunk) else { return nil }

@@ -14,7 +14,7 @@ package struct LogFileReport: Equatable, Sendable {
     package var length: UInt64 = 0
     /// How many records were read, excluding the header.
     package var recordCount: UInt64 = 0
-    /// The greatest position that a chunk here says was durable.
+    /// The highest durable log position recorded in this file's chunks.
     package var provenThrough: UInt64 = 0
     /// The state of the file's end: clean, torn or damaged.
     package var verdict: LogVerdict
@@ -73,14 +73,15 @@ package enum LogInspection {
             }
             reports.append(report)
         }
-        // A crash while opening the log can leave a torn tail in the segment before the new, empty one.
+        // If the last segment is new and empty, a crash may have interrupted opening the log. Leftover bytes at the end
+        // of the previous segment are then not damage.
         if reports.count > 1, reports[reports.count - 1].recordCount == 0, !reports[reports.count - 1].isClosed {
             reports[reports.count - 2].slackOffset = nil
         }
         return reports
     }
 
-    /// Looks at a log that is one file, or at one segment by itself.
+    /// Inspects a single-file log, or one segment on its own.
     package static func file(
         _ fileSystem: any FileSystem,
         path: String,
@@ -173,7 +174,7 @@ package enum LogInspection {
         return report
     }
 
-    /// The first byte from `offset` on that is not zero.
+    /// The offset of the first non-zero byte at or after `offset`.
     private static func firstByteSet(
         _ fileSystem: any FileSystem,
         _ path: String,

@@ -1,5 +1,7 @@
 extension Array {
-    /// The first position whose element satisfies `isReached`, as all later elements must; `count` if there is none.
+    /// Finds the index of the first element that satisfies `isReached`, or `count` if none does.
+    ///
+    /// This is a binary search, so all later elements must satisfy `isReached` too.
     func partitionPoint(_ isReached: (Element) -> Bool) -> Int {
         var (low, high) = (0, count)
         while low < high {

@@ -87,9 +87,9 @@ func compareKeys(_ a: [UInt8], _ b: [UInt8]) -> Int {
     a.withView { x in b.withView { y in compareBytes(x, y) } }
 }
 
-/// A 64-bit hash of a key: multiply and fold, eight bytes a step.
+/// Computes a key's 64-bit hash by multiplying and folding eight bytes at a time.
 ///
-/// The same for every table, so that a read hashes once.
+/// All tables use the same hash, so a read computes it only once.
 @inline(__always)
 func hashKey(_ key: ByteView) -> UInt64 {
     var state: UInt64 = 0x9e37_79b9_7f4a_7c15 ^ (UInt64(truncatingIfNeeded: key.count) &* 0xd6e8_feb8_6659_fd93)

@@ -4,7 +4,7 @@
 package enum WriteKind {
     package static let delete: UInt8 = 0
     package static let put: UInt8 = 1
-    /// Only in batches: in memtables and tables range deletions are kept apart from the keys.
+    /// Used only in batches; memtables and tables store range deletions separately from their keys.
     package static let deleteRange: UInt8 = 2
 }
 
@@ -24,7 +24,7 @@ package enum EntryTag {
     @inline(__always)
     static func kind(_ tag: UInt64) -> UInt8 { UInt8(truncatingIfNeeded: tag) }
 
-    /// The tag to seek with for the newest entry that a reader at `sequence` sees.
+    /// Seeking to this tag finds the newest entry that is visible at `sequence`.
     @inline(__always)
     static func seek(_ sequence: UInt64) -> UInt64 { sequence << 8 | 0xff }
 }

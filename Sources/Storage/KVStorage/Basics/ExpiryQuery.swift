@@ -1,12 +1,13 @@
-/// Selects the rows that expire in a period, in milliseconds.
+/// Selects the rows that expire within a time range; times are in milliseconds.
 package struct ExpiryQuery: Sendable {
     let after: UInt64
     let through: UInt64
     let seenSequence: UInt64
 
-    /// Rows that are newer than `seenSequence` match even if they expire before the period.
+    /// Creates a query for the time range from `after` to `through`.
     ///
-    /// A row can already be overdue when it is written.
+    /// Rows written after `seenSequence` also match if they expired earlier, because a row may already be expired when
+    /// it is written.
     package init(after: UInt64, through: UInt64, seenSequence: UInt64 = .max) {
         self.after = min(after, through)
         self.through = through

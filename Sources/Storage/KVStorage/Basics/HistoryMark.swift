@@ -1,6 +1,6 @@
-/// The extent of a shard's history of changes, as its mark stores it. docs/formats/tablet-rows.md
+/// The part of `TabletMark` that describes how much change history a shard keeps.
 ///
-/// All fields are zero in a tablet that never kept a history.
+/// All fields are zero if the tablet never kept a history. See docs/formats/tablet-rows.md.
 package struct HistoryMark: Equatable, Sendable {
     /// The version of the cluster's retention setting; the shard ignores commands issued under an older version.
     package var generation: UInt64 = 0
@@ -8,9 +8,9 @@ package struct HistoryMark: Equatable, Sendable {
     package var start: UInt64 = 0
     /// The bytes of all rows that were added since the history was turned on.
     package var addedBytes: UInt64 = 0
-    /// How many of those bytes are no longer kept.
+    /// The part of `addedBytes` that has been trimmed.
     package var trimmedBytes: UInt64 = 0
-    /// No kept change has an earlier logged time; 0 if none is kept.
+    /// A lower bound on the timestamps of the retained changes; 0 if there are none.
     package var oldestTime: UInt64 = 0
 
     package init(generation: UInt64 = 0, start: UInt64 = 0) { (self.generation, self.start) = (generation, start) }

@@ -2,15 +2,15 @@
 ///
 /// The tablet only finds such rows (`ExpiryScan`); its writer removes them.
 package struct RowExpiry: Sendable {
-    /// Takes a key and a value, each with its length, and returns a moment in milliseconds, or 0 for never.
+    /// Takes a row's key and value with their lengths, and returns its expiry time in milliseconds, or 0 for never.
     ///
-    /// Flushes call it for every row, and a C function has no context to retain.
+    /// Flushes call this for every row, so it is a C function, which avoids retaining a closure context.
     package typealias Reader = @convention(c) (UnsafeRawPointer, Int, UnsafeRawPointer, Int) -> UInt64
 
     private let flags: TabletMark.Flags
     private let read: Reader
 
-    /// No row expires in a tablet whose mark has none of `flags`.
+    /// Rows can expire only if the tablet's mark has at least one of `flags`.
     package init(flags: TabletMark.Flags, read: Reader) {
         self.flags = flags
         self.read = read

@@ -10,12 +10,12 @@ package struct TabletMark: Equatable, Sendable {
     package var appliedTerm: Term
     /// The shard's revision counter.
     package var revision: UInt64
-    /// The last leader's wall time that was logged, in milliseconds.
+    /// The latest timestamp that a leader wrote to the log, in milliseconds of wall time.
     package var loggedTime: UInt64
     /// The shard's ownership epoch.
     package var epoch: Epoch
     package var flags: Flags
-    /// The hash over all applied mutations, chained.
+    /// A running hash of all applied mutations.
     package var chainedHash: UInt64
     /// The extent of the shard's history of changes.
     package var history = HistoryMark()
@@ -29,7 +29,7 @@ package struct TabletMark: Equatable, Sendable {
         package static let released = Flags(rawValue: 8)
     }
 
-    /// A mark with these parts; all zero stands for a tablet that nothing was applied to.
+    /// The default values describe a tablet to which nothing has been applied.
     package init(
         appliedIndex: LogIndex = 0,
         appliedTerm: Term = 0,
@@ -49,9 +49,9 @@ package struct TabletMark: Equatable, Sendable {
     }
 }
 
-/// The mark's fields as tags and lengths (docs/formats/manifest.md).
+/// The field tags of an encoded `TabletMark` (docs/formats/manifest.md).
 ///
-/// A reader skips unknown odd tags and refuses even ones.
+/// A reader skips an unknown tag if it is odd, and rejects the mark if it is even.
 enum TabletMarkFormat {
     static let appliedIndex: UInt64 = 2
     static let appliedTerm: UInt64 = 4
@@ -114,9 +114,9 @@ extension TabletMark {
     }
 }
 
-/// Fields as `varint tag · varint length · bytes`.
+/// Encodes fields as `varint tag · varint length · bytes`.
 ///
-/// Unknown odd tags may be skipped by an older reader, even ones may not.
+/// A reader may skip an unknown field only if its tag is odd.
 enum TagLength {
     /// Appends a number, as a varint.
     static func append(_ tag: UInt64, _ value: UInt64, to bytes: inout [UInt8]) {

@@ -23,7 +23,8 @@ extension CompactionPicker {
         var newer: [SSTableFile] = []
         var best: (gain: Double, file: SSTableFile, level: Int, shadowing: [SSTableFile])?
         for (number, level) in version.levels.enumerated() {
-            // Tables of level 0 overlap each other, newest first; those of a deeper level do not.
+            // Level-0 tables may overlap, so each can shadow the older tables after it. Tables within a deeper level
+            // never overlap.
             var before = newer
             for file in level.files {
                 let shadowing = before.filter { other in
@@ -66,7 +67,7 @@ extension CompactionPicker {
         if shadowing.contains(where: { $0.metadata.rangeCount > 0 }) { return .infinity }
         guard file.metadata.size <= bytesMax else { return nil }
         let deletions = shadowing.reduce(0) { $0 + $1.metadata.tombstoneCount }
-        // The 0.5 gives overwrites a positive score even if nothing is deleted.
+        // Adding 0.5 keeps the score positive if the newer tables contain only overwrites.
         return (Double(deletions) + 0.5) / Double(max(1, file.metadata.entryCount))
     }
 

@@ -4,9 +4,10 @@
 extension CompactionPicker {
     /// An idle tablet reclaims space once 1 in this many entries is a deletion.
     static let reclaimShare: UInt64 = 8
-    /// Replaces `reclaimShare` during writes, which cause compactions anyway.
+    /// The stricter value of `reclaimShare` for a tablet that is being written to, since writes trigger compactions
+    /// anyway.
     static let reclaimShareWhileBusy: UInt64 = 2
-    /// Replaces `reclaimShare` during a purge, which `GarbageLedger` starts.
+    /// During a purge (see `GarbageLedger`), a table is compacted once 1 in this many entries is a deletion.
     static let purgeShare: UInt64 = 64
 
     /// Plans a compaction whose only purpose is to free space; nil if there is little to gain.
@@ -20,7 +21,9 @@ extension CompactionPicker {
         return planBelowZero(version, oldestSnapshot: oldestSnapshot) { isDense($0, share) }
     }
 
-    /// The next compaction that moves the deletions through `sequence` down, or drops them.
+    /// Plans a compaction that drops deletions, or moves them to a deeper level.
+    ///
+    /// It considers deletions with sequence numbers up to `sequence`.
     func planPurge(_ version: Version, through sequence: UInt64, oldestSnapshot: UInt64?) -> CompactionPlan? {
         if version.levels[0].files.contains(where: { $0.metadata.hasDeletions && $0.metadata.sequenceMin <= sequence })
         {
@@ -44,7 +47,7 @@ extension CompactionPicker {
         return file.map { CompactionPlan(inPlace: $0, level: last) }
     }
 
-    /// Merges level 0 with the tables below it into one table, if it has deletions.
+    /// If level 0 has deletions, plans to merge it and the overlapping tables below into a single table.
     ///
     /// This is for a disk that is out of inodes, where even merging tiny tables helps.
     func planFewerTables(_ version: Version) -> CompactionPlan? {

@@ -4,9 +4,9 @@ struct CompactionPlan {
     let outputLevel: Int
     /// Tables of the input level; newest first for level 0.
     let inputs: [SSTableFile]
-    /// Tables of the output level that overlap them.
+    /// The tables of the output level that overlap `inputs`.
     let overlapped: [SSTableFile]
-    /// Tables one level further down, which bound how far an output may reach.
+    /// The overlapping tables one level below the output level; outputs are split to limit their overlap with these.
     let grandparents: [SSTableFile]
     /// Whether the inputs can change their level without being rewritten.
     let isTrivialMove: Bool
@@ -85,8 +85,8 @@ struct CompactionPicker {
 
     /// Plans a compaction of a non-empty level 0 into the base level: a trivial move if possible, otherwise a rewrite.
     ///
-    /// A table can move if it overlaps no table in either level, as happens when keys arrive in order. A table that
-    /// only newer ones overlap could move too, but the next rewrite would include it anyway.
+    /// A table can move if it overlaps no table in either level, as happens when keys arrive in order. Moving a table
+    /// that overlaps only newer tables would also be safe, but the next rewrite would include it anyway.
     ///
     /// If `movesDeletions` is false, tables with deletions do not move, because a rewrite can drop the deletions.
     func levelZero(_ version: Version, _ baseLevel: Int, movesDeletions: Bool = true) -> CompactionPlan {

@@ -57,7 +57,7 @@ struct DropRules {
         return kept
     }
 
-    /// How many snapshots are older than `sequence`: those that do not see it.
+    /// The number of snapshots that are too old to see `sequence`.
     @inline(__always)
     private func stripe(_ sequence: UInt64) -> Int {
         if snapshots.isEmpty { return 0 }

@@ -10,23 +10,24 @@ struct GarbageLedger: Sendable {
         var samples: [RowSample]
         /// The tablet's sequence number when this table was last surveyed.
         var sequence: UInt64
-        /// Whether the writes through `sequence` make the table worth rewriting.
+        /// Whether the writes up to `sequence` made so much of the table obsolete that it should be rewritten.
         var isWasteful = false
     }
 
-    /// One survey looks at this many tables.
+    /// The maximum number of tables that are sampled for garbage at a time.
     private static let tablesMax = 16
-    /// Fewer deletions delay no scan noticeably.
+    /// The minimum number of deletions for a purge; fewer do not slow down scans noticeably.
     private static let deletionsMin: UInt64 = 512
-    /// Scans trigger a purge after skipping as many deletions as the tablet has entries, or this many if that is fewer.
+    /// Caps the number of deletions that scans must skip before a purge starts.
     ///
-    /// A purge costs about as much as a few passes over its entries, and rarely touches more entries than this.
+    /// Below this cap, the threshold is the tablet's entry count. A purge costs about as much as a few scans of the
+    /// entries it touches, and it rarely touches more than this many.
     private static let purgedEntriesMax: UInt64 = 4 << 20
 
-    /// By the table's number.
+    /// Keyed by table number.
     var tables: [UInt64: Table] = [:]
     var nextSurveyNanoseconds: UInt64 = 0
-    /// The deletions through this sequence are being purged.
+    /// While a purge runs, it removes the deletions with sequence numbers up to this value.
     var purgeSequence: UInt64?
     private var nextCountNanoseconds: UInt64 = 0
     private var lastDeletions: UInt64 = 0
@@ -39,13 +40,15 @@ struct GarbageLedger: Sendable {
 
     // MARK: Bytes
 
-    /// The tables that have waited longest for a survey, if anything was written since their last one.
+    /// Selects the tables to sample for garbage, least recently sampled first.
+    ///
+    /// A table is skipped if the tablet has had no writes since that table was last sampled.
     func tablesToSurvey(_ version: Version, sequence: UInt64, bytesMin: UInt64) -> [SSTableFile] {
         func surveyed(_ file: SSTableFile) -> UInt64 { tables[file.metadata.number]?.sequence ?? 0 }
         let due = version.allFiles.map(\.file).filter {
             $0.metadata.size >= bytesMin && surveyed($0) < sequence && tables[$0.metadata.number]?.isWasteful != true
         }
-        // A table that was never surveyed has waited since its last row was written.
+        // For a table that was never sampled, use the sequence number of its newest row.
         func waiting(_ file: SSTableFile) -> UInt64 { max(surveyed(file), file.metadata.sequenceMax) }
         return Array(due.ordered { waiting($0) < waiting($1) }.prefix(Self.tablesMax))
     }
@@ -63,12 +66,13 @@ struct GarbageLedger: Sendable {
         let live = zip(samples, sizesNow).filter { $1 > $0.size / 8 }.map(\.0)
         let garbage = tableBytes * UInt64(samples.count - live.count) / UInt64(RowSample.countPerTable)
         let isWasteful = garbage >= max(1, bytesMin, tableBytes / 4)
-        // Forget the dead samples, so that they cannot trigger another rewrite if this one is abandoned.
+        // Drop the samples of dead rows. If the rewrite is abandoned, they must not trigger it again.
         return Table(samples: isWasteful ? live : samples, sequence: sequence, isWasteful: isWasteful)
     }
 
-    /// Plans to rewrite a wasteful table; the writes through `settledSequence` are flushed, and every snapshot sees
-    /// them.
+    /// Plans to rewrite a table that contains much garbage.
+    ///
+    /// All writes up to `settledSequence` must be flushed and visible to every snapshot.
     func planRewrite(_ version: Version, settledSequence: UInt64) -> CompactionPlan? {
         let due = tables.filter { $0.value.isWasteful && $0.value.sequence <= settledSequence }
         guard !due.isEmpty, let (level, file) = version.allFiles.first(where: { due[$0.file.metadata.number] != nil })
@@ -80,14 +84,14 @@ struct GarbageLedger: Sendable {
 
     // MARK: Deletions
 
-    /// Whether it is time for `count`; if so, the next interval begins.
+    /// Returns true if `count` is due to be called, and then restarts the interval.
     mutating func beginCount(now: UInt64, interval: UInt64) -> Bool {
         guard now >= nextCountNanoseconds else { return false }
         nextCountNanoseconds = now + interval
         return true
     }
 
-    /// Starts a purge once a wave of deletions has ended, or once scans have stepped over enough of them.
+    /// Starts a purge after a burst of deletions has ended, or after scans have had to skip many deletions.
     mutating func count(deletions: UInt64, entries: UInt64, newlySkipped: UInt64, sequence: UInt64) {
         defer { lastDeletions = deletions }
         guard deletions >= Self.deletionsMin, purgeSequence == nil else {

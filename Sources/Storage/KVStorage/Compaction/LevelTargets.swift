@@ -4,7 +4,7 @@
 struct LevelTargets: Equatable {
     /// The level into which level 0 is compacted; the levels in between are empty.
     let baseLevel: Int
-    /// Per level; 0 above the base.
+    /// The target size of each level in bytes; 0 for the levels above `baseLevel`.
     let targets: [UInt64]
 
     /// - Parameters:

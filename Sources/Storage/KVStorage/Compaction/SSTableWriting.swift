@@ -15,7 +15,9 @@ struct SSTableWriting {
     var tableBytesMax: UInt64?
     let grandparents: [SSTableFile]
     let makeNumber: () -> UInt64
-    /// If set, only the merge's last run and these range deletions are written; the other runs only shadow entries.
+    /// If set, the output holds only these range deletions and the entries of the merge's last input.
+    ///
+    /// The other inputs are read only to find out which entries are obsolete.
     var lastRunOnly: RangeTombstoneSet?
     /// An optional pool whose idle threads help to compress blocks.
     var helpers: (any WorkerPool)?
@@ -66,7 +68,7 @@ struct SSTableWriting {
             var isKept = rules.keeps(key, merge.tag, isNewKey: &isNewKey)
             if lastRunOnly != nil {
                 if !merge.isInLastRun { isKept = false }
-                // A key's first entry in the output may not be its first in the merge.
+                // Recompute `isNewKey`, because earlier entries of this key may have been left out of the output.
                 if isKept {
                     isNewKey = lastKey.map { compareKeys($0, key.array) != 0 } ?? true
                     lastKey = key.array
@@ -108,7 +110,9 @@ struct SSTableWriting {
         return tables
     }
 
-    /// Moves the range deletions before `key` into the table that ends there, cutting the one that spans it.
+    /// Adds the range deletions before `key` to `builder`.
+    ///
+    /// A range that spans `key` is split there.
     private func clip(_ ranges: inout ArraySlice<RangeTombstone>, before key: [UInt8], into builder: SSTableBuilder) {
         var rest: [RangeTombstone] = []
         for range in ranges {

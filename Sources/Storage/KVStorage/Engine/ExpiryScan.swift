@@ -1,25 +1,27 @@
 import Synchronization
 
-/// Finds the rows of a tablet that expire in a period, a bounded piece at a time and in no particular order.
+/// Finds the rows of a tablet that expire within a time range, in small steps and in no particular order.
 ///
-/// It reads at most one data block for each such row, however many other rows there are. Replaced and deleted rows are
-/// left out. It keeps the memtables and tables that it has yet to read, so finish or drop it soon. For a worker thread.
+/// It reads at most one data block per expiring row, regardless of the tablet's size. Replaced and deleted rows are
+/// skipped. The scan keeps its unread memtables and tables alive, so finish or drop it soon. Run it on a worker thread.
 package struct ExpiryScan: Sendable {
     /// Rows with later sequences are left to the next scan.
     package let sequence: UInt64
     /// Whether rows may be missing, because a table has no index yet or could not be read.
     package private(set) var hasGaps = false
 
-    /// Work is counted in look-ups of one row; reading this many bytes takes about as long.
+    /// One unit of work is one row lookup.
+    ///
+    /// Reading this many bytes takes about as long, so it also counts as one unit.
     private static let bytesPerWork = 512
 
     private let tablet: Tablet
     private let query: ExpiryQuery
     private var memtables: [Memtable] = []
     private var tables: [SSTableFile] = []
-    /// The rest of the last memtable, once it has been searched.
+    /// The matching nodes still to visit in `memtables.last`; nil until its expiry index has been searched.
     private var nodes: ArraySlice<UInt32>?
-    /// The rest of the last table, once it has been searched.
+    /// The matching blocks still to read in `tables.last`; nil until its expiry index has been searched.
     private var blocks: ArraySlice<Int>?
 
     package init(_ tablet: Tablet, _ query: ExpiryQuery) {
@@ -40,9 +42,9 @@ package struct ExpiryScan: Sendable {
 
     package var isAtEnd: Bool { memtables.isEmpty && tables.isEmpty }
 
-    /// Looks at one entry of a memtable or at one block, and calls `body` with the key and value of each row found.
+    /// Examines one memtable entry or one block, and calls `body` with the key and value of each row found.
     ///
-    /// - Returns: The work done, in look-ups of one row.
+    /// - Returns: The work done, where one unit equals one row lookup.
     package mutating func step(_ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void) -> Int {
         guard let expiry = tablet.options.expiry else { return 0 }
         do throws(StorageError) {
@@ -97,7 +99,9 @@ package struct ExpiryScan: Sendable {
         return lookups + bytes / Self.bytesPerWork
     }
 
-    /// If an entry matches, looks its key up and hands over the current row; returns whether the entry matches.
+    /// Returns whether the entry matches the query.
+    ///
+    /// If it does, this looks up the key's current row and passes that row to `body`.
     @inline(__always)
     private func visit(
         _ key: ByteView,

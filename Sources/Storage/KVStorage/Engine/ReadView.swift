@@ -30,16 +30,14 @@ package final class Snapshot: Sendable {
     deinit { registry.remove(sequence) }
 }
 
-/// The sequences that live snapshots are at.
-///
-/// Thread-safe.
+/// A thread-safe record of the sequence numbers of all live snapshots.
 final class SnapshotRegistry: Sendable {
     private let counts = Mutex<[UInt64: Int]>([:])
 
     /// Registers a snapshot at the sequence that `current` returns.
     ///
-    /// `current` runs under the same lock as `sequences`. Any compaction that misses the snapshot therefore started
-    /// before its sequence was read.
+    /// `current` runs under the same lock as `sequences`. If a compaction does not see this snapshot, it must have
+    /// started before the snapshot's sequence was read.
     func make(_ current: () -> UInt64) -> Snapshot {
         counts.withLock { counts in
             let sequence = current()
@@ -55,10 +53,10 @@ final class SnapshotRegistry: Sendable {
         }
     }
 
-    /// The oldest; nil if there is none.
+    /// The sequence of the oldest live snapshot, if any.
     var oldest: UInt64? { counts.withLock { $0.keys.min() } }
 
-    /// The newest; nil if there is none.
+    /// The sequence of the newest live snapshot, if any.
     var newest: UInt64? { counts.withLock { $0.isEmpty ? nil : $0.keys.max() } }
 
     /// Ascending, without duplicates.

@@ -9,7 +9,7 @@ extension Tablet {
         let isAwaited = reviewGarbage(now: now)
         guard !active.isClean else { return }
         let age = now &- active.bornNanoseconds
-        // On a full disk writes wait for the space that deletions free.
+        // If the disk is full, flush deletions early, because writes are waiting for the space they will free.
         if options.shared.isRoomWanted, age >= options.retryNanoseconds, hasDeletions { return flush() }
         guard age >= options.reclaimAgeNanoseconds else { return }
         if age >= options.memtableAgeNanoseconds || isAwaited || isWorthReclaiming { flush() }

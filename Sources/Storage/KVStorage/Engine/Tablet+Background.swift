@@ -57,7 +57,7 @@ extension Tablet {
         return !tablesToSurvey(state).isEmpty
     }
 
-    /// A compaction that can wait until no other is due, and until the disk has room for it.
+    /// Plans a low-priority compaction, which runs only if no other compaction is due and the disk has room.
     func planUpkeep(_ state: borrowing BackgroundState) -> CompactionPlan? {
         let version = state.version
         guard options.compactsAutomatically, !state.compactsAll,
@@ -95,7 +95,9 @@ extension Tablet {
         )
     }
 
-    /// Treats the disk as full if level 0 cannot be compacted for lack of space, before writers stall.
+    /// Reports a full disk if there is no space to compact level 0.
+    ///
+    /// This happens before level 0 grows enough to stall writers.
     private func noteBlockedCompaction() {
         guard options.shared.reserve != nil else { return }
         let isBlocked = background.withLock { state -> Bool in

@@ -11,7 +11,8 @@ package enum RoomOutlook {
     case never
 }
 
-// For writers that block their thread. A node never blocks: it throttles proposals by `pressure`.
+// Backpressure for writers that can block their thread. A node never blocks; it uses `pressure` to throttle proposals
+// instead.
 extension Tablet {
     /// Whether writers should wait for a flush or compaction.
     ///

@@ -1,10 +1,10 @@
 import Synchronization
 
 extension Tablet {
-    /// Verifies the checksums of the first table after `number`, and returns its number and size; nil if none is left.
+    /// Verifies the checksums of the next table after table `number`.
     ///
-    /// Corruption marks the tablet as damaged. A temporarily unreadable table is skipped. Call it on a worker, because
-    /// it reads the whole file.
+    /// Returns that table's number and size, or nil if no table is left. Corruption marks the tablet as damaged. A
+    /// temporarily unreadable table is skipped. Call this on a worker, because it reads the whole file.
     package func checkTable(after number: UInt64) -> (number: UInt64, bytes: UInt64)? {
         let next = background.withLock { state in
             state.version.allFiles.lazy.map(\.file).filter { $0.metadata.number > number }

@@ -3,7 +3,7 @@ import Synchronization
 
 /// The point in a tablet's history that a checkpoint will capture, once the earlier writes are flushed.
 package struct CheckpointTicket: Sendable {
-    /// The mark at that moment.
+    /// The tablet's mark when the ticket was issued.
     package let mark: TabletMark
     let memtableID: UInt64
 }

@@ -1,9 +1,7 @@
 import Synchronization
 
 extension Tablet {
-    /// Rewrites tables into the next level.
-    ///
-    /// On a worker; one at a time.
+    /// Runs one compaction on a worker; a tablet runs only one at a time.
     func runCompaction() {
         if discardTables() { return }
         var isInspecting = false
@@ -34,13 +32,15 @@ extension Tablet {
         }
     }
 
-    /// Reads tables to find further work, while no compaction can replace them.
+    /// Indexes a table's expiry times, or else samples tables for garbage.
+    ///
+    /// This runs as the compaction job, so no compaction can replace the tables meanwhile.
     private func inspectTables() {
         if !indexTable() { surveyGarbage() }
         background.withLock { $0.isCompacting = false }
     }
 
-    /// Completes the `compactAll` calls, because the work is finished or the rest does not fit on the disk.
+    /// Completes the pending `compactAll` calls, once the work is done or the disk has no room to continue.
     private func endCompactAll() {
         let (waiters, isDone) = background.withLock {
             state -> ([@Sendable (Result<Void, StorageError>) -> Void], Bool) in
@@ -66,7 +66,7 @@ extension Tablet {
         defer { scheduleWork() }
         awaitFlushed(through: last, waitsForRoom: false) { result in
             if case .failure(let error) = result { return completion(.failure(error)) }
-            // A damaged tablet compacts no more.
+            // A damaged tablet cannot be compacted.
             let damage = self.background.withLock { state -> StorageError? in
                 if case .damaged(let error) = state.state { return error }
                 state.compactsAll = true
@@ -95,7 +95,7 @@ extension Tablet {
             let runs = (plan.shadowing + [file]).map { SSTableRun(Level([$0]), 0..<1, fillCache: false) }
             var writing = makeWriting(plan, job, isBottom: isBottom)
             writing.lastRunOnly = own ?? RangeTombstoneSet([])
-            // Level-0 tables are ordered by sequence range, so one must not be split into several.
+            // Write a single output table, because level-0 tables are ordered by their sequence ranges.
             if plan.outputLevel == 0 { writing.tableBytesMax = nil }
             let ranges = RangeTombstoneSet(newer + (own?.tombstones ?? []))
             tables = try writing.run(
@@ -154,7 +154,7 @@ extension Tablet {
         for file in plan.inputs + plan.overlapped where file.metadata.rangeCount > 0 {
             if let ranges = try file.openReader().ranges { tombstones += ranges.tombstones }
         }
-        // Within level 0, older level-0 tables may also hold the deleted keys.
+        // If the output stays in level 0, keep all deletions, because older level-0 tables may hold the deleted keys.
         let isWithinZero = plan.outputLevel == 0
         let below = isWithinZero ? nil : Array(version.levels[(plan.outputLevel + 1)...])
         var writing = makeWriting(plan, job, isBottom: below?.allSatisfy { $0.files.isEmpty } ?? false)

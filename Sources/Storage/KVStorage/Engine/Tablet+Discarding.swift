@@ -1,13 +1,15 @@
 import Synchronization
 
-// A released tablet only remembers its epoch. Compacting its rows away would read the whole shard, so its tables are
-// dropped unread.
+// Once a shard has left its group, its tablet is *released* and needs to keep only the epoch. The tables are deleted
+// outright, because removing the rows by compaction would read the whole shard.
 
 extension Tablet {
-    /// Whether the tables of a tablet with this durable mark can be left out.
+    /// Whether the tablet's tables may be deleted once `mark` is durable.
     func isDiscardable(_ mark: TabletMark) -> Bool { mark.flags.contains(.released) && options.shared.discardsReleased }
 
-    /// Whether all tables can be dropped now; a snapshot from before the release still needs them.
+    /// Whether all tables can be dropped now.
+    ///
+    /// They must stay while any snapshot may still read them.
     func mayDiscardTables(_ state: borrowing BackgroundState) -> Bool {
         isDiscardable(state.durableMark) && state.version.hasTables && snapshots.oldest == nil
     }
@@ -23,9 +25,9 @@ extension Tablet {
         return true
     }
 
-    /// Flushes a released tablet so that its tables can be dropped; returns true once it holds nothing.
+    /// If the shard has left the group, flushes the tablet so that its tables can be dropped.
     ///
-    /// From then on it has no share of the memory budget. Home scheduler only.
+    /// Returns true once the tablet is empty; it then no longer counts toward the memory budget. Home scheduler only.
     package func discardIfReleased() -> Bool {
         guard isDiscardable(mark) else { return false }
         flush()

@@ -4,7 +4,7 @@ import Synchronization
 extension Tablet {
     /// Writes the oldest sealed memtable to level 0.
     ///
-    /// On a worker; one at a time.
+    /// This runs on a worker, and a tablet runs only one flush at a time.
     func runFlush() {
         let work = background.withLock { state -> (Memtable, UInt64)? in
             guard !state.isClosing, let memtable = state.sealed.first else {
@@ -47,7 +47,7 @@ extension Tablet {
             isCancelled: { self.isClosing }
         )
         let held = snapshots.sequences
-        // A snapshot taken from here on sees all of a sealed memtable.
+        // Only existing snapshots can need older versions. A later snapshot sees every write in this sealed memtable.
         let newestOnly = !held.contains { $0 < memtable.lastSequence }
         let rules = DropRules(
             snapshots: held,
@@ -103,7 +103,7 @@ extension Tablet {
         scheduleWork()
     }
 
-    /// Fails the flush waiters that do not wait for disk space.
+    /// Reports `error` to callers that are waiting for a flush, unless they set `waitsForRoom`.
     private func endWaiting(with error: StorageError) {
         let waiters = background.withLock { state in
             defer { state.flushWaiters.removeAll { !$0.waitsForRoom } }
@@ -112,7 +112,9 @@ extension Tablet {
         for waiter in waiters { waiter.completion(.failure(error)) }
     }
 
-    /// When to retry a job that needs `bytes`: immediately if the reserve lent space, otherwise after a backoff.
+    /// Returns the time at which to retry a failed job that needs `bytes` of disk space.
+    ///
+    /// The retry is immediate if the disk reserve could release space; otherwise it backs off.
     func nextTry(after error: StorageError, needing bytes: UInt64) -> UInt64 {
         let now = options.clock.monotonicNanoseconds
         if error.isNoSpace, options.shared.reserve?.lend(bytes, wasRefused: true) == true { return now }
@@ -129,7 +131,7 @@ extension Tablet {
 
     /// Clears a transient failure state after a job succeeds.
     ///
-    /// The state remains if the disk is still nearly full, or if writers wait for a failed compaction.
+    /// The state remains if the disk is still nearly full, or if a failed compaction still blocks writers.
     func recover() {
         if background.withLock({ $0.isStoppedByCompaction }) { return }
         background.withLock { $0.failuresInRow = 0 }
@@ -148,7 +150,7 @@ extension Tablet {
     /// The free bytes on the disk; 0 if unknown.
     private var freeSpace: UInt64 { (try? options.fileSystem.freeSpace(options.directory)) ?? 0 }
 
-    /// Cancels the retry delay of a flush that failed on a full disk, if enough space has been freed since.
+    /// If a flush failed on a full disk and enough space is free now, lets it retry without further delay.
     func retryInNewRoom() {
         guard isDiskFull else { return }
         let free = freeSpace
@@ -185,9 +187,9 @@ extension Tablet {
         if isMine { drainInstalls() }
     }
 
-    /// Writes queued edits one by one.
+    /// Writes the queued edits one by one.
     ///
-    /// The caller holds the install turn (`isInstalling`).
+    /// The caller must have set `isInstalling`.
     func drainInstalls() {
         while true {
             let next = background.withLock { state -> PendingInstall? in
@@ -208,7 +210,9 @@ extension Tablet {
         }
     }
 
-    /// Makes an edit durable by appending it to the MANIFEST, or starts a new one if the old one failed or is too long.
+    /// Makes an edit durable by appending it to the MANIFEST.
+    ///
+    /// If the MANIFEST is too long or a write to it has failed, this starts a new MANIFEST instead.
     private func writeEdit(_ install: PendingInstall) throws(StorageError) {
         if !manifest.needsNewFile {
             var edit = install.edit
@@ -225,9 +229,9 @@ extension Tablet {
         try manifest.start(number: number, state: state)
     }
 
-    /// Returns whether to stop draining.
+    /// Handles a failed manifest write, and returns whether to stop processing the queue.
     ///
-    /// The tables of a failed edit are not removed: the edit may be on disk.
+    /// The edit's tables are kept, because the edit may have reached the disk.
     private func installFailed(_ error: StorageError) -> Bool {
         counters.failures.add(1, ordering: .relaxed)
         if error.isNoSpace {

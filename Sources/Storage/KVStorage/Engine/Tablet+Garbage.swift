@@ -3,17 +3,17 @@ import Synchronization
 // Gathers the facts for the tablet's `GarbageLedger`.
 
 extension Tablet {
-    /// Each byte of values that a survey has looked at delays the next survey by this much.
+    /// Throttles garbage sampling: each value byte that was read delays the next round by this many nanoseconds.
     private static let surveyNanosecondsPerByte: UInt64 = 1_000
 
     private var garbageBytesMin: UInt64 { options.reclaimBytesMin / 4 }
 
-    /// The writes through this sequence are in tables, and no snapshot sees the rows that they replaced.
+    /// The highest sequence up to which all writes are flushed and visible to every snapshot.
     private func settledSequence(_ state: borrowing BackgroundState) -> UInt64 {
         min(state.durableSequence, snapshots.oldest ?? .max)
     }
 
-    /// Plans a compaction that the ledger asks for.
+    /// Plans a compaction to remove the garbage that `GarbageLedger` has found.
     func planCollecting(_ state: borrowing BackgroundState) -> CompactionPlan? {
         let settled = settledSequence(state)
         if let plan = state.garbage.planRewrite(state.version, settledSequence: settled) { return plan }
@@ -21,9 +21,9 @@ extension Tablet {
         return picker.planPurge(state.version, through: sequence, oldestSnapshot: snapshots.oldest)
     }
 
-    /// Counts the deletions if that is due, and returns whether garbage waits for a flush of the active memtable.
+    /// Recounts the deletions if a count is due.
     ///
-    /// Home scheduler only.
+    /// Returns true if the active memtable must be flushed before known garbage can be removed. Home scheduler only.
     func reviewGarbage(now: UInt64) -> Bool {
         guard options.compactsAutomatically else { return false }
         return background.withLock { state in
@@ -48,13 +48,13 @@ extension Tablet {
         )
     }
 
-    /// The tables that are due for a survey.
+    /// The tables that are due to be sampled for garbage.
     func tablesToSurvey(_ state: borrowing BackgroundState) -> [SSTableFile] {
         guard options.clock.monotonicNanoseconds >= state.garbage.nextSurveyNanoseconds else { return [] }
         return state.garbage.tablesToSurvey(state.version, sequence: lastSequence, bytesMin: garbageBytesMin)
     }
 
-    /// Estimates the garbage in the tables that are due for a survey; runs as the tablet's compaction job.
+    /// Samples the tables that are due, to estimate their garbage; runs as the tablet's compaction job.
     func surveyGarbage() {
         let files = background.withLock { tablesToSurvey($0) }
         guard !files.isEmpty else { return }
@@ -75,7 +75,7 @@ extension Tablet {
         } else {
             samples = try file.openReader().sampleRows()
         }
-        // Only a snapshot keeps the writer from overwriting a row while it is read.
+        // Take a snapshot, or the writer could overwrite a row in place while it is being read.
         let snapshot = snapshot()
         defer { withExtendedLifetime(snapshot) {} }
         let view = currentView
@@ -97,9 +97,10 @@ extension Tablet {
         background.withLock { $0.garbage.tables[number] = verdict }
     }
 
-    /// The size of a key's newest entry in these places, or 0 for a deletion; nil if they have none.
+    /// The size of a key's newest entry in `memtables` and `tables`.
     ///
-    /// Range deletions do not count, because they are always compacted.
+    /// It is 0 for a deletion, and nil if there is no entry. Range deletions are ignored, because they always trigger a
+    /// compaction.
     private static func size(
         of key: ByteView,
         at sequence: UInt64,

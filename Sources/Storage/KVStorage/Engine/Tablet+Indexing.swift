@@ -1,7 +1,8 @@
 import Synchronization
 
-// Tables of older releases have no expiry index. Each is first read once, which gives it an index in memory. When no
-// other compaction is due, those with expiries are rewritten, and the others get a note in the manifest.
+// Tables written by older releases have no expiry index. Each such table is first read once to build an index in
+// memory. Later, when no other compaction is due, tables with expiring rows are rewritten with the index. For the
+// remaining tables, the manifest just records that no row expires.
 
 extension Tablet {
     /// How many tables have no expiry index on disk yet.
@@ -9,9 +10,10 @@ extension Tablet {
     /// Thread-safe.
     package var unindexedTableCount: Int { currentView.version.olderTables.count { $0.file.needsExpiryIndex } }
 
-    /// Makes the next table after `number` searchable by time, and returns its number; nil if none is left.
+    /// Builds the expiry index of the next unindexed table after table `number`.
     ///
-    /// A table that cannot be read stays as it is. For a worker thread.
+    /// Returns that table's number, or nil if no table is left. An unreadable table stays unindexed. Call this on a
+    /// worker.
     package func indexExpiries(ofTableAfter number: UInt64) -> UInt64? {
         let tables = currentView.version.olderTables.map(\.file).filter {
             $0.metadata.number > number && $0.expirySteps == nil
@@ -22,12 +24,14 @@ extension Tablet {
         return file.metadata.number
     }
 
-    /// A table that cannot be searched by time yet.
+    /// Returns a table that has no expiry index yet, if any.
     func tableToIndex(_ version: Version) -> SSTableFile? {
         options.expiry == nil ? nil : version.olderTables.last { $0.file.expirySteps == nil }?.file
     }
 
-    /// Indexes one table in memory, in place of a compaction; returns false if there is none.
+    /// Builds one table's expiry index in memory, running as the compaction job.
+    ///
+    /// Returns false if no table needs an index.
     func indexTable() -> Bool {
         guard let expiry = options.expiry, let file = tableToIndex(currentView.version) else { return false }
         do throws(StorageError) { try file.indexExpiries(expiry) } catch {

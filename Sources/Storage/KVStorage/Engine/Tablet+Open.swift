@@ -23,9 +23,10 @@ extension Tablet {
         return try start(options, state, manifestNumber: 1, oldManifest: nil)
     }
 
-    /// Opens the tablet in `options.directory`: afterwards `mark` says exactly which prefix of history it holds.
+    /// Opens the tablet in `options.directory`.
     ///
-    /// Files that the manifest does not name are removed. Call from a storage thread.
+    /// Afterwards, `mark` identifies the last write that the tablet contains. Files that the manifest does not list are
+    /// removed. Call this from a storage thread.
     /// - Throws: `file`, `corruption`, `unsupported`.
     package static func open(_ options: TabletOptions) throws(StorageError) -> Tablet {
         let contents = try ManifestStore.load(options.fileSystem, options.directory)
@@ -59,7 +60,8 @@ extension Tablet {
         )
         let tables = contents.tables.values.map { added in
             var table = added.table
-            // If no row has ever had an expiry, tables of an older release need not be read to build their index.
+            // If the tablet never had an expiring row, give unindexed tables an empty expiry index without reading
+            // them.
             if table.expirySteps == nil, options.expiry?.applies(to: contents.mark) == false {
                 table.expirySteps = 0..<0
             }

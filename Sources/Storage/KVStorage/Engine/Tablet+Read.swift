@@ -1,11 +1,9 @@
 import Synchronization
 
 extension Tablet {
-    /// The size of the longest value on disk, if that has 16 KiB or more; otherwise 0.
+    /// The size of the longest value on disk, or 0 if all values are below 16 KiB.
     ///
-    /// Tables of older releases do not count.
-    ///
-    /// Thread-safe.
+    /// Tables written by older releases are not included. Thread-safe.
     package var longValueBytes: Int { currentView.version.longValueBytes }
 
     /// Looks up a key, at `snapshot` or now, and passes the result to `body` without copying.
@@ -19,7 +17,8 @@ extension Tablet {
         _ body: (GetResult) -> R
     ) throws(StorageError) -> R {
         let key = ByteView(key)
-        // Take the view before the sequence, so that no compaction has dropped a version that this read needs.
+        // Take the view before the sequence. Otherwise, a compaction in between could drop a version that this read
+        // needs.
         let view = currentView
         let sequence = snapshot?.sequence ?? visible.load(ordering: .acquiring)
         let seekTag = EntryTag.seek(sequence)
@@ -109,7 +108,9 @@ extension Tablet {
         pinned.withLock { _ in snapshots.make { visible.load(ordering: .acquiring) } }
     }
 
-    /// The visible sequence, for an iterator without a snapshot; no row that it sees is overwritten from now on.
+    /// Returns the current sequence for an iterator that has no snapshot.
+    ///
+    /// From now on, rows up to that sequence are not overwritten in place.
     private func pinVisible() -> UInt64 {
         pinned.withLock { sequence in
             sequence = visible.load(ordering: .acquiring)
@@ -141,9 +142,7 @@ extension Tablet {
         )
     }
 
-    /// A cursor over the keys that begin with `prefix`, as of `snapshot` or now.
-    ///
-    /// As the other `makeIterator`.
+    /// Creates an iterator over the keys that begin with `prefix`; see the other `makeIterator` for details.
     package func makeIterator(
         _ snapshot: Snapshot? = nil,
         prefix: [UInt8],
@@ -170,7 +169,7 @@ extension Tablet {
             return first
         }
         guard now >= first + Self.readRefusalMax else { return false }
-        // Both failures may have been transient, so check the whole table.
+        // This read error and the earlier one may both have been transient, so verify the whole table to decide.
         do throws(StorageError) { try SSTableCheck.run(options.fileSystem, error.path) } catch { return true }
         background.withLock { $0.readRefusals[error.path] = nil }
         return false
@@ -181,7 +180,7 @@ extension Tablet {
 
 /// Computes the bounds of a prefix scan.
 enum KeyPrefix {
-    /// The first key after all that begin with `prefix`; nil if none is.
+    /// The exclusive upper bound of the keys that begin with `prefix`; nil if there is no such bound.
     static func end(of prefix: [UInt8]) -> [UInt8]? {
         guard let last = prefix.lastIndex(where: { $0 < 0xff }) else { return nil }
         return Array(prefix[..<last]) + [prefix[last] + 1]

@@ -1,9 +1,9 @@
-/// Names a value that the writer of a tablet keeps in the block cache.
+/// Identifies a value that `Tablet.remember` stores in the block cache.
 package struct RememberedKey: Hashable, Sendable {
     let family: UInt64
     let number: UInt64
 
-    /// The two numbers are the writer's to choose; they need to be unique only within the tablet.
+    /// The caller chooses both numbers; the pair must be unique within the tablet.
     package init(family: UInt64, number: UInt64) {
         self.family = family
         self.number = number
@@ -15,7 +15,7 @@ package struct RememberedKey: Hashable, Sendable {
 // the writer must replace a copy whenever it changes the row.
 
 extension Tablet {
-    /// Keeps `value` while the cache has room; nil forgets the old value.
+    /// Stores `value` in the block cache, which may evict it at any time; nil removes the stored value.
     package func remember(_ value: [UInt8]?, as key: RememberedKey) {
         options.shared.blockCache.set(blockKey(key), to: value.map(CachedValue.remembered))
     }
@@ -31,7 +31,7 @@ extension Tablet {
     }
 
     private func blockKey(_ key: RememberedKey) -> BlockKey {
-        // The top bit sets these keys apart from all offsets in files.
+        // Set the top bit, so that the key cannot collide with a real block's file offset.
         BlockKey(uid: cacheSpace &+ key.family, offset: key.number | 1 << 63)
     }
 }

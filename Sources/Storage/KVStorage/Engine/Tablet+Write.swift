@@ -2,7 +2,7 @@ package import KVBase
 import Synchronization
 
 extension Tablet {
-    /// Adds the keys of the next batch to `prefetch`, which looks them up together with those of other tablets.
+    /// Adds the next batch's keys to `prefetch`, which looks up the keys of several tablets together.
     ///
     /// Home scheduler only.
     package func announce(_ batch: borrowing WriteBatch, to prefetch: inout WritePrefetch) {
@@ -42,8 +42,9 @@ extension Tablet {
         sealIfFull()
     }
 
-    /// Makes room for a batch; returns false if `write` would throw `memtablesFull`, and leaves other errors to
-    /// `write`.
+    /// Makes room for a batch, and returns false if `write` would throw `memtablesFull`.
+    ///
+    /// Other errors are ignored here, because `write` reports them.
     package func makeRoom(for batch: borrowing WriteBatch) -> Bool {
         let bytes = batch.withStaged { $0.memtableBytes }
         guard !active.fits(bytes: bytes) else { return true }
@@ -118,7 +119,7 @@ extension Tablet {
     /// A memtable with this many range deletions counts as full.
     private static let rangesMax = 128
 
-    /// Seals the active memtable once it is full, if another may be sealed.
+    /// Seals the active memtable if it is full, unless too many memtables are sealed already.
     package func sealIfFull() {
         // Do not seal a closed or read-only tablet, because a worker may be closing its log.
         guard !refusesWrites.load(ordering: .acquiring) else { return }
@@ -137,7 +138,7 @@ extension Tablet {
         let capacity = max(TabletOptions.memtableCapacity(sealedAt: size), room + 4096)
         if active.isClean && active.fits(bytes: room) { return }
         let sealed = active
-        // Only this scheduler seals, so the count cannot grow before the memtables are swapped.
+        // Only this scheduler seals memtables, so `sealed.count` cannot grow between this check and the swap below.
         guard sealed.isClean || background.withLock({ $0.sealed.count < options.sealedHardMax }) else {
             counters.stalls.add(1, ordering: .relaxed)
             scheduleWork()
@@ -157,7 +158,7 @@ extension Tablet {
             rewrittenPrefix: options.rewrittenPrefix
         )
         let now = options.clock.monotonicNanoseconds
-        // Reset this first, because publishing the view uses it to decide whether writers must check for room.
+        // Reset `activeBytes` first, because `publishView` reads it to compute `mayBeBehind`.
         activeBytes.store(0, ordering: .relaxed)
         background.withLock { state in
             if !sealed.isClean {

@@ -25,22 +25,26 @@ package final class Tablet: @unchecked Sendable {
     let picker: CompactionPicker
     let snapshots = SnapshotRegistry()
     let visible: Atomic<UInt64>
-    /// The last sequence at which an iterator without a snapshot was made.
+    /// The sequence of the newest iterator that was created without a snapshot.
     ///
-    /// The writer holds the lock while it may overwrite rows, and so does whoever makes a snapshot.
+    /// The writer holds this lock while it may overwrite rows in place. Creating a snapshot also takes the lock.
     let pinned = Mutex<UInt64>(0)
     let viewSlot: Mutex<ReadView>
     let background: Mutex<BackgroundState>
     let manifest: ManifestStore
     let activeBytes = Atomic<Int>(0)
-    /// The active memtable's share of `memtablesBytesMax` after the sealed ones; unlimited if none is sealed.
+    /// The size limit of the active memtable: `memtablesBytesMax` minus the size of the sealed memtables.
+    ///
+    /// There is no limit if no memtable is sealed.
     let activeBytesMax = Atomic<Int>(.max)
     let counters = TabletCounters()
-    /// Sets this tablet's remembered values apart from those of all others in the block cache.
+    /// This tablet's namespace in the block cache, for the values that `remember` stores.
     let cacheSpace: UInt64
     /// Set together with `background.state` when writes must stop.
     let refusesWrites = Atomic<Bool>(false)
-    /// False if the workers were keeping up when the view last changed, so that writers can skip the lock.
+    /// False if flushes and compactions were keeping up when the view last changed.
+    ///
+    /// `isBehind` can then answer without taking the lock.
     let mayBeBehind = Atomic<Bool>(true)
     /// Called on any thread when `roomOutlook` may have changed.
     let roomObserver = Mutex<(@Sendable () -> Void)?>(nil)
@@ -50,15 +54,15 @@ package final class Tablet: @unchecked Sendable {
     private var isInBudget = true
     /// Whether the next batch's keys have been prefetched.
     var isAnnounced = false
-    /// For batches that nobody announced.
+    /// Prefetches the keys of a batch if the caller did not pass the batch to `announce`.
     var prefetch = WritePrefetch()
     var nextMemtableID: UInt64
     /// The active memtable is sealed at this size.
     var sealAt: Int
-    /// Replaces `sealAt` if the keys arrived in order.
+    /// Used instead of `sealAt` if the keys arrived in ascending order.
     ///
-    /// The resulting tables overlap nothing, so they may be smaller. This lets flushing overlap with writing even if
-    /// two full-size memtables would exceed the memory limit.
+    /// Such memtables produce non-overlapping tables, so they can be sealed earlier. Writing can then continue during a
+    /// flush, even if two full-size memtables would exceed the memory limit.
     var sealInOrderAt: Int
     /// The log from `TabletOptions.logProvider`.
     ///
@@ -92,7 +96,7 @@ package final class Tablet: @unchecked Sendable {
 
     deinit { leaveBudget() }
 
-    /// Stops counting among the tablets that share the memory budget.
+    /// Gives up this tablet's share of the memory budget.
     func leaveBudget() {
         if isInBudget { options.shared.addTablet(-1) }
         isInBudget = false
@@ -106,7 +110,7 @@ package final class Tablet: @unchecked Sendable {
     /// Home scheduler only.
     package var mark: TabletMark { active.mark }
 
-    /// The mark that would survive a crash now, before log replay.
+    /// The mark that the tablet would have if it crashed now and were reopened without replaying the log.
     ///
     /// Thread-safe.
     package var durableMark: TabletMark { background.withLock { $0.durableMark } }
@@ -149,13 +153,13 @@ package final class Tablet: @unchecked Sendable {
     /// Thread-safe.
     package var lastSequence: UInt64 { visible.load(ordering: .acquiring) }
 
-    /// From 0 (idle) to 1: at 1 the proposer must stop, or writes will fail with `memtablesFull`.
+    /// The backpressure, from 0 (idle) to 1.
     ///
-    /// Thread-safe.
+    /// At 1, the caller must stop proposing writes, or they will fail with `memtablesFull`. Thread-safe.
     package var pressure: Double {
         let (sealed, levelZero) = background.withLock { state in
-            // A damaged tablet stops compacting. Counting its level 0 would block writes forever if no other replica
-            // takes over.
+            // Ignore level 0 of a damaged tablet. It is never compacted again, so it would block writes forever unless
+            // another replica takes over.
             (state.sealed.count, state.state.isDamaged ? 0 : state.version.levels[0].files.count)
         }
         let fill = min(1, Double(activeBytes.load(ordering: .relaxed)) / Double(options.memtableBytes))
@@ -200,14 +204,16 @@ struct BackgroundState: Sendable {
     var isInstalling = false
     var installs: [PendingInstall] = []
     var state = TabletState.healthy
-    /// No flush or install is tried before this time.
+    /// No flush or manifest write is attempted before this time.
     var retryAt: UInt64 = 0
     var compactionRetryAt: UInt64 = 0
     /// Whether writers wait for a compaction that failed.
     var isStoppedByCompaction = false
-    /// When the disk first refused to read a table, by its path.
+    /// The time of each table's first read error, keyed by path.
     var readRefusals: [String: UInt64] = [:]
-    /// The number of consecutive failures of flushes, installs, and compactions that block writers.
+    /// The number of consecutive background failures.
+    ///
+    /// Flushes and manifest writes always count; compactions count only if they block writers.
     var failuresInRow = 0
     /// The disk's free bytes when a job last failed for lack of space.
     var freeAtFailure: UInt64 = 0
@@ -222,14 +228,16 @@ struct BackgroundState: Sendable {
     var compactsAll = false
     /// Whether the current `compactAll` has freed any space.
     var hasReclaimed = false
-    /// By table number, the sequence through which newer deletions have already been checked against that table.
+    /// Maps a table's number to a sequence.
+    ///
+    /// Deletions up to that sequence have already been checked against the table.
     var judgedThrough: [UInt64: UInt64] = [:]
     var garbage = GarbageLedger()
     var compactAllWaiters: [@Sendable (Result<Void, StorageError>) -> Void] = []
 
-    /// Whether no job runs.
+    /// Whether no job is running.
     ///
-    /// A flush or compaction whose edit waits for its retry is not running.
+    /// A job that only waits to retry its manifest write does not count as running.
     var isIdle: Bool {
         !isInstalling && (!isFlushing || installs.contains { $0.memtable != nil })
             && (!isCompacting || installs.contains { $0.memtable == nil })
@@ -241,7 +249,7 @@ struct FlushWaiter: Sendable {
     let memtableID: UInt64
     /// Whether to keep waiting on a full disk, instead of failing.
     let waitsForRoom: Bool
-    /// Called outside the lock, with the version just after the memtable's flush.
+    /// Called outside the lock, with the tablet's state right after the memtable was flushed.
     let completion: @Sendable (Result<FlushedState, StorageError>) -> Void
 }
 

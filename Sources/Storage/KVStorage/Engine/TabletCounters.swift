@@ -10,7 +10,7 @@ final class TabletCounters: Sendable {
     let compactionBytesWritten = Atomic<UInt64>(0)
     let stalls = Atomic<UInt64>(0)
     let failures = Atomic<UInt64>(0)
-    /// Deletions that iterators have stepped over since the last look at this number.
+    /// The number of deletions that iterators have skipped since this counter was last read.
     let skippedDeletions = Atomic<UInt64>(0)
 }
 

@@ -63,7 +63,7 @@ package final class TabletIterator: @unchecked Sendable {
         if skipped > 0 { tablet.counters.skippedDeletions.add(skipped, ordering: .relaxed) }
     }
 
-    /// The tables from the first to the last that may hold keys between the bounds.
+    /// The smallest index range that includes every table overlapping the bounds.
     private static func tables(of level: Level, _ lower: [UInt8]?, _ upper: [UInt8]?) -> Range<Int> {
         if lower == nil, upper == nil { return level.files.indices }
         let indices = level.files.indices

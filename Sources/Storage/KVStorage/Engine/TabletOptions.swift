@@ -12,7 +12,7 @@ package struct TabletOptions: Sendable {
     package var flushWorkers: (any WorkerPool)?
     /// An optional pool whose idle threads compress blocks during flushes, to shorten write stalls.
     package var flushHelpers: (any WorkerPool)?
-    /// Time: for the age of memtables, for retries, and for the creation time in tables.
+    /// The clock for memtable ages, retry delays and the tables' creation times.
     package var clock: any Clock
     /// Where the uids of tables come from.
     package var randomness: any Randomness
@@ -27,7 +27,7 @@ package struct TabletOptions: Sendable {
     ///
     /// Different values stagger the flushes of tablets that fill at the same rate.
     package var firstMemtableBytes = Int.max
-    /// The first byte of the keys whose values the memtable overwrites in place; nil for none.
+    /// If a key starts with this byte, the memtable may overwrite its value in place; nil disables this.
     ///
     /// While a batch is being written, other threads may read such rows only at a snapshot or through an iterator.
     package var rewrittenPrefix: UInt8?
@@ -39,19 +39,19 @@ package struct TabletOptions: Sendable {
     package var sealedMax = 3
     /// How many sealed memtables there may be before writes fail with `memtablesFull`.
     package var sealedHardMax = 8
-    /// While the memtables take more bytes than this, `Tablet.isBehind` tells blocking writers to wait for a flush.
+    /// If the memtables exceed this size, `Tablet.isBehind` becomes true, and writers should wait for a flush.
     package var memtablesBytesMax = Int.max
-    /// A data block is ended at this raw size.
+    /// The target size of a data block before compression.
     package var blockBytes = 8 << 10
     /// The number of prefix-compressed entries from one restart point to the next.
     package var restartInterval = 16
-    /// How level 0 and the levels above the last are compressed.
+    /// The compression for every level except the last.
     package var upperCodec = BlockCodec.zstd(level: -1)
     /// How the last level is compressed.
     package var bottomCodec = BlockCodec.zstdByTrial
-    /// A compaction ends a table at this size.
+    /// The target size of the tables that a compaction writes.
     package var tableBytes: UInt64 = 32 << 20
-    /// The base level's greatest size.
+    /// The maximum size of the base level, into which level 0 is compacted.
     package var baseLevelBytes: UInt64 = 256 << 20
     /// How many times larger each level is than the one above.
     package var levelMultiplier: UInt64 = 10
@@ -67,8 +67,9 @@ package struct TabletOptions: Sendable {
     package var memtableAgeNanoseconds: UInt64 = 1_200_000_000_000
     /// Smaller tablets are not compacted just to reclaim space.
     package var reclaimBytesMin: UInt64 = 1 << 20
-    /// An object that the tablet keeps alive, so that the owner of the directory can tell when the last reader has
-    /// finished.
+    /// An object that lives as long as the tablet.
+    ///
+    /// Its release tells the directory's owner that the last reader has finished.
     package var directoryLease: (any AnyObject & Sendable)?
     /// How long to wait after a failed flush or compaction before the next attempt.
     package var retryNanoseconds: UInt64 = 1_000_000_000
@@ -76,8 +77,7 @@ package struct TabletOptions: Sendable {
     package var compactsAutomatically = true
     /// Called on a worker after each flush, with the durable mark; must not block.
     package var onDurable: (@Sendable (TabletMark) -> Void)?
-    /// Called on a worker or the writer when the background state changes (disk full, damaged, read-only, or well
-    /// again).
+    /// Called when the tablet's `state` changes, on a worker or on the writer's thread.
     package var onStateChange: (@Sendable (TabletState) -> Void)?
 
     package init(
@@ -135,6 +135,6 @@ package enum TabletState: Equatable, Sendable {
     ///
     /// Reads that avoid the corrupt bytes still succeed.
     case damaged(StorageError)
-    /// The manifest cannot be written: no flush can be recorded any more; reopen the tablet.
+    /// The manifest cannot be written, so flushes cannot be recorded until the tablet is reopened.
     case readOnly(StorageError)
 }

@@ -1,8 +1,8 @@
 /// Counts the tables whose key range covers a key, and how many of their Bloom filters match it.
 package struct FilterVerdict: Sendable {
-    /// Tables whose bounds hold the key.
+    /// The number of tables whose key range includes the key.
     package private(set) var tables: UInt64 = 0
-    /// Of these, the tables whose filter does not exclude it: they would be searched.
+    /// The number of tables whose Bloom filter also matches the key, so that a read would search them.
     package private(set) var passed: UInt64 = 0
 
     package init() {}

@@ -14,7 +14,7 @@ package struct InspectionReport: Equatable, Sendable {
     package var entryCount: UInt64 = 0
     /// Bytes of the files that were read.
     package var byteCount: UInt64 = 0
-    /// Where a file ends in a write that was never acknowledged.
+    /// The locations of incomplete writes at the ends of files; these writes were never acknowledged.
     package var tornTails: [String] = []
 
     package init() {}

@@ -13,7 +13,7 @@ package struct InspectedEdit: Equatable, Sendable {
     package var removed: [UInt64]
     /// The tablet's mark after this edit.
     package var mark: TabletMark?
-    /// The last sequence in tables.
+    /// The highest sequence number that has been flushed to tables.
     package var lastSequence: UInt64?
     /// The number of the next file.
     package var nextFileNumber: UInt64?
@@ -23,7 +23,7 @@ package struct InspectedEdit: Equatable, Sendable {
 
 /// The readable content of a tablet's CURRENT and MANIFEST.
 package struct ManifestReport: Equatable, Sendable {
-    /// The manifest in force; nil if CURRENT is unreadable.
+    /// The path of the active manifest; nil if CURRENT is unreadable.
     package var path: String?
     package var findings: [InspectionFinding] = []
     /// All readable edits, in order.
@@ -32,13 +32,13 @@ package struct ManifestReport: Equatable, Sendable {
     package var tables: [InspectedSSTable] = []
     /// The mark of the flushed data.
     package var mark = TabletMark()
-    /// The last sequence in tables.
+    /// The highest sequence number that has been flushed to tables.
     package var lastSequence: UInt64 = 0
     /// The oldest segment of the tablet's own log that is still needed.
     package var logNumber: UInt64 = 0
     /// The tablet's random identity.
     package var identity: UInt64 = 0
-    /// Where the manifest ends in a write that was never acknowledged.
+    /// The location of an incomplete, unacknowledged write at the end of the manifest, if any.
     package var tornTail: LogLocation?
     /// Whether the manifest was closed cleanly.
     package var isClosed = false
@@ -48,7 +48,7 @@ package struct ManifestReport: Equatable, Sendable {
 
 /// Reads a tablet's manifest for the offline tools, without modifying it.
 package enum ManifestInspection {
-    /// Whether `directory` is, or was, a tablet's: it has a CURRENT, a MANIFEST of a tablet or tables.
+    /// Whether `directory` contains any tablet files: CURRENT, a MANIFEST or a table.
     package static func isTablet(_ fileSystem: any FileSystem, _ directory: String) -> Bool {
         // A directory that cannot be listed does not count as a tablet.
         let names = (try? fileSystem.list(directory)) ?? []

@@ -28,7 +28,7 @@ package final class MemtableProbe {
         memtable.chargeGrowth()
     }
 
-    /// How many bytes of the process's heap are handed out now.
+    /// The number of bytes currently allocated on the process's heap.
     package static var heapBytes: Int { Int(kv_heap_bytes()) }
 
     package var count: Int { memtable.entryCount }

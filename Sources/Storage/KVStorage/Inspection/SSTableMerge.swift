@@ -4,7 +4,7 @@ import KVEnvironment
 package struct MergedKey: Equatable, Sendable {
     /// The stored key.
     package var key: [UInt8]
-    /// Its entries over all tables, newest first, with the table each is in.
+    /// The key's entries from all tables, newest first, each with the index of its table.
     package var entries: [(entry: InspectedEntry, table: Int)]
     /// The sequence of the newest range deletion that covers the key; 0 for none.
     package var rangeSequence: UInt64
@@ -44,8 +44,9 @@ package struct SSTableMerge {
         }
     }
 
-    /// A merge of these tables' keys from `lower`, inclusive, to `upper`, exclusive; `more` are range deletions from
-    /// elsewhere.
+    /// Merges the tables' keys in `lower ..< upper`.
+    ///
+    /// `more` holds additional range deletions that are not in these tables.
     package init(
         _ tables: [SSTableInspector],
         from lower: [UInt8]? = nil,

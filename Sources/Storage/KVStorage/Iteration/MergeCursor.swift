@@ -11,7 +11,7 @@ final class MergeCursor {
     private struct Source {
         var list: KeyList?
         var node: UInt32 = 0
-        /// With `newestOnly`, the anchor of the current key.
+        /// The list node of the current key; used only with `newestOnly`.
         var anchor: UInt32 = 0
         var block: BlockCursor
         var run: Unmanaged<SSTableRun>?
@@ -31,7 +31,9 @@ final class MergeCursor {
     private let count: Int
     private let sources: UnsafeMutablePointer<Source>
     private let heads: UnsafeMutablePointer<Head>
-    /// `losers[0]` is the winner; `losers[1 ..< count]` the loser of each inner node.
+    /// The loser tree.
+    ///
+    /// `losers[0]` holds the overall winner, and each other element holds the loser at one inner node.
     private let losers: UnsafeMutablePointer<Int32>
     private let memtables: [Memtable]
     private let runs: [SSTableRun]
@@ -43,7 +45,7 @@ final class MergeCursor {
     /// - Parameters:
     ///   - memtables: The memtables, newest first.
     ///   - runs: The table runs, newest first.
-    ///   - newestOnly: Whether older versions in the same memtable are passed over unseen; then it goes forward only.
+    ///   - newestOnly: Whether to skip a key's older versions within a memtable; if true, only forward moves work.
     init(memtables: [Memtable], runs: [SSTableRun], newestOnly: Bool = false) {
         self.newestOnly = newestOnly
         self.memtables = memtables
@@ -218,7 +220,9 @@ final class MergeCursor {
         }
     }
 
-    /// Whether the head of `a` comes before that of `b` in the direction of travel; an exhausted source comes last.
+    /// Whether the merge should yield the current entry of source `a` before that of source `b`.
+    ///
+    /// An exhausted source always loses.
     @inline(__always)
     private func wins(_ a: Int32, _ b: Int32) -> Bool {
         let x = heads + Int(a)
@@ -230,7 +234,9 @@ final class MergeCursor {
         return order != 0 ? order > 0 : x.pointee.tag < y.pointee.tag
     }
 
-    /// Leaf `i` is node `count + i`; node `n` has parent `n / 2`; `losers[1]` is the root.
+    /// Updates the loser tree after the source at `position` has moved.
+    ///
+    /// Leaf `i` is node `count + i`, the parent of node `n` is `n / 2`, and node 1 is the root.
     @inline(__always)
     private func replay(_ position: Int) {
         var winner = Int32(truncatingIfNeeded: position)

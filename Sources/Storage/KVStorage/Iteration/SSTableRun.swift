@@ -6,7 +6,7 @@ final class SSTableRun {
     private let first: Int
     private let end: Int
     private let fillCache: Bool
-    /// The table and the block in it that the cursor is on.
+    /// The index of the current table in `level`.
     private var position: Int
     private var reader: SSTableReader?
     private var blockIndex = 0
@@ -69,7 +69,9 @@ final class SSTableRun {
         if !cursor.isValid { try retreat(&cursor) }
     }
 
-    /// The first entry of the next block that has one, here or in the next tables; not valid at the end.
+    /// Moves to the first entry of the next non-empty block, which may be in a later table.
+    ///
+    /// At the end, the cursor becomes invalid.
     func advance(_ cursor: inout BlockCursor) throws(StorageError) {
         cursor.close()
         while position < end {
@@ -87,7 +89,7 @@ final class SSTableRun {
         pin = nil
     }
 
-    /// The last entry of the block before.
+    /// Moves to the last entry of the previous block.
     func retreat(_ cursor: inout BlockCursor) throws(StorageError) {
         cursor.close()
         while position >= first, position < end {
@@ -105,7 +107,7 @@ final class SSTableRun {
         pin = nil
     }
 
-    /// Reports bytes that did not parse.
+    /// Throws if the cursor found a malformed entry.
     func check(_ cursor: BlockCursor) throws(StorageError) {
         guard cursor.isCorrupt, let reader else { return }
         throw reader.corrupt(try reader.handle(at: blockIndex), "malformed entries")

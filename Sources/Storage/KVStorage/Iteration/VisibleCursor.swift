@@ -1,9 +1,9 @@
-/// Filters a merge to the keys that a reader at one sequence sees, within two bounds.
+/// Filters a merge down to the keys that are visible at one sequence and lie within two bounds.
 ///
 /// It yields each key's newest version at or below that sequence, unless the key is deleted.
 ///
-/// Moving forward, the merge is positioned at the result. Moving backward, versions arrive oldest first, so the result
-/// is known only after passing it and is copied into buffers.
+/// When moving forward, the merge is positioned at the result. When moving backward, versions arrive oldest first, so
+/// the merge must move past the result to identify it. The result is therefore copied into buffers.
 final class VisibleCursor {
     private let merge: MergeCursor
     private let sequence: UInt64
@@ -134,7 +134,7 @@ final class VisibleCursor {
         isValid = false
     }
 
-    /// Goes back over whole keys until one is visible.
+    /// Moves backward one key at a time until it finds a visible key.
     private func settleBackward() throws(StorageError) {
         while merge.isValid {
             if let lower, lower.withView({ compareBytes(merge.key, $0) }) < 0 { break }

@@ -34,7 +34,7 @@ final class ManifestStore: @unchecked Sendable {
 
     /// Appends an edit and returns after it is durable.
     ///
-    /// - Throws: `file`; the writer is dropped: whether the edit is on disk is unknown.
+    /// - Throws: `file`. The edit may or may not be on disk then, and a new MANIFEST must be started.
     func append(_ edit: VersionEdit) throws(StorageError) {
         guard let writer else { throw .closed }
         do throws(LogError) {
@@ -96,9 +96,10 @@ final class ManifestStore: @unchecked Sendable {
         } catch { throw StorageError(error, path) }
     }
 
-    /// Splits the full state into edits that each fit a record; all but the first only add tables.
+    /// Splits the full state into edits that each fit into one record.
     ///
-    /// They take effect atomically, because CURRENT names the file only after all are durable.
+    /// Every edit after the first only adds tables. The edits take effect atomically, because CURRENT points to the
+    /// file only after all of them are durable.
     private static func pieces(of state: VersionEdit) -> [VersionEdit] {
         var first = state
         first.added = []

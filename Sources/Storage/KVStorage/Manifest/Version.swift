@@ -1,14 +1,14 @@
-/// Which tables make up a tablet at one moment.
+/// An immutable list of the tables that make up a tablet at one moment.
 ///
-/// Immutable: an edit makes the next one, readers keep the one they hold.
+/// Each edit creates a new version, while readers continue to use their old version.
 ///
-/// Invariants: level 0 is ordered newest first and its tables may overlap; in each deeper level tables are sorted and
+/// Invariants: level 0 is ordered newest first, and its tables may overlap. In each deeper level, tables are sorted and
 /// disjoint.
 final class Version: Sendable {
     static let levelCount = 7
 
     let levels: [Level]
-    /// The tables whose metadata lacks expiry steps because an older release wrote it, with their levels.
+    /// The tables whose metadata comes from an older release and therefore lacks `expirySteps`.
     let olderTables: [(level: Int, file: SSTableFile)]
     /// The largest `longValueBytes` of any table.
     let longValueBytes: Int
@@ -98,10 +98,13 @@ extension SSTableMetadata {
 final class Level: @unchecked Sendable {
     let files: [SSTableFile]
     let bytes: UInt64
-    /// Whether a table has range deletions.
+    /// Whether any table in this level has range deletions.
     let hasRanges: Bool
     private let memory: UnsafeMutableRawPointer
-    /// Per file: u32 offset and length of smallest, of largest, and whether largest is exclusive.
+    /// The bytes per table in `memory`.
+    ///
+    /// Each table has five u32 fields: the offset and length of its smallest key, the same for its largest key, and
+    /// `largestIsExclusive`.
     private static let stride = 20
 
     init(_ files: [SSTableFile]) {
@@ -154,7 +157,9 @@ final class Level: @unchecked Sendable {
         compareBytes(smallest(position), key) <= 0 && !endsBefore(position, key)
     }
 
-    /// In a sorted level, the first table that does not end before `key`, or `files.count` if there is none.
+    /// The index of the first table that ends at or after `key`, or `files.count` if there is none.
+    ///
+    /// The level must be sorted.
     @inline(__always)
     func firstNotBefore(_ key: ByteView) -> Int {
         var low = 0

@@ -1,15 +1,15 @@
 import Synchronization
 
-/// Guesses a key's anchor from its hash, which spares a search of the tree; every guess must be checked.
+/// A hash table that guesses a key's list node (its anchor), to avoid searching the tree.
 ///
-/// A search waits for memory at each level of the tree, and a guess waits once. One writer notes anchors, and any
-/// thread may guess. A later key with the same slot replaces an earlier one.
+/// A tree search can miss the CPU cache at every level, while a guess misses once. Colliding keys overwrite each other,
+/// so the caller must verify every guess. One writer adds anchors, and any thread may guess.
 struct AnchorHints: ~Copyable {
     typealias Slot = UnsafeMutablePointer<Atomic<UInt32>>
 
     private static let arenaBytesPerSlot = 128
 
-    /// Nil until the first anchor is noted, so that small memtables pay nothing.
+    /// Allocated on the first call to `note`, so that small memtables use no memory for hints.
     private let slots = Atomic<Slot?>(nil)
     private let slotCount: Int
 
@@ -22,7 +22,7 @@ struct AnchorHints: ~Copyable {
 
     var byteCount: Int { slots.load(ordering: .relaxed) == nil ? 0 : slotCount * MemoryLayout<UInt32>.size }
 
-    /// Notes an anchor whose node is complete.
+    /// Stores a hint for `anchor`, which must be fully initialized.
     ///
     /// Writer only.
     @inline(__always)
@@ -31,11 +31,13 @@ struct AnchorHints: ~Copyable {
         first[position(of: hash)].store(anchor, ordering: .releasing)
     }
 
-    /// The anchor of a key with this hash, or of another key; 0 if there is none.
+    /// The anchor stored for this hash, or 0 if there is none.
+    ///
+    /// After a hash collision, it may belong to a different key.
     @inline(__always)
     func guess(hash: UInt64) -> UInt32 { slot(hash: hash)?.pointee.load(ordering: .acquiring) ?? 0 }
 
-    /// Where the guess for this hash is kept; the pointer is valid as long as the hints are.
+    /// A pointer to the slot for this hash, valid for the lifetime of `self`.
     @inline(__always)
     func slot(hash: UInt64) -> Slot? { slots.load(ordering: .acquiring).map { $0 + position(of: hash) } }
 

@@ -38,7 +38,7 @@ final class ArenaPool: Sendable {
     private static let bytesMin = 1 << 20
 
     private let arenas = Mutex<[Arena]>([])
-    /// How many more bytes of reused arenas may be in use.
+    /// The remaining budget, in bytes, for reused arenas that are in use at the same time.
     private let reusableBytes: Atomic<Int>
 
     init(reusedBytesMax: Int) { reusableBytes = Atomic(reusedBytesMax) }
@@ -59,7 +59,7 @@ final class ArenaPool: Sendable {
         return ((kept ?? Arena(capacity: capacity, alignment: alignment)).memory, kept != nil)
     }
 
-    /// Takes memory back that `take` gave with the same capacity.
+    /// Returns an arena to the pool; `capacity` must be the value that was passed to `take`.
     func give(_ memory: UnsafeMutableRawPointer, _ capacity: Int, wasReused: Bool) {
         if wasReused { reusableBytes.add(capacity, ordering: .relaxed) }
         let arena = Arena(memory: memory, capacity: capacity)

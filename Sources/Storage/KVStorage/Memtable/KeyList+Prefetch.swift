@@ -53,7 +53,7 @@ extension KeyList {
     /// A suspended search whose next node is being prefetched.
     private struct Walk {
         private enum Stage {
-            /// `child` is an anchor that may be the key's.
+            /// `child` is a guessed anchor; the next step checks whether it belongs to the key.
             case guess
             /// The next step reads a tree node.
             case tree
@@ -61,7 +61,7 @@ extension KeyList {
             case anchor
             /// The next step reads the anchor's row, which points to the newest version.
             case newest
-            /// The next step reads the newest version, whose row will link to the new one.
+            /// The next step reads the key's newest version, which the upcoming insert must update.
             case version
             case over
         }

@@ -37,11 +37,11 @@ extension KeyList {
     static let commonOffset = 36
     /// The tree's first leaf.
     static let firstLeaf: UInt32 = 128
-    /// The offset of the first node that is inserted.
+    /// The offset of the first free byte in an empty memtable.
     static let firstFree = 320
     /// The `order` word of an empty node: a count of 0, and the slots in ascending order.
     static let emptyOrder: UInt64 = 0x0dcb_a987_6543_2100
-    /// The most anchors that a reader walks before it searches the tree again.
+    /// A reader follows at most this many list links before it searches the tree again.
     private static let stepsMax = 64
 
     @inline(__always)
@@ -88,13 +88,15 @@ extension KeyList {
     @inline(__always)
     func level(_ node: UInt32) -> UInt32 { (base + Int(node)).load(fromByteOffset: 188, as: UInt32.self) }
 
-    /// The slot at `position`, by the order of keys.
+    /// The slot that holds the node's entry number `position`, counted in key order.
     @inline(__always)
     static func slot(_ order: UInt64, _ position: Int) -> Int {
         Int(truncatingIfNeeded: order &>> UInt64(truncatingIfNeeded: 4 &+ 4 &* position)) & 15
     }
 
-    /// The eight key bytes after `skip`, zero-padded, as a number whose order never contradicts the key order.
+    /// Reads the eight key bytes after `skip` as a big-endian number, padded with zeros.
+    ///
+    /// A smaller number implies a smaller key.
     @inline(__always)
     static func number(_ key: ByteView, _ skip: Int) -> UInt64 {
         let left = key.count &- skip
@@ -109,7 +111,8 @@ extension KeyList {
 
     /// Counts a node's entries before the key, including an equal entry unless `strictly` is set.
     ///
-    /// With `isGuess`, a single entry with the key's number is assumed equal, which avoids reading its anchor.
+    /// If `isGuess` is set and exactly one entry matches the key's eight compared bytes, that entry is assumed to be
+    /// equal. This avoids reading the entry's full key.
     @inline(__always)
     func rank(_ node: UInt32, _ order: UInt64, _ key: ByteView, strictly: Bool, isGuess: Bool = false) -> Int {
         let number = Self.number(key, skip(node))
@@ -122,7 +125,7 @@ extension KeyList {
         }
         let count = Int(truncatingIfNeeded: order & 15)
         position = min(position, count)
-        // An entry that `order` does not show yet may have been counted.
+        // Correct the count, which may include an entry that the writer has not yet published in `order`.
         while position > 0, numbers[Self.slot(order, position &- 1)].load(ordering: .relaxed) >= number {
             position &-= 1
         }
@@ -177,10 +180,10 @@ extension KeyList {
         kv_prefetch(address + 128)
     }
 
-    /// Finds the last anchor before the key, or equal to it unless `strictly` is set; the head if there is none.
+    /// Finds the last anchor at or before `key`, or returns the list's head if there is none.
     ///
-    /// If the key is not found, `next` is the following anchor, or 0. Use `next` instead of reloading the link, which
-    /// may by then point to a smaller, newly inserted key. Thread-safe.
+    /// `strictly` excludes an equal key. If the key is not found, `next` is the following anchor, or 0. Use `next`
+    /// instead of reloading the link, which may by then point to a smaller, newly inserted key. Thread-safe.
     func search(_ key: ByteView, strictly: Bool) -> (anchor: UInt32, next: UInt32, isFound: Bool) {
         while true {
             var anchor = lead(to: key, strictly: strictly)
@@ -229,7 +232,7 @@ extension KeyList {
                 node = child
                 continue
             }
-            // The tree may have grown on the right meanwhile.
+            // The writer may have appended keys in the meantime, so follow the list to its end.
             for _ in 0..<Self.stepsMax {
                 let next = anchor(after: child)
                 if next == 0 { return child }

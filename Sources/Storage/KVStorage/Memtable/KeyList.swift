@@ -35,22 +35,24 @@ import Synchronization
 /// SAFETY: `base` is `Memtable`'s allocation; every offset was handed out by its writer below the allocation's end,
 /// and the holder of a list holds the memtable.
 struct KeyList {
-    /// The head: an anchor without key, before all others.
+    /// The offset of the list's head, a sentinel node that has no key.
     static let head: UInt32 = 64
     /// The size of a node without its key.
     static let nodeHeader = 12
     /// The size of a row without its value.
     static let rowHeader = 12
-    /// Set in the key length of a node that is a later version, not an anchor.
+    /// A flag in a node's key length field; it is set for every version of a key except the first.
     static let versionBit: UInt32 = 1 << 31
     /// The offset at which the first entry's sequence is stored.
     static let sequenceOffset = 40
-    /// Where the kind begins in a row's value length.
+    /// The bit position of the `WriteKind` within a row's value length field.
     static let kindShift: UInt32 = 30
 
     let base: UnsafeMutableRawPointer
 
-    /// Where the next anchor's offset is stored, or a version's next older one.
+    /// The node's forward link.
+    ///
+    /// An anchor links to the next anchor, and a later version links to the next older version of its key.
     @inline(__always)
     func link(_ node: UInt32) -> UnsafeMutablePointer<Atomic<UInt32>> {
         (base + Int(node)).assumingMemoryBound(to: Atomic<UInt32>.self)
@@ -177,7 +179,7 @@ struct KeyList {
 
     /// The newest version of `key` at or below `tag`; 0 if there is none.
     ///
-    /// `guess` is an anchor that may be the key's, or 0.
+    /// `guess` is an unverified hint for the key's anchor, or 0 for no hint.
     @inline(__always)
     func find(_ key: ByteView, _ tag: UInt64, guess: UInt32 = 0) -> UInt32 {
         var anchor = guess
@@ -195,7 +197,9 @@ struct KeyList {
         return node
     }
 
-    /// The newest version at or below `tag`, or the entry after all of them.
+    /// The key's newest version at or below `tag`.
+    ///
+    /// If all its versions are newer, the result is the first entry of the next key.
     @inline(__always)
     private func version(of anchor: UInt32, notBefore tag: UInt64) -> UInt32 {
         var node = newest(anchor)

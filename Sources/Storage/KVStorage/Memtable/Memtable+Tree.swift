@@ -7,7 +7,9 @@ import Synchronization
 // keys arrive in order, the old node stays full and the new node starts with the new key.
 
 extension Memtable {
-    /// Enough for 2³² bytes of entries, since every node but the last of its level has at least seven entries.
+    /// The tree's maximum height, which suffices for 2³² bytes of entries.
+    ///
+    /// This follows because each node has at least seven entries, unless it is the last node of its level.
     static let levelsMax = 12
 
     /// A node that a search went through, and how many of its entries are at or before the key.
@@ -25,11 +27,11 @@ extension Memtable {
     /// nodes.
     static func treeBytesMax(_ entries: Int) -> Int { 512 + 59 * entries + min(43 * entries, 2560) }
     static let treeBytesPerEntry = 59 + 43
-    /// From this many entries, tree nodes are allocated in batches.
+    /// Once the memtable has this many entries, tree nodes are allocated in batches.
     static let treeIsLargeAt = 4096
     static let treeNodesAtOnce = 16
 
-    /// Makes the first leaf, which has the head only.
+    /// Creates the tree's first leaf, which contains only the list's head.
     func plantTree() {
         fillNode(KeyList.firstLeaf, level: 0, skip: 0, first: KeyList.head, next: 0)
         put(KeyList.head, orderedBy: KeyList.head, into: KeyList.firstLeaf, at: 0)
@@ -54,7 +56,7 @@ extension Memtable {
             path[level] = Step(node: node, position: position)
             let child = list.child(node, order, position &- 1)
             if level == 0 {
-                // The search reads the anchor only on a tie, so prefetch it for the insert that follows.
+                // Prefetch the anchor for the insert that follows, because the search itself usually does not read it.
                 kv_prefetch(list.base + Int(child))
                 let next = position < Int(truncatingIfNeeded: order & 15) ? list.child(node, order, position) : 0
                 let number = list.numbers(node)[KeyList.slot(order, position &- 1)].load(ordering: .relaxed)
@@ -127,7 +129,7 @@ extension Memtable {
         let slot = Int(truncatingIfNeeded: free)
         list.numbers(node)[slot].store(number(of: anchor, list.skip(node)), ordering: .relaxed)
         list.children(node)[slot].store(child, ordering: .releasing)
-        // The free slot's four bits go to `position`, and those between move up.
+        // Insert the slot's four-bit number into `order` at `position`, and shift the later used slots up.
         let shift = 4 &+ 4 &* UInt64(truncatingIfNeeded: position)
         let below = (1 &<< shift) &- 1
         let through = (1 &<< (4 &+ 4 &* count)) &- 1
@@ -154,7 +156,7 @@ extension Memtable {
 
     // MARK: Numbers that tell keys apart
 
-    /// Whether the numbers of a node's keys are all the same, so that every search compares keys.
+    /// Whether all entries of a node store the same eight key bytes, which forces every search to compare full keys.
     @inline(__always)
     private func isBlunt(_ node: UInt32, _ order: UInt64) -> Bool {
         let count = Int(truncatingIfNeeded: order & 15)
@@ -165,14 +167,15 @@ extension Memtable {
             == list.numbers(node)[KeyList.slot(order, count &- 1)].load(ordering: .relaxed)
     }
 
-    /// Replaces a node with one that skips a longer prefix, if all keys in its range share one.
+    /// If all keys in a node's range share a longer prefix than it skips, replaces it with a copy that skips that
+    /// prefix.
     ///
     /// The old node stays valid for concurrent readers. `key` is the key about to be inserted.
     @inline(never)
     private func sharpen(_ node: UInt32, _ order: UInt64, _ level: Int, _ key: ByteView) -> UInt32? {
         let (first, next) = (list.firstAnchor(node), nextAnchor(node))
         let isAtEdge = first == KeyList.head || next == 0
-        // The first or last node of a level may split before it is replaced again, so budget for two more.
+        // Budget two extra nodes for the first or last node of a level, which may split before it is replaced again.
         let nodes = isAtEdge ? 3 : 1
         guard (replacedNodes + nodes) * 16 <= entryCount else { return nil }
         let shared = isAtEdge ? commonCount(with: key) : sharedPrefix(list.key(first), list.key(next))
@@ -204,7 +207,8 @@ extension Memtable {
 
     // MARK: The first and last node of each level
 
-    /// The length of the prefix that all keys and `key` share; the tree may rely on it from now on.
+    /// Returns the length of the prefix shared by `key` and all stored keys, and records it so that the tree can skip
+    /// it.
     private func commonCount(with key: ByteView) -> Int {
         if !mayRelyOnCommon { return 0 }
         let known = list.commonCount.pointee.load(ordering: .relaxed)
@@ -216,9 +220,10 @@ extension Memtable {
         return common
     }
 
-    /// Shortens the common prefix for a key that lacks it, by copying the first and last node of each level.
+    /// Shortens the common prefix before inserting a key that does not start with it.
     ///
-    /// If the budget for replaced nodes is used up, the copies skip nothing; `sharpen` has reserved room for that.
+    /// This copies the first and last node of each level. If the budget for replaced nodes is used up, the copies skip
+    /// no prefix at all; `sharpen` has reserved room for these final copies.
     @inline(never)
     func shortenCommonPrefix(_ key: ByteView) {
         let common = Int(list.commonCount.pointee.load(ordering: .relaxed))
@@ -231,8 +236,9 @@ extension Memtable {
         list.commonCount.pointee.store(UInt32(truncatingIfNeeded: shared), ordering: .releasing)
     }
 
-    /// Returns an outermost node, copied if necessary, so that it and its outermost descendants skip at most `skip`
-    /// bytes.
+    /// Reduces the skipped prefix to at most `skip` bytes, in `node` and in its descendants at the edges of the tree.
+    ///
+    /// Returns `node`, or its copy if it had to change.
     private func widened(_ node: UInt32, to skip: Int) -> UInt32 {
         let order = list.order(node).pointee.load(ordering: .relaxed)
         let level = Int(list.level(node))
@@ -248,7 +254,9 @@ extension Memtable {
         return wide
     }
 
-    /// The anchor by whose key an entry is ordered: its own, or the first of the node below.
+    /// The anchor that provides an entry's sort key.
+    ///
+    /// In a leaf, this is `child` itself. In a branch, it is the first anchor below `child`.
     @inline(__always)
     private func orderingAnchor(_ child: UInt32, _ level: Int) -> UInt32 {
         level == 0 ? child : list.firstAnchor(child)

@@ -18,7 +18,7 @@ final class Memtable: @unchecked Sendable {
     let hints: AnchorHints
     let expiries = Mutex(MemtableExpiries())
 
-    // Owned by the writer until the seal.
+    // Only the writer uses these fields until the memtable is sealed.
     /// Where the next node may start.
     private var front = KeyList.firstFree
     /// Where the last value starts.
@@ -35,7 +35,7 @@ final class Memtable: @unchecked Sendable {
     private var firstSequence: UInt64 = 0
     /// If the tablet has its own log, the first segment after this memtable's records; set when it is sealed.
     var logNumberAfter: UInt64 = 0
-    /// When the first batch came, by the monotonic clock.
+    /// The monotonic time at which the first batch was written.
     private(set) var bornNanoseconds: UInt64 = 0
     /// The anchor of the last key.
     private(set) var lastAnchor = KeyList.head
@@ -59,7 +59,7 @@ final class Memtable: @unchecked Sendable {
     private var expected: [UInt32] = []
     private var rewriting: RowRewriting
 
-    /// The number of range deletions; each one slows down searching and adding them.
+    /// The number of range deletions; lookups and further range deletions get slower as it grows.
     private(set) var rangeCount = 0
     private let hasRanges = Atomic<Bool>(false)
     private let ranges = Mutex<RangeTombstoneSet>(RangeTombstoneSet([]))
@@ -146,28 +146,28 @@ final class Memtable: @unchecked Sendable {
     /// Whether it holds neither keys nor range deletions (it may still carry a newer mark).
     var isEmpty: Bool { entryCount == 0 && !hasRanges.load(ordering: .acquiring) }
 
-    /// Whether overwriting saved so much that a larger memtable would save much more.
+    /// Whether in-place overwrites have saved enough space to justify a larger memtable.
     var isOftenOverwritten: Bool { rewriting.overwrittenBytes > used / 4 }
 
     /// Whether the memtable has outgrown the CPU cache.
     var isWorthPrefetching: Bool { used > 256 << 10 }
 
-    /// Whether `entries` entries with `bytes` of keys and values have room for certain.
+    /// Whether `entries` entries are guaranteed to fit, if their keys and values total `bytes`.
     func fits(entries: Int, bytes: Int) -> Bool { fits(bytes: Self.worstCase(entries: entries, bytes: bytes)) }
 
-    /// Whether entries that take at most `bytes` bytes here have room.
+    /// Whether the arena has room for `bytes` more bytes.
     func fits(bytes: Int) -> Bool { bytes <= room }
 
     private var room: Int { capacity - (used - treeBytes + Self.treeBytesMax(entryCount)) }
 
-    /// Lets the next batch, which takes at most `bytes`, overwrite versions after `pinnedSequence`.
+    /// Allows the next batch to overwrite rows in place if they are newer than `pinnedSequence`.
     ///
-    /// Writer only.
+    /// `bytes` is the most space that the batch can need. Writer only.
     func allowRewriting(after pinnedSequence: UInt64, forBatchOf bytes: Int) {
         rewriting.begin(pinnedSequence: pinnedSequence, spareBytes: room - bytes)
     }
 
-    /// The most arena space that entries can need, including headers, alignment, room words and tree growth.
+    /// The most arena space that entries can need, including headers, alignment, capacity fields and tree growth.
     static func worstCase(entries: Int, bytes: Int) -> Int {
         bytes + entries * (KeyList.nodeHeader + KeyList.rowHeader + 12 + treeBytesPerEntry)
     }
@@ -210,7 +210,7 @@ final class Memtable: @unchecked Sendable {
         if WriteKind.put != EntryTag.kind(tag) { tombstoneCount &+= 1 }
         if position < expected.count {
             let anchor = expected[position]
-            // The batch may differ from the announced one, so verify the key.
+            // The anchors may have been prefetched for a different batch, so verify the key.
             if anchor != 0, compareBytes(list.key(anchor), key) == 0 { return addVersion(anchor, key, tag, value) }
         }
         if mayRelyOnCommon, list.compareCommon(key) != 0 { shortenCommonPrefix(key) }
@@ -239,10 +239,10 @@ final class Memtable: @unchecked Sendable {
         noteAnchor(node, of: key)
     }
 
-    /// Notes when the entry that was just inserted expires.
+    /// Records the expiry time of the most recently inserted entry.
     ///
     /// Writer only.
-    /// - Precondition: its key is not one of those that are overwritten in place.
+    /// - Precondition: the entry's key is never overwritten in place.
     func noteExpiry(_ moment: UInt64, sequence: UInt64) {
         assert(EntryTag.sequence(list.tag(lastNode)) == sequence, "a row that is overwritten in place expires")
         expiringCount += 1
@@ -283,7 +283,7 @@ final class Memtable: @unchecked Sendable {
         if older != anchor { list.newerLink(older).pointee.store(node, ordering: .releasing) }
     }
 
-    /// Gives a key's newest version another value and sequence, if the rules allow it.
+    /// Overwrites a key's newest version in place; returns false if that is not allowed.
     private func overwrite(_ node: UInt32, _ tag: UInt64, _ value: ByteView) -> Bool {
         let (row, oldTag) = (list.row(node), list.tag(node))
         let room = Int((row - RowRewriting.roomWordBytes).load(as: UInt32.self))

@@ -1,6 +1,6 @@
-/// The entries of a memtable that expire, searchable by time.
+/// Indexes a memtable's expiring entries by expiry time.
 ///
-/// They are kept in runs in the order of writing. A run is sorted by time once it is full, so that adding stays cheap.
+/// Entries are appended to fixed-size runs. A run is sorted only when it is full, which keeps adding cheap.
 struct MemtableExpiries: Sendable {
     private struct Item {
         let moment: UInt64

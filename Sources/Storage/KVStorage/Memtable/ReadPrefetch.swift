@@ -1,14 +1,14 @@
 import CMemory
 
-/// Brings the values of the coming reads into the processor's cache.
+/// Prefetches the values of upcoming reads into the CPU cache.
 ///
-/// A read follows up to five pointers, and waits for memory at each. This takes each step for all reads before the next
-/// one, so that their waits overlap. It follows only hints, and changes nothing.
+/// A read follows up to five pointers, and each can miss the cache. This type advances all reads one pointer at a time,
+/// so that their misses overlap. It uses only `AnchorHints`, and modifies nothing.
 ///
-/// Collect with `Tablet.announceRead`, then `run`, then read. Reuse one: it keeps its memory. Not for use by several
-/// threads.
+/// Collect keys with `Tablet.announceRead`, call `run`, and then read. Reuse the instance, which keeps its memory. Not
+/// thread-safe.
 package struct ReadPrefetch {
-    /// How many reads to collect for one run; more would push each other out of the fastest cache.
+    /// The most reads to prefetch at a time; with more, their data would no longer fit into the L1 cache.
     package static let readsMax = 32
     /// How much of a row is fetched; the processor fetches the rest by itself when the value is copied.
     private static let rowBytes = 320
@@ -31,7 +31,7 @@ package struct ReadPrefetch {
         memtables.append(memtable)
     }
 
-    /// Fetches what was announced since the last run, and forgets it.
+    /// Prefetches the values of the collected keys, and clears the list.
     package mutating func run() {
         reads.withUnsafeMutableBufferPointer { reads in
             for read in reads { kv_prefetch(read.slot) }

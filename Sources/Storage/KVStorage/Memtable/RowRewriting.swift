@@ -1,19 +1,19 @@
 /// Decides which rows of a memtable are overwritten in place, instead of getting a new version.
 ///
-/// A row that changes all the time would otherwise fill memtables with versions that nobody can read, and each flush
-/// would write the row again. Only the rows that `TabletOptions.rewrittenPrefix` names take part. Each of them has
-/// spare bytes behind its value, and a word before its header that says how long the value may become.
+/// A frequently changed row would otherwise fill memtables with versions that nobody can read, and each flush would
+/// write the row again. Only rows whose key starts with `TabletOptions.rewrittenPrefix` are overwritten. Such a row has
+/// spare bytes after its value, and stores the value's capacity just before its header.
 struct RowRewriting {
-    /// The size of the word before a row.
+    /// The size of the capacity field that precedes an overwritable row.
     static let roomWordBytes = 4
-    /// After overwriting this many times its capacity, a memtable fills up as usual.
+    /// In-place overwriting stops once the overwritten bytes reach this multiple of the memtable's capacity.
     ///
-    /// This bounds the log that a restart replays.
+    /// The memtable then fills up and is flushed, which limits how much log a restart must replay.
     private static let capacitiesMax = 12
-    /// A longer value gets no spare bytes.
+    /// Values longer than this get no spare bytes to grow into.
     private static let growingBytesMax = 4 << 10
 
-    /// The first byte of the keys that take part; -1 for none.
+    /// Rows may be overwritten if their key starts with this byte; -1 disables overwriting.
     private let prefix: Int
     private let overwrittenBytesMax: Int
     /// The memory that overwriting has saved so far.
@@ -38,14 +38,16 @@ struct RowRewriting {
         (self.pinnedSequence, self.spareBytes) = (pinnedSequence, max(0, spareBytes))
     }
 
-    /// The room for a new row's value.
+    /// Returns the capacity to allocate for a new value of `count` bytes, including spare bytes for growth.
     mutating func takeRoom(forValueOf count: Int) -> Int {
         let spare = count > Self.growingBytesMax ? 0 : min(count / 2, spareBytes)
         spareBytes -= spare
         return count + spare
     }
 
-    /// Whether a value of `count` bytes replaces the version with this sequence and room.
+    /// Whether a new value of `count` bytes may overwrite an existing version.
+    ///
+    /// `sequence` and `room` are that version's sequence number and capacity.
     mutating func replaces(sequence: UInt64, room: Int, withValueOf count: Int) -> Bool {
         guard sequence > pinnedSequence, count <= room, overwrittenBytes < overwrittenBytesMax else { return false }
         overwrittenBytes += count + KeyList.nodeHeader + KeyList.rowHeader

@@ -34,7 +34,7 @@ package struct WritePrefetch {
         memtables.append((memtable, suffixes.count))
     }
 
-    /// Looks everything up that was announced since the last run, and forgets it.
+    /// Looks up all collected keys, and clears the list.
     package mutating func run() {
         defer {
             // Release the buffers after an unusually large batch.

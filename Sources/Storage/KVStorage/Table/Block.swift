@@ -41,7 +41,7 @@ struct Block: @unchecked Sendable {
     var view: ByteView { ByteView(base, count) }
 }
 
-/// The parts of a block of entries: where entries end and restarts begin.
+/// Locates the entries and the restart points within a block.
 ///
 /// Trivially copyable.
 struct BlockLayout {
@@ -63,7 +63,9 @@ struct BlockLayout {
         limit = bytes.count &- 4 &- count &* SSTableFormat.restartSize
     }
 
-    /// Where restart `index` points; a corrupt one is past `limit`, which entry parsing refuses.
+    /// The offset of restart point `index`.
+    ///
+    /// A corrupt offset may exceed `limit`; `BlockEntry.parse` rejects such offsets.
     @inline(__always)
     func restart(_ index: Int) -> Int {
         Int(UInt32(littleEndian: base.loadUnaligned(fromByteOffset: limit &+ index &* 4, as: UInt32.self)))

@@ -21,10 +21,9 @@ final class BlockBuilder {
     /// The size of the block if it ended now.
     var rawSize: Int { buffer.count + (restarts.count + 1) * SSTableFormat.restartSize }
 
-    /// Appends an entry.
+    /// Appends an entry whose key shares its first `shared` bytes with the previous key.
     ///
-    /// - Precondition: it is after the last one; `shared` is how many bytes its key has in common with the last
-    ///   one's.
+    /// - Precondition: the entry sorts after the previous entry.
     @inline(__always)
     func add(_ key: ByteView, _ tag: UInt64, _ value: ByteView, shared: Int) {
         var shared = shared

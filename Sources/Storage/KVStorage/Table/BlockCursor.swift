@@ -14,10 +14,10 @@ struct BlockCursor {
     private var keyCapacity: Int
     private var keyLength = 0
     private(set) var isValid = false
-    /// Whether the bytes turned out not to be a block of entries.
+    /// Whether the block was found to be malformed.
     private(set) var isCorrupt = false
 
-    /// With `keyCapacity` 0 nothing is allocated before the first key comes.
+    /// If `keyCapacity` is 0, the key buffer is allocated on first use.
     init(keyCapacity: Int = 256) {
         self.keyCapacity = keyCapacity
         keyBuffer =

@@ -20,12 +20,13 @@ struct BlockFile {
         return try check(bytes, handle, type, scratch)
     }
 
-    /// Larger blocks take too long for a thread that must not block.
+    /// The size limit for `readIfCached`; decoding a larger block would stall the event loop for too long.
     private static let inlineBytesMax = 64 << 10
 
-    /// A small data block, if the system's cache has it.
+    /// Reads a small data block from the page cache.
     ///
-    /// It is nil for a damaged block, too. The caller then uses `read`, which reports the damage.
+    /// Returns nil if the block is too large, not cached or damaged. The caller then uses `read`, which reports any
+    /// damage.
     func readIfCached(_ handle: BlockHandle) -> Block? {
         let length = Int(handle.length)
         guard length <= Self.inlineBytesMax, contains(handle) else { return nil }

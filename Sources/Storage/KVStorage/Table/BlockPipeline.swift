@@ -67,7 +67,9 @@ final class BlockPipeline: @unchecked Sendable {
         if current.raw.count >= Self.pieceBytes { handOn(callsHelper: true) }
     }
 
-    /// Returns the next compressed piece if the queue is full or, with `isLast`, not empty.
+    /// Returns the next compressed piece if the queue is full, and nil otherwise.
+    ///
+    /// With `isLast`, it returns pieces until the queue is empty.
     func next(isLast: Bool = false) -> Piece? {
         // A helper would start too late to speed up the last piece.
         if isLast, !current.entries.isEmpty { handOn(callsHelper: false) }
@@ -91,7 +93,7 @@ final class BlockPipeline: @unchecked Sendable {
         return nil
     }
 
-    /// Lets a piece be used again, unless a large value made it large.
+    /// Keeps a piece for reuse, unless its buffers grew too large.
     func reuse(_ piece: Piece) {
         guard piece.raw.count <= 2 * Self.pieceBytes else { return }
         piece.raw.removeAll()

@@ -60,7 +60,9 @@ enum BlockSearch {
         return .absent
     }
 
-    /// The last restart whose entry is before (key, tag), 0 if none is; nil if the block is corrupt.
+    /// The index of the last restart point before (key, tag), or 0 if there is none.
+    ///
+    /// Returns nil if the block is corrupt.
     @inline(__always)
     static func lastRestartBefore(
         _ layout: BlockLayout,

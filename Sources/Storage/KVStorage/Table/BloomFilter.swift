@@ -6,7 +6,7 @@ enum BloomFilter {
     static let bitsPerKey = 10
     static let probes = 6
     static let lineBytes = 64
-    /// After the lines: u32 line count, u32 probe count.
+    /// The size of the filter's trailer, which holds the line count and the probe count as u32 values.
     static let trailerBytes = 8
 
     /// The filter over the keys with these hashes.

@@ -6,10 +6,12 @@ package enum BlockCodec: Equatable, Sendable {
     case none
     /// zstd at this level (−7 … 19); a block that would shrink by less than 12 % is stored as it is.
     case zstd(level: Int)
-    /// zstd at level 1 if `LevelTrial` finds that worth the slower reads, otherwise at level −1.
+    /// zstd at level 1 if it compresses enough better to justify slower reads, otherwise at level −1.
+    ///
+    /// `LevelTrial` decides.
     case zstdByTrial
 
-    /// The zstd level, or the higher one if there are two.
+    /// The zstd level; for `zstdByTrial`, the higher of its two levels.
     var level: Int? {
         switch self {
         case .none: nil
@@ -46,7 +48,7 @@ final class Compressor {
     }
 }
 
-/// A zstd context for reading and room for the stored bytes, borrowed from a pool for one block.
+/// A zstd decompression context and an input buffer, borrowed from a pool to read one block.
 // SENDABLE: the pool hands it to one thread at a time.
 final class ReadScratch: @unchecked Sendable {
     private let context: OpaquePointer?

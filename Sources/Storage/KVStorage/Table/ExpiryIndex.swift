@@ -8,20 +8,22 @@ struct ExpiryIndex: Equatable, Sendable {
         let steps: Range<UInt64>
         /// The byte range of the page's (step, block) pairs.
         let bytes: Range<Int>
-        /// Computed while the whole block is known to be intact, because the page is later read alone.
+        /// The page's checksum, which lets the page be verified when it is later read on its own.
+        ///
+        /// It is computed when the whole block has just been verified.
         let checksum: UInt32
     }
 
     private(set) var pages: [Page] = []
 
-    /// From the first step with an expiry to the last.
+    /// The time range that covers all expiry times in the table, in steps of 16 ms.
     var steps: Range<UInt64> { (pages.first?.steps.lowerBound ?? 0)..<(pages.last?.steps.upperBound ?? 0) }
 
     static func step(of moment: UInt64) -> UInt64 {
         min(moment / SSTableFormat.Expiry.stepMilliseconds, SSTableFormat.Expiry.stepMax)
     }
 
-    /// The byte ranges of the pages are shifted by `offset`.
+    /// Decodes the list of pages, and adds `offset` to each page's byte range.
     init(decoding bytes: UnsafeRawBufferPointer, at offset: Int = 0) throws(DecodingError) {
         var reader = ByteReader(bytes)
         while !reader.isAtEnd {
@@ -35,10 +37,10 @@ struct ExpiryIndex: Equatable, Sendable {
         }
     }
 
-    /// Returns the numbers of the blocks with an expiry in `steps`, ascending, and the next step after those that has
-    /// one.
+    /// Finds the blocks that have rows expiring within `steps`.
     ///
-    /// The result is nil if a page is damaged.
+    /// Returns the block numbers in ascending order, and the first step after `steps` in which a row expires. The
+    /// result is nil if a page is damaged.
     func search(
         _ steps: Range<UInt64>,
         blockCount: Int,

@@ -79,7 +79,7 @@ final class IndexFences: @unchecked Sendable {
             if numbers[middle] < number { low = middle &+ 1 } else { high = middle }
         }
         guard low < count, numbers[low] == number else { return low..<low }
-        // Ties are usually rare, but are numerous if keys share long prefixes.
+        // Binary-search for the end of the equal numbers, because there can be many if keys share long prefixes.
         var end = count
         high = low &+ 1
         while high < end {

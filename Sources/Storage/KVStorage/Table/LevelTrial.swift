@@ -8,13 +8,13 @@ struct LevelTrial {
     private static let blocksPerTrial = 64
 
     private var blockCount = 0
-    /// The sizes from the trials so far; each trial halves the weight of those before it.
+    /// The compressed sizes of the sampled blocks, as running sums that are halved before each new sample.
     private var fastBytes = 0
     private var denseBytes = 0
 
     /// The codec for the table's next block.
     ///
-    /// The dense level is chosen if its output is at least a fifth smaller than that of the fast level.
+    /// `denseLevel` is chosen if its output is at least 20 % smaller than the output of `fastLevel`.
     mutating func codec(for raw: ByteView, _ compressor: Compressor) -> BlockCodec {
         if blockCount.isMultiple(of: Self.blocksPerTrial) {
             fastBytes = fastBytes / 2 + (compressor.compress(raw, .zstd(level: Self.fastLevel)) ?? raw).count

@@ -2,7 +2,7 @@ import KVEnvironment
 
 /// Writes a file sequentially, in pieces of 256 KiB.
 ///
-/// It starts writeback early, to shorten the final sync, during which a flush still holds its memtable.
+/// It starts writeback early to shorten the final sync, because a flush cannot free its memtable until that sync ends.
 final class OutputFile {
     static let pieceBytes = 256 * 1024
     /// Writeback is started in pieces of this size.

@@ -5,12 +5,10 @@ struct RangeTombstone: Equatable, Sendable {
     let sequence: UInt64
 }
 
-/// Range deletions cut into disjoint fragments in key order, so that a look-up is one binary search.
+/// An immutable set of range deletions, split into sorted, disjoint fragments so that a lookup is one binary search.
 ///
-/// Immutable.
-///
-/// n deletions make at most 2n − 1 fragments; each fragment keeps the sequences of all that cover it, newest
-/// first.
+/// With n deletions, there are at most 2n − 1 fragments. Each fragment lists the sequences of the deletions that cover
+/// it, newest first.
 final class RangeTombstoneSet: Sendable {
     struct Fragment: Sendable {
         let start: [UInt8]

@@ -1,11 +1,15 @@
-/// A row that stands for an equal share of its table's bytes, so that large rows are sampled more often.
+/// A row sampled from a table.
+///
+/// Each sample represents the same number of bytes, so large rows are sampled more often.
 struct RowSample: Sendable {
     static let countPerTable = 64
 
     let key: [UInt8]
     /// The size of key and value.
     let size: Int
-    /// The size of the key's newest entry in the same table, or 0 for a deletion; a snapshot can keep older entries.
+    /// The size of the key's newest entry in the same table, or 0 if that entry is a deletion.
+    ///
+    /// It can differ from `size`, because the sampled row may be an older version kept for a snapshot.
     let newestSize: Int
 }
 

@@ -15,7 +15,9 @@ struct SSTableMetadata: Equatable, Sendable {
     var entryCount: UInt64
     var tombstoneCount: UInt64
     var rangeCount: UInt64
-    /// The steps of its `ExpiryIndex`; empty if no row expires, and nil if that is unknown.
+    /// The range of the table's expiry times, in `ExpiryIndex` steps.
+    ///
+    /// It is empty if no row expires, and nil if it is unknown.
     var expirySteps: Range<UInt64>?
     /// The size of its longest value; 0 if that is below `longValueBytesMin`, or unknown.
     var longValueBytes = 0
@@ -75,7 +77,7 @@ final class SSTableBuilder {
     ) throws(StorageError) {
         self.settings = settings
         self.compressor = compressor
-        // Uncompressed blocks need no help, and trials must see the blocks in order.
+        // Only a fixed zstd level uses helper threads. `zstdByTrial` must see the blocks in order to choose its level.
         if case .zstd = settings.codec, let helpers {
             pipeline = BlockPipeline(settings.codec, compressor, helpers: helpers)
         } else {
@@ -94,7 +96,7 @@ final class SSTableBuilder {
 
     /// Appends an entry.
     ///
-    /// All entries of one key must come without another key between, newest first.
+    /// The entries of one key must be added consecutively, newest first.
     @inline(__always)
     func add(_ key: ByteView, _ tag: UInt64, _ value: ByteView) throws(StorageError) {
         let last = data.last
@@ -320,7 +322,7 @@ extension BlockHandle {
         return bytes
     }
 
-    /// The handle in an index entry's value; nil if the bytes are not one.
+    /// Decodes a handle from an index entry's value; nil if the value is malformed.
     init?(_ bytes: ByteView) {
         var position = 0
         let offset = readVarint(bytes.base, &position, bytes.count)
@@ -343,12 +345,12 @@ enum SSTableChecksum {
         return CRC32C.checksum(payload.buffer, seed: head)
     }
 
-    /// Over the header without its checksum (bytes 12 ..< 16).
+    /// The header's checksum, which covers everything except the checksum field at bytes 12 ..< 16.
     static func ofHeader(_ bytes: [UInt8]) -> UInt32 {
         CRC32C.checksum(Array(bytes[16...]), seed: CRC32C.checksum(Array(bytes[..<12])))
     }
 
-    /// Over the footer without its checksum (bytes 52 ..< 56).
+    /// The footer's checksum, which covers everything except the checksum field at bytes 52 ..< 56.
     static func ofFooter(_ bytes: [UInt8]) -> UInt32 {
         CRC32C.checksum(Array(bytes[56...]), seed: CRC32C.checksum(Array(bytes[..<52])))
     }

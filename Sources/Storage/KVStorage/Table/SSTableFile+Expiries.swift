@@ -1,37 +1,43 @@
 import KVBase
 import Synchronization
 
-/// The knowledge about a table's expiries that outlasts its reader.
+/// Expiry information about a table, kept in memory even while the table is closed.
 struct TableExpiries: Sendable {
     /// The range of expiry steps, set by `indexExpiries` if the manifest lacks it.
     var steps: Range<UInt64>?
-    /// The index of a table whose file has none, until the table is rewritten.
+    /// An in-memory index for a table whose file has no expiry index; it is kept until the table is rewritten.
     var built: (index: ExpiryIndex, bytes: [UInt8])?
-    /// No row expires in these steps, so a search in them need not open the table.
+    /// A time range in which no row expires; a search within this range need not open the table.
     var gap: Range<UInt64> = 0..<0
     /// Whether `steps` have been written to the manifest.
     var isRecorded = false
 }
 
 extension SSTableFile {
-    /// From the first step with an expiry to the last; nil until `indexExpiries` has run for a table of an older
-    /// release.
+    /// The range of the table's expiry times, in `ExpiryIndex` steps.
+    ///
+    /// For a table from an older release, it is nil until `indexExpiries` has run.
     var expirySteps: Range<UInt64>? { metadata.expirySteps ?? expiries.withLock { $0.steps } }
 
-    /// Whether the file or the manifest still lacks its part of the expiry index.
+    /// Whether the table's expiry information has yet to be written to its file or to the manifest.
     var needsExpiryIndex: Bool { metadata.expirySteps == nil && !expiries.withLock { $0.isRecorded } }
 
-    /// The metadata for a manifest; it has expiry steps only if the file has the index for them.
+    /// The metadata to write to the manifest.
+    ///
+    /// It omits `expirySteps` if the expiry index exists only in memory.
     var recordedMetadata: SSTableMetadata {
         var recorded = metadata
         recorded.expirySteps = metadata.expirySteps ?? expiries.withLock { $0.built == nil ? $0.steps : nil }
         return recorded
     }
 
-    /// Makes the table searchable by time; if its file has no index, this reads all rows.
+    /// Loads the table's expiry index.
+    ///
+    /// If the file has no index, this builds the index by reading all rows.
     func indexExpiries(_ expiry: RowExpiry) throws(StorageError) {
         let reader = try openReader()
-        // An older release drops the steps from the manifest, but leaves the file as it is.
+        // The file may have an index that the manifest omits, because older releases drop `expirySteps` from the
+        // manifest.
         if let index = reader.properties.expiryIndex { return expiries.withLock { $0.steps = index.steps } }
         var builder = ExpiryIndexBuilder()
         for block in 0..<reader.blockCount {

@@ -27,7 +27,9 @@ final class SSTableFile: Sendable {
     /// Lets the file be removed once nobody reads it.
     func markObsolete() { obsolete.store(true, ordering: .releasing) }
 
-    /// The reader, opened if need be; nil if it is not open and `memoryOnly`.
+    /// Returns the table's reader, and opens the table if necessary.
+    ///
+    /// With `memoryOnly`, it returns nil instead of opening the table.
     @inline(__always)
     func open(memoryOnly: Bool = false) throws(StorageError) -> SSTableReader? {
         if let present = slot.use() { return present }

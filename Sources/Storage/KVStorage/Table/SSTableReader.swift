@@ -170,7 +170,7 @@ final class SSTableReader: Sendable {
     @inline(__always)
     private func cachedBlock(_ blockKey: BlockKey) -> Block? {
         guard let block = cache.find(blockKey) else { return nil }
-        // A search looks first at the end, where the restarts are, and then at the front.
+        // Prefetch the end of the block, because a search starts with the restart points stored there.
         kv_prefetch(block.base + max(0, block.count &- 4))
         return block
     }
@@ -181,7 +181,7 @@ final class SSTableReader: Sendable {
 
     private var blockFile: BlockFile { BlockFile(file: file, uid: uid, size: size, scratches: scratches) }
 
-    /// The block that holds `key` if any does.
+    /// The only block that can contain `key`; nil if the key is past the table's end.
     private func blockHandle(for key: ByteView) throws(StorageError) -> BlockHandle? {
         guard let position = try indexPosition(notBefore: key) else { return nil }
         return try handle(at: position)
@@ -189,7 +189,7 @@ final class SSTableReader: Sendable {
 
     var blockCount: Int { fences.count }
 
-    /// The first data block whose index key is not before `key`; nil if all are.
+    /// The first data block whose index key is at or after `key`; nil if there is no such block.
     @inline(__always)
     func indexPosition(notBefore key: ByteView) throws(StorageError) -> Int? {
         let candidates = fences.candidates(key)

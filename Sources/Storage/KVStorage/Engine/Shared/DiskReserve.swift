@@ -22,7 +22,7 @@ package final class DiskReserve: Sendable {
         var lastNumber: UInt64 = 0
         /// Whether a call to `look` is running.
         var isLooking = false
-        /// Whether space was lent since the current `look` began.
+        /// Whether `lend` has released space since the current call to `look` began.
         var wasLent = false
         /// When `isDue` last returned true.
         var askedAt: UInt64 = 0
@@ -37,7 +37,9 @@ package final class DiskReserve: Sendable {
             rules.add(bytes)
         }
 
-        /// Takes out the smallest file with at least `bytes`, or else the largest; nil if there is none.
+        /// Takes the smallest placeholder that has at least `bytes`.
+        ///
+        /// If none is large enough, it takes the largest placeholder. Returns nil if the reserve is empty.
         mutating func take(_ bytes: UInt64, isLent: Bool) -> (name: String, bytes: UInt64)? {
             guard bytes == 0 || rules.heldBytes > 0 else { return nil }
             let fitting = pieces.filter { $0.value >= bytes }.min { $0.value < $1.value }
@@ -70,7 +72,7 @@ package final class DiskReserve: Sendable {
         for name in try fileSystem.exists(directory) ? fileSystem.list(directory) : [] {
             let parts = name.split(separator: "-")
             guard parts.count == 2, let number = UInt64(parts[0]), let bytes = UInt64(parts[1]) else {
-                // An unfinished placeholder reserves little. If removing it fails, the next start retries.
+                // Remove unfinished placeholders, which hold little space. If that fails, the next start retries.
                 try? fileSystem.remove(directory + "/" + name)
                 continue
             }
@@ -107,13 +109,13 @@ package final class DiskReserve: Sendable {
         // If the free space is unknown, let the job try anyway.
         guard let space = try? fileSystem.space(parentDirectory(of: directory)) else { return false }
         let hasLentFiles = lendInodes(space)
-        // A refusal caused by a lack of inodes does not imply a lack of bytes.
+        // If the job failed for lack of inodes, it may not need more bytes.
         guard space.freeBytes < bytes || wasRefused && !hasLentFiles else { return hasLentFiles }
         state.withLock { $0.wasLent = true }
         return give(bytes - (wasRefused ? 0 : space.freeBytes)) || hasLentFiles
     }
 
-    /// Removes its smallest files until a job has enough free inodes; returns whether it removed any.
+    /// Removes the smallest placeholders until enough inodes are free for a job; returns whether it removed any.
     private func lendInodes(_ space: DiskSpace) -> Bool {
         guard let freeFiles = space.freeFiles, freeFiles < ReserveRules.inodesPerJob else { return false }
         state.withLock { state in
@@ -129,7 +131,7 @@ package final class DiskReserve: Sendable {
         return free > freeFiles
     }
 
-    /// Adopts an obsolete file while the reserve is incomplete, so that nothing else can take its space.
+    /// Turns an obsolete file into a placeholder if the reserve is too small, so that nothing else can take its space.
     ///
     /// - Returns: whether the file was adopted; otherwise it is left in place.
     package func keep(_ path: String) -> Bool {
@@ -162,7 +164,9 @@ package final class DiskReserve: Sendable {
         return hasGiven
     }
 
-    /// Releases any surplus from adopting large files, and adds it to `space`.
+    /// Removes placeholders while the reserve is too large, and adds their size to `space`.
+    ///
+    /// The reserve can exceed its target after adopting a large obsolete file.
     private func giveExcess(to space: inout DiskSpace) {
         while let (name, size) = state.withLock({ $0.takeExcess() }) {
             // If the removal fails, the next start finds the file again.

@@ -6,7 +6,7 @@ package import KVEnvironment
 package struct ReserveRules: Equatable, Sendable {
     /// How many bytes one file of the reserve takes.
     package let pieceBytes: UInt64
-    /// The minimum size of a complete reserve: enough for two tables of a compaction.
+    /// The reserve's minimum target size, which is enough for a compaction to write two tables.
     package let leastBytes: UInt64
     private let mostBytes: UInt64
     /// The reserve's target size.
@@ -15,24 +15,26 @@ package struct ReserveRules: Equatable, Sendable {
     package private(set) var heldBytes: UInt64 = 0
     /// The number of placeholder files, each of which also reserves an inode.
     package private(set) var heldFiles: UInt64 = 0
-    /// The free space outside the reserve at the last check; nil before the first.
+    /// The free space outside the reserve when the disk was last checked; nil if it was never checked.
     package private(set) var freeBytes: UInt64?
-    /// Whether ordinary writes are refused, to leave the remaining space to jobs that free more.
+    /// Whether ordinary writes are refused, so that the remaining space is left for jobs that reclaim space.
     package private(set) var isShort = false
-    /// Whether the shortage is one of inodes, on a disk that still has free bytes.
+    /// Whether the disk has run out of inodes although it still has free bytes.
     package private(set) var isOutOfInodes = false
 
     private static let usualBytes: UInt64 = 64 << 20
     private static let blockBytes: UInt64 = 4096
     /// The reserve normally consists of this many files.
     private static let pieceCount: UInt64 = 64
-    /// The free inodes that one job needs, since it creates new files before it removes old ones.
+    /// The number of free inodes that one job needs, because it creates new files before it removes old ones.
     ///
-    /// With fewer, writes are refused.
+    /// If fewer inodes are free, writes are refused.
     static let inodesPerJob: UInt64 = 8
-    /// Writes resume at this many free inodes, so that the next job does not stop them again.
+    /// Writes resume once this many inodes are free.
+    ///
+    /// The headroom keeps the next job from blocking writes again.
     private static let inodesToResume = 2 * inodesPerJob
-    /// With no more free inodes than this, the reserve uses as few as it can.
+    /// If at most this many inodes are free, the reserve uses as few files as possible.
     private static let scarceInodes = 2 * pieceCount
 
     package init(totalBytes: UInt64) {
@@ -48,15 +50,15 @@ package struct ReserveRules: Equatable, Sendable {
     /// The space to keep free outside the reserve, for small log segments and other small writes.
     package var marginBytes: UInt64 { leastBytes / 4 }
 
-    /// The space that a new log segment must leave free: the reserve's deficit plus twice the margin.
+    /// The space that a new log segment must leave free: enough to refill the reserve, plus twice `marginBytes`.
     ///
-    /// The second margin makes a full disk resume writes only once there is space to spare.
+    /// The margin is doubled so that writes resume after a full disk only once there is space to spare.
     package var bytesToLeave: UInt64 { wantedBytes - min(heldBytes, wantedBytes) + 2 * marginBytes }
 
     /// How much a compaction may write without touching the reserve.
     package var bytesForCompaction: UInt64 { freeBytes.map { $0 - min($0, marginBytes) } ?? .max }
 
-    /// The output limit of a compaction that frees space, which may use the reserve.
+    /// How much a compaction may write if its purpose is to free space; such a compaction may use the reserve.
     package var bytesForReclaiming: UInt64 { freeBytes.map { $0 + heldBytes } ?? .max }
 
     /// Sizes the reserve so that all memtables can be flushed even if another program fills the disk.
@@ -67,7 +69,9 @@ package struct ReserveRules: Equatable, Sendable {
 
     private var usualFiles: UInt64 { min(Self.pieceCount, leastBytes / pieceBytes) }
 
-    /// The inodes that the reserve needs for the next shortage: a table for each tablet, and one job.
+    /// The minimum number of placeholder files.
+    ///
+    /// Their inodes must suffice for one new table per tablet, plus one job.
     private var filesMin: UInt64 { usualFiles / 2 }
 
     /// Whether obsolete files should join the reserve instead of being removed.
@@ -86,8 +90,8 @@ package struct ReserveRules: Equatable, Sendable {
             return nil
         }
         guard isScarce else { return pieceBytes }
-        // Inodes are scarce, so cover the whole deficit with one file. If the reserve has enough files, add one piece's
-        // worth, so that a small file can then be removed as excess.
+        // Inodes are scarce, so refill the reserve with a single file. If the reserve already has enough files, make
+        // the new file `pieceBytes` larger, so that a small file can be removed afterwards.
         return min(wantedBytes - heldBytes + (heldFiles >= filesMin ? pieceBytes : 0), space.freeBytes - marginBytes)
     }
 
@@ -97,7 +101,9 @@ package struct ReserveRules: Equatable, Sendable {
         heldFiles += 1
     }
 
-    /// Counts a file that left the reserve; if it was lent to a job, the disk counts as full until it is replaced.
+    /// Records that a file left the reserve.
+    ///
+    /// If its space was lent to a job, the disk counts as full until the reserve is refilled.
     package mutating func remove(_ bytes: UInt64, isLent: Bool = true) {
         heldBytes -= min(heldBytes, bytes)
         heldFiles -= min(heldFiles, 1)
@@ -109,7 +115,7 @@ package struct ReserveRules: Equatable, Sendable {
         freeBytes = space.freeBytes
         let inodesNeeded = (isShort ? Self.inodesToResume : Self.inodesPerJob) + filesMin - min(heldFiles, filesMin)
         let lacksInodes = space.freeFiles ?? .max < inodesNeeded
-        // File systems that allocate inodes on demand report none when their bytes run out.
+        // Some file systems allocate inodes on demand, and report zero free inodes when they are really out of bytes.
         isOutOfInodes = lacksInodes && space.freeBytes >= marginBytes
         if lacksInodes {
             isShort = true

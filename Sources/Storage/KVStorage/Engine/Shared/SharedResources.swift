@@ -40,7 +40,7 @@ package final class SharedResources: Sendable {
     /// The bytes in all memtables, sealed ones included.
     package var memtableBytes: Int { memory.memtableBytes }
 
-    /// The most disk space, beyond the reserve, that flushing all memtables needs.
+    /// How much disk space is needed, in addition to the reserve, to flush all memtables in the worst case.
     package var roomForMemtables: UInt64 {
         let held = reserve?.rules.heldBytes ?? 0
         let needed = UInt64(max(0, memtableBytes))
@@ -56,7 +56,7 @@ package final class SharedResources: Sendable {
     /// Records whether the log lacks disk space for its next segment.
     package func noteLogFull(_ isFull: Bool) { isLogFull.store(isFull, ordering: .relaxed) }
 
-    /// Whether released tablets drop their tables unread, instead of compacting them.
+    /// Whether a tablet whose shard has left the group deletes its tables outright, instead of compacting them.
     package var discardsReleased: Bool {
         get { isDiscarding.load(ordering: .relaxed) }
         set { isDiscarding.store(newValue, ordering: .relaxed) }
@@ -78,10 +78,11 @@ package final class SharedResources: Sendable {
     /// Takes the blocks of removed tables out of the cache.
     func forgetBlocks(of uids: Set<UInt64>) { memory.noteFreed(blockCache.removeAll(of: uids)) }
 
-    /// Whether the shared budget requires sealing an active memtable of `bytes`.
+    /// Whether an active memtable of `bytes` must be sealed to stay within the shared budget.
     ///
-    /// Once three quarters of the budget are used, memtables of at least average size are sealed. If all of it is used,
-    /// a quarter of that size is enough, because readers may hold flushed memtables that inflate the average.
+    /// Once three quarters of the budget are used, memtables of at least average size are sealed. Once the whole budget
+    /// is used, the threshold drops to a quarter of the average. The reason is that readers may keep flushed memtables
+    /// alive, which inflates the average.
     func shouldSeal(_ bytes: Int) -> Bool {
         let used = memtableBytes
         guard used > memtableBytesMax / 4 * 3 else { return false }
@@ -89,7 +90,9 @@ package final class SharedResources: Sendable {
         return bytes >= (used >= memtableBytesMax ? share / 4 : share)
     }
 
-    /// Rises from 0 at half of the memtable budget to 1 at the full budget.
+    /// The backpressure from memtable memory.
+    ///
+    /// It rises from 0 when half of the budget is used to 1 when all of it is used.
     var pressure: Double {
         let half = Double(memtableBytesMax) / 2
         return min(1, max(0, (Double(memtableBytes) - half) / half))

@@ -15,7 +15,7 @@ struct BlockKey: Equatable {
     }
 }
 
-/// A table's block, or a value that the writer of a tablet wants to have at hand.
+/// A table's block, or a value stored by `Tablet.remember`.
 enum CachedValue {
     case block(Block)
     case remembered([UInt8])
@@ -77,9 +77,10 @@ package final class BlockCache: Sendable {
     /// Returns the base of a fresh range of uids; multiples of the golden ratio keep the ranges far apart.
     func makeSpace() -> UInt64 { spaceCount.add(1, ordering: .relaxed).newValue &* 0x9e37_79b9_7f4a_7c15 }
 
-    /// Caches a block if it was already offered recently, or if it `wasUseful` and there is room.
+    /// Caches a block on its second recent offer.
     ///
-    /// This keeps random reads over a large data set from evicting frequently read blocks.
+    /// On the first offer, the block is cached only if `wasUseful` is true and there is free room. This keeps random
+    /// reads over a large data set from evicting frequently read blocks.
     func offer(_ key: BlockKey, _ block: Block, wasUseful: Bool) {
         let hash = key.hash
         let evicted = shards[Int(hash >> 56) & (shards.count - 1)].state.withLock {
@@ -98,9 +99,10 @@ package final class BlockCache: Sendable {
         }
     }
 
-    /// Lets threads that must not block read this many more blocks from the system's cache; workers read the others.
+    /// Sets how many blocks the event loops may read directly from the page cache; further reads go to workers.
     ///
-    /// Each block takes some microseconds to decompress, so an event loop renews this allowance once in each turn.
+    /// Each block takes a few microseconds to decompress, so the allowance covers one loop iteration and is then
+    /// renewed.
     package func allowInlineReads(_ count: Int) { inlineReadsLeft.store(count, ordering: .relaxed) }
 
     @inline(__always)
@@ -108,7 +110,7 @@ package final class BlockCache: Sendable {
 
     func countInlineRead() { inlineReadCount.add(1, ordering: .relaxed) }
 
-    /// Blocks that came from the system's cache, without a worker.
+    /// The number of blocks read directly from the page cache, without a worker.
     package var inlineReads: UInt64 { inlineReadCount.load(ordering: .relaxed) }
 
     /// Evicts the blocks of these files, and returns their total size.
@@ -119,7 +121,7 @@ package final class BlockCache: Sendable {
         }
     }
 
-    /// The charge of all blocks.
+    /// The memory that all cached blocks use, including overhead.
     package var bytes: Int { shards.reduce(0) { $0 + $1.state.withLock { $0.charge } } }
 
     package var lookups: (hits: UInt64, misses: UInt64) {
@@ -136,7 +138,7 @@ package final class BlockCache: Sendable {
         negatives.store(negatives.load(ordering: .relaxed) &+ 1, ordering: .relaxed)
     }
 
-    /// Counts a table that was searched in vain although its filter let the key through.
+    /// Counts a lookup that passed a table's Bloom filter but found nothing.
     func countFalsePositive() { falsePositives.add(1, ordering: .relaxed) }
 
     /// The approximate number of table lookups that Bloom filters avoided.

@@ -13,7 +13,9 @@ final class BlockCacheShard: @unchecked Sendable {
     private struct Entry {
         var key = BlockKey(uid: 0, offset: 0)
         var value: CachedValue?
-        /// 0 for an empty bucket; kept here so that neither searching nor evicting touches the value.
+        /// The value's memory size, or 0 for an empty bucket.
+        ///
+        /// It is stored here so that searching and evicting need not access the value.
         var charge: Int32 = 0
         /// The number of passes of the clock hand that the entry will survive.
         var marks: UInt8 = 0
@@ -82,7 +84,7 @@ final class BlockCacheShard: @unchecked Sendable {
 
     func hasRoom(for bytes: Int) -> Bool { charge + bytes <= bytesMax }
 
-    /// Notes that a block was offered, and returns whether that was already noted.
+    /// Records that a block was offered to the cache, and returns whether it was offered recently before.
     func wasOffered(_ hash: UInt64) -> Bool {
         let index = Int(UInt32(truncatingIfNeeded: hash)) % offered.count
         let fingerprint = UInt32(truncatingIfNeeded: hash >> 24)
@@ -103,14 +105,14 @@ final class BlockCacheShard: @unchecked Sendable {
         var evicted: [CachedValue] = []
         var index = 0
         while index <= mask {
-            // After a removal another entry may have come to this bucket.
+            // Do not advance after a removal, because another entry may have shifted into this bucket.
             if entries[index].charge != 0, uids.contains(entries[index].key.uid) {
                 remove(at: index, &evicted)
             } else {
                 index += 1
             }
         }
-        // An entry that wrapped round may have come to a bucket already passed.
+        // Scan again, because a shift that wraps around may have moved an entry into a bucket that was already checked.
         for index in stride(from: mask, through: 0, by: -1)
         where entries[index].charge != 0 && uids.contains(entries[index].key.uid) {
             remove(at: index, &evicted)

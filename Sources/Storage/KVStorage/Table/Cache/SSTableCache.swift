@@ -7,7 +7,7 @@ import Synchronization
 package final class SSTableCache: Sendable {
     /// How many tables may be open.
     package let openMax: Int
-    /// How many bytes their indexes and filters may take.
+    /// The memory limit for the indexes and filters of open tables.
     package let bytesMax: Int
     private let ring = Mutex(Ring())
 
@@ -90,7 +90,7 @@ final class ReaderSlot: Sendable {
         return present
     }
 
-    /// Keeps a new reader unless there is one; returns the one that is kept.
+    /// Stores `opened` if the slot is empty, and returns the slot's reader.
     func keep(_ opened: SSTableReader) -> SSTableReader {
         used.store(true, ordering: .relaxed)
         return reader.withLock { slot -> SSTableReader in

@@ -13,7 +13,9 @@ struct BlockScanner {
     private var window: [UInt8] = []
     private var windowStart: UInt64 = 0
 
-    /// The remaining byte budget for failed checksums, since a value may contain many apparent block headers.
+    /// How many more bytes may be checksummed without finding a valid block.
+    ///
+    /// This bounds the scan's time, because a value may contain many byte patterns that look like block headers.
     private var patience: UInt64
 
     private static let windowBytes = 1 << 20
@@ -112,7 +114,7 @@ struct BloomView {
         var state: UInt64 = 0x1234_5678_9abc_def1
         var passed = 0
         for _ in 0..<samples {
-            // SplitMix64: any stream that has nothing to do with keys will do.
+            // SplitMix64; any generator works, as long as it is independent of the key hash.
             state &+= 0x9e37_79b9_7f4a_7c15
             var mixed = state
             mixed = (mixed ^ mixed >> 30) &* 0xbf58_476d_1ce4_e5b9

@@ -1,4 +1,4 @@
-/// A table as a manifest names it.
+/// The manifest's description of a table.
 package struct InspectedSSTable: Equatable, Sendable {
     package let level: Int
     package let path: String

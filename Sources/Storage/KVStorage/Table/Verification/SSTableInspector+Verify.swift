@@ -88,7 +88,7 @@ extension SSTableInspector {
         return blocks[index].separator
     }
 
-    /// The share of absent keys that the filter lets pass, measured; nil if it is unreadable.
+    /// Measures the Bloom filter's false-positive rate; nil if the filter is unreadable.
     package func filterFalsePositiveRate() -> Double? { filter?.falsePositiveRate() }
 
     /// Whether the filter may hold the stored key; nil if it is unreadable.

@@ -354,7 +354,7 @@ package final class SSTableInspector {
             let bit = difference.trailingZeroBitCount
             return FlippedBit(byte: block.offset + 12 + UInt64(bit / 8), bit: bit % 8)
         }
-        // The checksum's own four bytes are not among the checked ones.
+        // The checksum covers the whole block except its own four-byte field.
         guard let flipped = CRC32C.flippedBit(count: bytes.count - 4, difference: difference) else { return nil }
         let byte = flipped / 8 < 12 ? flipped / 8 : flipped / 8 + 4
         return FlippedBit(byte: block.offset + UInt64(byte), bit: flipped % 8)
