@@ -36,7 +36,9 @@ package enum CollectionEngine {
         return try call.outcome { try call.dispatch() }
     }
 
-    /// Continues a listing; the rows and the time must be those of its first part.
+    /// Produces the next part of a long reply.
+    ///
+    /// Pass the same rows and the same time as for the first part.
     package static func resume(
         _ listing: Listing,
         on rows: any CollectionRows,
@@ -49,7 +51,9 @@ package enum CollectionEngine {
         }
     }
 
-    /// Renames a spread collection within its slot, or, with `keepsSource`, copies it to a key of any slot.
+    /// Renames a spread collection within its slot.
+    ///
+    /// If `keepsSource` is set, the collection is copied instead, and the destination may be in any slot.
     package static func move(
         _ row: KeyRow,
         from source: Bytes,
@@ -116,7 +120,7 @@ package enum CollectionEngine {
     }
 }
 
-/// Notes which pages are found.
+/// Wraps `CollectionRows` and records the key of every page that is read.
 private final class RecordingRows: CollectionRows {
     private let rows: any CollectionRows
     private(set) var found: Set<PageKey> = []

@@ -128,7 +128,7 @@ package final class GatheringSink: ReplySink {
         var charges: [ReplyCharge] = []
     }
 
-    /// Replaces the replies whose values do not fit into `bytesMax`.
+    /// The error returned in place of replies once the values together exceed `bytesMax`.
     package static let overflow = ServiceError(.tooLarge, "the values are too large together; read fewer at a time")
 
     private let state: Mutex<State>

@@ -4,7 +4,9 @@ package import KVRequests
 extension KeyValueService {
     package typealias ScanCompletion = @Sendable (Result<ScanPage, ServiceError>) -> Void
 
-    /// Reads a page of one database; the request and the page hold names instead of stored keys.
+    /// Scans one database.
+    ///
+    /// Keys in the request and in the result have no database prefix.
     package func scan(_ request: ScanRequest, in database: Database, completion: @escaping ScanCompletion) {
         var stored = request
         stored.start = database.stored(request.start)
@@ -38,7 +40,7 @@ private struct RangeScan: Sendable {
     func read(_ ranges: ArraySlice<KeyRange>, after rows: [ScanPage.Row]) {
         guard let range = ranges.first else { return completion(.success(ScanPage(rows: rows, hasMore: false))) }
         let bytes = rows.reduce(0) { $0 + $1.key.count + $1.value.count }
-        // A full page still reads one row, to learn whether it is the last page.
+        // If the page is full, read one more row anyway to determine `hasMore`.
         let isFull = rows.count >= max(1, request.limit) || bytes >= Self.pageBytesMax
         scan(range, limit: isFull ? 1 : request.limit - rows.count, keysOnly: isFull) { page in
             if isFull, !page.rows.isEmpty { return completion(.success(ScanPage(rows: rows, hasMore: true))) }
@@ -52,9 +54,9 @@ private struct RangeScan: Sendable {
         }
     }
 
-    /// Finds the next key and drops the ranges before it.
+    /// Skips empty ranges by looking up the next existing key.
     ///
-    /// A user's prefixes repeat in all databases, so most ranges are empty.
+    /// Most ranges are empty, because each prefix that a user may read has a range in every database.
     private func skipEmpty(_ ranges: ArraySlice<KeyRange>, _ rows: [ScanPage.Row]) {
         guard ranges.count > 2, let near = ranges.first, let far = ranges.last else { return read(ranges, after: rows) }
         let (low, high) = request.isReversed ? (far, near) : (near, far)

@@ -19,10 +19,12 @@ package protocol KeyValueService: ChangeService {
     /// once, on any thread.
     func scan(_ request: ScanRequest, completion: @escaping @Sendable (Result<ScanPage, ServiceError>) -> Void)
 
-    /// Counts by database the keys of the shards that have one of these slots, or of all shards if `slots` is nil.
+    /// Counts the keys in each database.
     ///
-    /// With a `database`, only its count is valid. Expired keys that are not swept yet may be counted. Takes time in
-    /// proportion to the data, off the request path. `completion` is called once, on any thread.
+    /// If `slots` is given, only shards that own one of those slots are counted. If `database` is given, only its count
+    /// is valid. Expired keys that are not swept yet may be included.
+    ///
+    /// It runs in the background, in time proportional to the data. `completion` is called once, on any thread.
     func census(
         _ consistency: Consistency,
         of database: Database?,
@@ -66,13 +68,15 @@ package protocol KeyValueService: ChangeService {
     /// The limits that protocol servers enforce while they are still reading a request.
     var requestLimits: RequestLimits { get }
 
-    /// The node's hub for pub/sub and tracking; nil if the service has none, so that each listener makes its own.
+    /// The node's hub for pub/sub and client tracking.
+    ///
+    /// If it is nil, each listener creates its own hub.
     var messageHub: MessageHub? { get }
 
     /// The cluster's feature level as this node knows it.
     var featureLevel: UInt8 { get }
 
-    /// The shards and groups of the slots, as this node knows them.
+    /// This node's view of which shard and group own each slot.
     var shardLayout: ShardLayout { get }
 
     /// Runs a command as soon as one of its keys has data; clients are served in order of arrival.
@@ -83,7 +87,7 @@ package protocol KeyValueService: ChangeService {
     /// Ends the wait of a client; if an element is already on its way, the client still gets it.
     func withdraw(_ client: UInt64)
 
-    /// Ends the wait of the command with this claim immediately, and puts back any elements popped for it.
+    /// Immediately unblocks the command identified by `claim`, and puts back any elements popped for it.
     ///
     /// The client then needs a new `ClaimStamp.client`, because a shard remembers only one claim per client.
     func dismiss(_ claim: ClaimStamp, because error: ServiceError)

@@ -14,7 +14,7 @@ package final class ScanPositions: Sendable {
 
     private struct Table {
         var positions: [UInt64: Position] = [:]
-        /// No position has a lower number.
+        /// A lower bound on the cursor numbers in `positions`; eviction starts here.
         var first: UInt64
 
         mutating func add(_ position: Position, as number: UInt64, capacity: Int) {
@@ -85,18 +85,18 @@ package final class ScanPositions: Sendable {
     /// Frees a cursor that `keep` has returned.
     package func forget(_ cursor: UInt64) { state.withLock { $0.remove(cursor & Self.numberMask) } }
 
-    /// Whether only another node can know a cursor.
+    /// Whether the cursor was issued by another node.
     package func isForeign(_ cursor: UInt64) -> Bool { cursor != 0 && cursor >> Self.numberBits != node }
 
     /// Whether `node` may have issued the cursor.
     package static func isOf(_ cursor: UInt64, _ node: NodeID) -> Bool { cursor >> numberBits == bits(node) }
 
-    /// Decodes the cursor in a peer's request for its position.
+    /// Decodes a cursor that a peer has asked this node to look up.
     package static func cursor(in bytes: some Collection<UInt8>) -> UInt64? {
         bytes.count == 8 ? bytes.reduce(0) { $0 << 8 | UInt64($1) } : nil
     }
 
-    /// Encodes a cursor for asking a peer for its position.
+    /// Encodes a cursor for a lookup request to the peer that issued it.
     package static func bytes(of cursor: UInt64) -> [UInt8] {
         (0..<8).map { UInt8(truncatingIfNeeded: cursor >> (56 - 8 * UInt64($0))) }
     }

@@ -46,7 +46,9 @@ struct Algebra {
         } catch is Stop {}
     }
 
-    /// The sets with their weights, smallest first; sums are rounded in this order, as in Redis.
+    /// The sets with their weights, smallest set first.
+    ///
+    /// Redis adds scores in this order, which affects rounding.
     private var bySize: [(set: StoredCollection, weight: Double)] {
         let present = zip(sets, weights).compactMap { set, weight in set.map { (set: $0, weight: weight) } }
         return present.indices.sorted { (present[$0].set.count, $0) < (present[$1].set.count, $1) }.map { present[$0] }

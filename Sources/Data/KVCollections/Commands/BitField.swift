@@ -27,7 +27,7 @@ private struct BitField {
         return low > range.upperBound ? low - (1 << width) : low
     }
 
-    /// Returns the number for the reply; nil if the result does not fit and may not be adjusted.
+    /// Applies the action and returns the number for the reply; nil if the result overflows under OVERFLOW FAIL.
     func apply(to bytes: inout [UInt8]) -> Int64? {
         let old = wrapped((offset..<offset + width).reduce(0) { $0 << 1 | (bytes.bit($1) ? 1 : 0) })
         var new: Int128

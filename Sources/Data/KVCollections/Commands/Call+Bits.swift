@@ -20,7 +20,9 @@ extension [UInt8] {
 }
 
 extension Call {
-    /// The offset of a bit; with a `width`, `#n` names the n-th field of that width.
+    /// Parses a bit offset.
+    ///
+    /// If `width` is given, the argument may also be `#n`, which means `n * width`.
     func bitOffset(_ index: Int, width: Int? = nil) throws -> Int {
         let isScaled = width != nil && arguments[index].first == UInt8(ascii: "#")
         let scale = isScaled ? width ?? 1 : 1
@@ -81,13 +83,13 @@ extension Call {
             if bytes.bit(offset) == (wanted == 1) { return reply(offset) }
             offset = bytes[offset / 8] == without ? offset / 8 * 8 + 8 : offset + 1
         }
-        // Without an end, the string counts as followed by zeros.
+        // If the command gives no end offset, treat the string as padded with zeros.
         reply(wanted == 0 && stop == nil && !bits.isEmpty ? bits.upperBound : -1)
     }
 
     private static func bits(from start: Int, through stop: Int, isInBits: Bool, of bytes: [UInt8]) -> Range<Int> {
         let count = isInBits ? bytes.count * 8 : bytes.count
-        // Unlike in LRANGE, an end before the start of the string is clamped to the first bit or byte.
+        // Unlike in LRANGE, a negative `stop` that points before the string is clamped to the first bit or byte.
         let range = ranks(from: start, through: stop < 0 ? max(0, stop + count) : stop, count: count)
         return isInBits ? range : range.lowerBound * 8..<range.upperBound * 8
     }

@@ -5,7 +5,7 @@ import KVRequests
 extension Call {
     /// Records a keyspace event.
     ///
-    /// A command that records none gets its `usualEvent`.
+    /// If a command never calls this, its `usualEvent` is recorded instead.
     func notice(_ event: KeyEvent, _ key: Bytes) {
         if workspace.context.recordsEvents { notices.append((event, key)) }
     }

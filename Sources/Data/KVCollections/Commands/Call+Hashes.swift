@@ -1,7 +1,7 @@
 import KVRequests
 
 extension Call {
-    /// The latest moment at which a field can expire, as in Redis.
+    /// The latest allowed expiry time of a field, in Unix milliseconds, as in Redis.
     static let fieldExpiryMax = (1 << 46) - 1
     /// How many expired fields one `purge` removes.
     private static let purgedFieldsMax = 1_024
@@ -103,7 +103,7 @@ extension Call {
         }
     }
 
-    /// Replies with the number of expired fields that are left.
+    /// Removes a batch of expired fields, and replies with the number of expired fields that remain.
     func purgeFields() throws {
         let hash = try edit(arguments[0], .hash)
         try hash?.purge(countMax: Self.purgedFieldsMax)

@@ -74,7 +74,7 @@ extension Call {
         reply(.ok)
         guard let list = try edit(arguments[0], .list) else { return }
         let kept = ranks(from: start, through: stop, count: list.count)
-        // Remove the larger part first, because it may be dropped as a whole.
+        // Trim the longer end first, because a large range can sometimes be dropped in one step.
         if kept.lowerBound > list.count - kept.upperBound {
             try list.remove(0..<kept.lowerBound)
             try list.remove(kept.count..<list.count)

@@ -75,7 +75,7 @@ extension Call {
         reply(try Algebra(.intersection, sets, workspace).count(limit: limit))
     }
 
-    /// Replaces the first key with the members of a combination, and replies with their number.
+    /// Stores the result of a set operation under the command's first key, and replies with its size.
     func store(_ algebra: Algebra, as type: ValueType) throws {
         let destination = replace(arguments[0], type)
         try algebra.visit { element in

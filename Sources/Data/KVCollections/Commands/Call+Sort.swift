@@ -8,7 +8,7 @@ private struct SortOptions {
     var count = -1
     var destination: Bytes?
     var weights: Bytes?
-    /// False if BY names a constant, which keeps the collection's own order.
+    /// False if the BY pattern has no `*`; the elements then stay in the collection's own order.
     var sorts = true
     var columns: [Bytes] = []
 
@@ -39,7 +39,9 @@ private struct SortOptions {
         }
     }
 
-    /// Accepts a pattern only if a hash tag before its star keeps all its keys in `slot`; nil allows any slot.
+    /// Throws unless the pattern can only produce keys in `slot`, which takes a hash tag before the `*`.
+    ///
+    /// If `slot` is nil, every pattern is accepted.
     private static func checked(_ pattern: Bytes, _ option: String, _ slot: Slot?) throws -> Bytes {
         guard let slot, !SortKeys.stays(pattern, in: slot) else { return pattern }
         throw ServiceError.refused(
@@ -56,7 +58,7 @@ extension Call {
         guard [nil, .list, .set, .sortedSet].contains(row?.kind.type) else { throw ServiceError.wrongType }
         let collection = try row.map { try StoredCollection(arguments[0], $0, workspace) }
         if !options.sorts, collection?.type == .set, options.destination != nil {
-            // A set has no order of its own to store.
+            // Sets are unordered, so sort alphabetically to make the stored result deterministic.
             (options.sorts, options.isAlphabetic, options.weights) = (true, true, nil)
         }
         var members = try collection?.elements().map(\.member) ?? []
@@ -108,7 +110,10 @@ extension Call {
         return indices.map { members[$0] }
     }
 
-    /// The value that a pattern names for a member: `#` is the member, `a*b` a string, and `a*b->c` a field.
+    /// Looks up the value of a BY or GET pattern for a member.
+    ///
+    /// `#` returns the member itself. `a*b` reads a string key, with the member substituted for `*`. `a*b->c` reads the
+    /// field `c` of a hash.
     private func lookUp(_ pattern: Bytes, _ member: Bytes) throws -> Bytes? {
         if pattern.elementsEqual("#".utf8) { return member }
         try workspace.spend(pattern.count + member.count + 64)
@@ -118,7 +123,8 @@ extension Call {
             $0 + 2 < suffix.endIndex ? $0 : nil
         }
         let key = Bytes(Array(pattern[..<star]) + member + suffix[..<(arrow ?? suffix.endIndex)])
-        // Permissions are checked for the bytes before the star, so a member could complete the name of a system key.
+        // Never read system keys. The permission check covers only the text before the `*`, and substituting a member
+        // could turn that text into a system key.
         guard key.count <= Limits.keyBytesMax, Database(of: key) != .system, let row = try workspace.row(of: key) else {
             return nil
         }

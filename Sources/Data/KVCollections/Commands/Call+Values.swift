@@ -132,7 +132,10 @@ extension Call {
         try reply(Bytes(text: name))
     }
 
-    /// MEMORY USAGE: the key's row, and for a spread collection its count times the mean size of a few elements.
+    /// MEMORY USAGE.
+    ///
+    /// The estimate is the size of the key's row. For a spread collection, it adds the element count times the mean
+    /// size of a few sampled elements.
     func estimateSize() throws {
         guard let row = try workspace.row(of: arguments[0]) else { return reply(.null) }
         var size = arguments[0].count + row.bytes.count + 64

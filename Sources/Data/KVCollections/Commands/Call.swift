@@ -89,7 +89,9 @@ final class Call {
         try edit(key, type) ?? replace(key, type)
     }
 
-    /// An empty collection that takes the key's place when the command ends; until then `read` sees the old value.
+    /// Returns an empty collection that will overwrite the key when the command ends.
+    ///
+    /// Until then, `read` still returns the old value.
     func replace(_ key: Bytes, _ type: ValueType) -> StoredCollection {
         let collection = StoredCollection(key, type, workspace)
         collection.isChanged = true
@@ -117,7 +119,7 @@ final class Call {
         return Int(number)
     }
 
-    /// An integer that can be negated.
+    /// Parses an integer argument, and refuses `Int.min` because negating it would overflow.
     func symmetricInteger(_ index: Int) throws -> Int {
         let number = try integer(index)
         guard number != .min else {
@@ -137,7 +139,7 @@ final class Call {
         return arguments[index].matches(first)
     }
 
-    /// Whether the argument is this option, and is followed by that many values.
+    /// Whether the argument at `index` is `word` and at least `values` arguments follow it.
     func isOption(_ index: Int, _ word: StaticString, values: Int = 0) -> Bool {
         index + values < arguments.count && arguments[index].matches(word)
     }
@@ -162,7 +164,7 @@ final class Call {
         reply(.bytes(view))
     }
 
-    /// Counts bytes that are about to be added to the reply towards the command's limits.
+    /// Checks that the reply may grow by `byteCount` bytes, and charges them to the command's work limit.
     func makeRoom(forReplyOf byteCount: Int) throws {
         let total = result.count + byteCount
         guard total <= CollectionLimits.replyBytesMax || workspace.allowance.admits(total) else {
@@ -174,7 +176,9 @@ final class Call {
     /// Replies with a key's name, without its database prefix.
     func reply(key: Bytes) throws { try reply(Database.name(of: key)) }
 
-    /// Replies with values whose number is known only afterwards; `body` writes them and returns their header.
+    /// Writes a reply whose length is not known in advance.
+    ///
+    /// `body` writes the values and returns the header, which is then inserted before them.
     func replyWithHeader(_ body: () throws -> [ResultToken]) rethrows {
         let start = result.count
         var header: [UInt8] = []

@@ -1,15 +1,15 @@
 package import KVBase
 package import KVRequests
 
-/// The outcome of consecutive commands on one spread collection, which is opened and saved only once.
+/// Runs consecutive commands on one spread collection, opening and saving the collection only once.
 ///
-/// Rows and replies are byte-identical to those from running the commands one by one, which is the fallback for unusual
-/// cases.
+/// The rows and replies are byte-identical to running the commands one by one. In unusual cases, the caller falls back
+/// to doing that.
 package struct CommandSeries {
     package struct Step {
         /// Where the command's reply is in `replies`.
         package let reply: Range<Int>
-        /// Whether the command alone would have written the key's row.
+        /// Whether the command would have written the key's row if it had run on its own.
         package let isChange: Bool
     }
 
@@ -17,7 +17,7 @@ package struct CommandSeries {
     package let replies: [UInt8]
     package let changes: RowChanges
     package let workBytes: Int
-    /// An upper bound on the size of the changes after any of the commands.
+    /// An upper bound on the size of the pending changes at any point in the series.
     package let changedBytesMax: Int
 
     /// Runs requests on one key; nil if one is refused, or if the collection drops its pages.
@@ -57,10 +57,10 @@ package struct CommandSeries {
         changedBytesMax = workspace.changedBytesPeak + 2 * workBytes
     }
 
-    /// Whether a series can start with a key's row of this kind.
+    /// Whether a series can run on a value of this kind: a spread collection without expiring fields.
     package static func canStart(on kind: ValueKind) -> Bool { kind.isSpread && kind.firstFieldExpiry == 0 }
 
-    /// The type of collection whose series a command can join; nil if it always runs alone.
+    /// The collection type that the command works on, or nil if the command cannot be part of a series.
     package static func type(for command: CollectionCommand) -> ValueType? {
         command.joinsSeries ? command.collectionType : nil
     }

@@ -2,19 +2,19 @@ import KVRequests
 
 /// The longest common subsequence of two strings.
 private struct CommonSubsequence {
-    /// A run of bytes that both strings have, by its start in each.
+    /// A run of bytes that occurs in both strings; `first` and `second` are its start offsets.
     struct Match {
         var first: Int
         var second: Int
         var length: Int
     }
 
-    /// From the end of the strings to their start.
+    /// The matches, ordered from the end of the strings to their start.
     private(set) var matches: [Match] = []
 
     init(_ a: [UInt8], _ b: [UInt8]) {
-        // Keep one row of lengths, and one bit per byte pair that says whether backtracking drops the byte of `a`. The
-        // limit on pairs keeps the shorter string, and so each length, within 16 bits.
+        // To save memory, keep only one row of the table of lengths. For backtracking, one bit per cell records whether
+        // to skip the byte of `a`. Lengths fit in 16 bits because `a.count * b.count` is limited.
         var lengths = [UInt16](repeating: 0, count: a.isEmpty ? 0 : b.count)
         var dropsFirst = [UInt8](repeating: 0, count: (a.count * b.count + 7) / 8)
         for i in a.indices {

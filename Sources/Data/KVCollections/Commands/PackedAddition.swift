@@ -1,7 +1,7 @@
 import KVBase
 package import KVRequests
 
-/// The shortcut for HSET, SADD, LPUSH, RPUSH or ZADD of one element to a collection that stays packed.
+/// A fast path for an HSET, SADD, LPUSH, RPUSH or ZADD of one element, if the collection stays packed.
 ///
 /// SAFETY: it holds views into the request and the row; the caller keeps both alive and unchanged.
 package struct PackedAddition: PackedEdit {

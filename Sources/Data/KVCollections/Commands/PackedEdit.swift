@@ -1,12 +1,12 @@
 import KVBase
 package import KVRequests
 
-/// A shortcut for one of the commonest writes, which add or remove one element of a packed collection.
+/// A fast path for common writes that add or remove one element of a packed collection.
 ///
-/// `CollectionEngine` would spend most of such a command on allocations. The row and the reply here must equal the
-/// engine's, byte for byte. Anything unusual or wrong is left to the engine.
+/// For such commands, `CollectionEngine` spends most of its time allocating. A fast path must produce exactly the same
+/// row and reply as the engine. Unusual or invalid commands are left to the engine.
 package protocol PackedEdit {
-    /// Nil if the shortcut does not apply; `row` is nil for an absent key.
+    /// Returns nil if the fast path does not apply; `row` is nil for an absent key.
     init?(_ request: CollectionRequest, on row: (kind: ValueKind, bytes: UnsafeRawBufferPointer)?)
 
     var type: ValueType { get }

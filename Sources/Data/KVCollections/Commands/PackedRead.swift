@@ -1,9 +1,9 @@
 import KVBase
 package import KVRequests
 
-/// A shortcut for HGET, and for LRANGE and ZRANGE by rank, which answers straight from the row of a packed collection.
+/// A fast path that answers HGET, LRANGE and ZRANGE by rank directly from the row of a packed collection.
 ///
-/// The reply must equal the engine's, byte for byte. Anything unusual or wrong is left to the engine.
+/// It must produce exactly the same reply as `CollectionEngine`. Unusual or invalid commands are left to the engine.
 ///
 /// SAFETY: it holds a view into the request; the caller keeps those bytes alive and unchanged.
 package struct PackedRead {
@@ -15,7 +15,7 @@ package struct PackedRead {
     private let type: ValueType
     private let selection: Selection
 
-    /// Nil unless the request is one of the three commands, with valid arguments and no option.
+    /// Returns nil unless the request is an HGET, LRANGE or ZRANGE with valid arguments and no options.
     package init?(_ request: CollectionRequest) {
         switch request.command {
         case .hget: type = .hash

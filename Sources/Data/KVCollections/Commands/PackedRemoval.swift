@@ -1,14 +1,14 @@
 import KVBase
 package import KVRequests
 
-/// The shortcut for HDEL, SREM, ZREM, LPOP, RPOP or LREM of one element that a packed collection has.
+/// A fast path for an HDEL, SREM, ZREM, LPOP, RPOP or LREM that removes one element from a packed collection.
 ///
 /// SAFETY: it holds views into the row; the caller keeps those bytes alive and unchanged.
 package struct PackedRemoval: PackedEdit {
     package let type: ValueType
     package private(set) var reply = ResultToken.integer(1)
     private let cells: UnsafeRawBufferPointer
-    /// The number of elements that stay.
+    /// The number of elements left after the removal.
     private let count: Int
     private var removed = 0..<0
 

@@ -1,12 +1,12 @@
 import KVRequests
 
-/// A range of a sorted set, as a command names it.
+/// A range of a sorted set, parsed from a command's arguments.
 enum SortedRange {
     enum Kind { case byRank, byScore, byMember }
 
     enum MemberBound {
         case lowest, highest
-        /// The place before these bytes.
+        /// A bound that sorts just before this member.
         case before(Bytes)
     }
 
@@ -45,7 +45,9 @@ enum SortedRange {
         }
     }
 
-    /// The ranks in the range; `isReversed` makes ranks in the command count from the highest score.
+    /// Converts the range to ranks in `set`.
+    ///
+    /// If `isReversed` is set, the command's rank arguments count from the highest score.
     func resolve(in set: StoredCollection, isReversed: Bool = false) throws -> Range<Int> {
         let bounds: (Int, Int)
         switch self {

@@ -56,7 +56,7 @@ extension Call {
 
     // MARK: Arguments
 
-    /// A longitude and the latitude after it.
+    /// Parses the longitude at `index` and the latitude that follows it.
     func point(_ index: Int) throws -> GeoPoint {
         let point = GeoPoint(longitude: try score(index), latitude: try score(index + 1))
         guard point.isOnMap else {

@@ -5,7 +5,7 @@ extension Call {
         let member: Bytes
         let score: Double
         let meters: Double
-        /// Orders matches at the same distance.
+        /// The order in which the match was found; breaks ties between equal distances.
         let number: Int
 
         var size: Int { member.count + 64 }
@@ -13,7 +13,7 @@ extension Call {
 
     /// The work of measuring one candidate's distance, in the unit of `Workspace.spend`.
     private static let candidateWorkBytes = 256
-    /// A search with COUNT drops its worst matches once it holds twice the count plus this many.
+    /// A search with COUNT discards its worst matches when it has `2 * COUNT + surplusMatchesMax` of them.
     private static let surplusMatchesMax = 1_024
 
     /// GEOSEARCH, GEORADIUS and their other forms.
@@ -66,7 +66,7 @@ extension Call {
                 )
                 found += 1
                 keptBytes += matches[matches.count - 1].size
-                // Dropped matches make room, so only the peak counts towards the limit.
+                // Discarding matches frees memory, so charge only the peak usage to the memory limit.
                 if keptBytes > heldBytes {
                     try workspace.hold(keptBytes - heldBytes)
                     heldBytes = keptBytes

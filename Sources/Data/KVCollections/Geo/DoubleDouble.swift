@@ -17,7 +17,7 @@ struct DoubleDouble {
 
     /// The exact product.
     init(_ a: Double, times b: Double) {
-        // Products of 26-bit halves are not rounded.
+        // Split each factor into 26-bit halves, whose products are exact.
         func halves(_ number: Double) -> (upper: Double, lower: Double) {
             let spread = number * (0x1p27 + 1)
             let upper = spread - (spread - number)

@@ -5,7 +5,7 @@ extension Double {
     func text(decimals: Int) -> String {
         let minus = sign == .minus ? "-" : ""
         guard isFinite else { return minus + "inf" }
-        // The magnitude, in units of the last decimal, is `scaled` times two to the power of `power`.
+        // abs(self) * 10^decimals == scaled * 2^power
         let mantissa = significandBitPattern | (isNormal ? 1 << 52 : 0)
         let power = Swift.max(1, Int(exponentBitPattern)) - 1_075
         var scaled = (0..<decimals).reduce(UInt128(mantissa)) { number, _ in number * 10 }

@@ -1,4 +1,4 @@
-/// The circle or the box in which a search looks.
+/// The circle or box to search.
 struct GeoArea {
     /// Lengths are in the command's unit, and are not negative.
     enum Shape {
@@ -37,7 +37,8 @@ struct GeoArea {
         var level = estimatedLevel
         var directions = Self.directions
         var middle = GeoCell(containing: center, level: level)
-        // At level 1 the neighbours are the whole map, and the area can be too large to have bounds.
+        // Skip this at level 1: the neighbouring cells already cover the whole map, and the area may be too large for a
+        // bounding box.
         if level > 1 {
             let (west, east, south, north) = bounds
             if middle.moved(north: 1).north < north || middle.moved(north: -1).south > south
@@ -74,7 +75,7 @@ struct GeoArea {
         return max(1, level)
     }
 
-    /// The degrees between which the area lies.
+    /// The area's bounding box, in degrees.
     private var bounds: (west: Double, east: Double, south: Double, north: Double) {
         let (halfWidth, halfHeight) =
             switch shape {

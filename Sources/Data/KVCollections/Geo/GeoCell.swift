@@ -20,7 +20,7 @@ struct GeoCell: Equatable {
     }
 
     init(score: Double) {
-        // ZADD can store any score. These are the bits that Redis gets from it on x86-64.
+        // ZADD can store scores that are out of range. Convert them to integers the way Redis does on x86-64.
         let bits: UInt64 =
             score >= 0
             ? (score < 0x1p64 ? UInt64(score) : 0) : UInt64(bitPattern: score > -0x1p63 ? Int64(score) : .min)
@@ -57,7 +57,9 @@ struct GeoCell: Equatable {
         (0..<32).reduce(0) { bits, index in bits | UInt64(number >> index & 1) << (2 * index) }
     }
 
-    /// The inverse of `spread`; a search runs it for every candidate, so it joins groups of bits in parallel.
+    /// Extracts every other bit, undoing `spread`.
+    ///
+    /// It avoids a loop because a search calls it for every candidate.
     private static func evenBits(of number: UInt64) -> UInt32 {
         var bits = number & 0x5555_5555_5555_5555
         bits = (bits | bits >> 1) & 0x3333_3333_3333_3333

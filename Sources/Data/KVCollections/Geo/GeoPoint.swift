@@ -1,6 +1,6 @@
-/// A place on the earth, in degrees.
+/// A location on Earth, in degrees.
 ///
-/// Formulas keep the order of Redis's operations, so that both round alike.
+/// The formulas use the same order of operations as Redis, so that rounding is identical.
 struct GeoPoint {
     static let longitudeMax = 180.0
     /// The edge of the Web Mercator map.

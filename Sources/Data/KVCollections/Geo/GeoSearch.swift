@@ -6,7 +6,7 @@ struct GeoSearch {
 
     private(set) var order: Order?
     private(set) var count: Int?
-    /// Whether the first `count` matches will do, instead of the nearest ones.
+    /// Whether ANY was given: return the first `count` matches found, not the nearest.
     private(set) var takesAny = false
     private(set) var withDistance = false
     private(set) var withHash = false
@@ -57,7 +57,7 @@ struct GeoSearch {
     /// How many values follow each member in the reply.
     var detailCount: Int { [withDistance, withHash, withCoordinates].count { $0 } }
 
-    /// Returns the number of the option's values.
+    /// Parses the option at `index`, and returns how many values follow it.
     private mutating func readOption(_ index: Int) throws -> Int {
         if call.isOption(index, "COUNT", values: 1) {
             guard try call.integer(index + 1) > 0 else { throw ServiceError.refused("COUNT must be > 0") }
@@ -83,7 +83,7 @@ struct GeoSearch {
         return 0
     }
 
-    /// Returns the number of the option's values; nil if the argument is not an option that describes the area.
+    /// Parses an option that describes the search area, and returns how many values follow it; nil for other options.
     private mutating func readAreaOption(_ index: Int) throws -> Int? {
         guard isGeosearch else { return nil }
         if !isFromPoint, call.isOption(index, "FROMMEMBER", values: 1) {

@@ -34,7 +34,7 @@ enum Trigonometry {
 
 /// A power series whose first coefficient is 1.
 private struct Series {
-    /// Later terms are so small that plain doubles are precise enough for them.
+    /// The number of leading terms computed with `DoubleDouble`; the rest are small enough for plain doubles.
     private static let preciseCount = 3
 
     private var coefficients = [DoubleDouble(1)]

@@ -1,8 +1,8 @@
 import KVRequests
 
-/// A stored HyperLogLog, which is edited so that its bytes stay equal to those that Redis would have.
+/// A stored HyperLogLog, kept byte-for-byte compatible with Redis.
 ///
-/// Clients can write any bytes into the string. Methods that meet damaged registers throw `damagedHyperLogLog`.
+/// Clients can write any bytes into the string, so methods throw `damagedHyperLogLog` if the registers are invalid.
 struct HyperLogLog {
     private typealias Format = HyperLogLogFormat
 
@@ -51,7 +51,9 @@ struct HyperLogLog {
         guard first == Format.registerCount else { throw .damagedHyperLogLog }
     }
 
-    /// The register of an element, and the least value that the register has once the element is added.
+    /// Hashes an element to a register index and a value.
+    ///
+    /// Adding the element raises that register to at least this value.
     static func place(of element: Bytes) -> (index: Int, value: UInt8) {
         let hash = element.withUnsafeBytes { murmurHash64A($0, seed: Format.hashSeed) }
         let rank = min((hash >> Format.indexBits).trailingZeroBitCount + 1, Format.rankMax)
@@ -117,9 +119,9 @@ struct HyperLogLog {
         throw .damagedHyperLogLog
     }
 
-    /// Joins runs of equal values around a split.
+    /// Merges adjacent runs of equal value after a run was split.
     ///
-    /// As in Redis, it takes five steps that each join or skip a run.
+    /// Like Redis, it stops after five steps, each of which merges or skips one run.
     private mutating func joinRuns(from offset: Int) {
         var start = offset
         for _ in 0..<5 {

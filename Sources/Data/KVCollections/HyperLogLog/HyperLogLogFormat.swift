@@ -18,7 +18,7 @@ enum HyperLogLogFormat {
     static let staleBit: UInt8 = 0x80
 
     static let hashSeed: UInt64 = 0xadc8_3b19
-    /// The low bits of a hash that choose the register.
+    /// The number of low hash bits that select the register.
     static let indexBits = 14
     static let registerCount = 1 << indexBits
     /// The largest value that an element can give a register.

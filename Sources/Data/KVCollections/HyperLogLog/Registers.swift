@@ -1,4 +1,4 @@
-/// The registers of a HyperLogLog, or of the union of several, with one byte for each.
+/// The registers of one HyperLogLog or of a union, unpacked to one byte per register.
 struct Registers {
     /// Each is below 64.
     private(set) var values = [UInt8](repeating: 0, count: HyperLogLogFormat.registerCount)
@@ -6,9 +6,9 @@ struct Registers {
     @inline(__always)
     mutating func raise(_ index: Int, to value: UInt8) { values[index] = max(values[index], value) }
 
-    /// The number of distinct elements, by the improved estimator of Otmar Ertl (arXiv:1702.01284).
+    /// Estimates the number of distinct elements with Otmar Ertl's improved estimator (arXiv:1702.01284).
     ///
-    /// The order of the operations is Redis's, so that both round alike.
+    /// It uses the same order of operations as Redis, so that rounding is identical.
     var estimate: Int64 {
         var histogram = [Int](repeating: 0, count: 64)
         for value in values { histogram[Int(value)] += 1 }
@@ -16,7 +16,8 @@ struct Registers {
         var sum = count * Self.tau((count - Double(histogram[HyperLogLogFormat.rankMax])) / count)
         for rank in (1..<HyperLogLogFormat.rankMax).reversed() { sum = (sum + Double(histogram[rank])) / 2 }
         sum += count * Self.sigma(Double(histogram[0]) / count)
-        // The factor is 1 / (2 ln 2). Only forged registers overflow; Redis then also returns `Int64.min`.
+        // The constant is 1 / (2 ln 2). The result overflows only if a client forged the registers; Redis returns
+        // `Int64.min` in that case too.
         return Int64(exactly: (0.721_347_520_444_481_703_680 * count * count / sum).rounded()) ?? .min
     }
 

@@ -17,10 +17,10 @@ package struct Allowance: Sendable {
     package var isUnlimited: Bool { bytes == .max }
     package var isGranted: Bool { bytes > 0 }
 
-    /// Whether a size that is over its fixed limit is allowed.
+    /// Whether the allowance covers `count` bytes; call it only after the fixed limit has been exceeded.
     package mutating func admits(_ count: Int) -> Bool { note(fits: count <= bytes) }
 
-    /// Rows may take twice as much, because a sorted set stores each member twice.
+    /// Checks the size of rows, which may be twice the allowance because a sorted set stores each member twice.
     package mutating func admits(rowBytes: Int) -> Bool { admits(rowBytes / 2) }
 
     mutating func admits(workBytes: Int) -> Bool { note(fits: workBytes <= readBytes) }

@@ -35,7 +35,7 @@ extension Bytes {
     init(text: String) { self = Array(text.utf8)[...] }
 
     var text: String { String(decoding: self, as: UTF8.self) }
-    /// The number by Redis's strict rules: no plus sign, no spaces, no leading zeros.
+    /// The bytes parsed as an integer by Redis's strict rules: no plus sign, spaces or leading zeros.
     var integer: Int64? { withUnsafeBytes(decimal) }
     var score: Double? { withUnsafeBytes(ScoreText.read) }
 
@@ -56,7 +56,7 @@ extension Bytes {
     }
 }
 
-/// Bytes as a key of a dictionary; a slice alone would be hashed one byte at a time.
+/// Wraps bytes for use as a dictionary key; a plain slice would be hashed slowly, one byte at a time.
 struct HashedBytes: Hashable {
     let bytes: Bytes
 

@@ -16,22 +16,24 @@ package import KVBase
 package enum CollectionFormat {
     package static let headPrefix: UInt8 = 2
     package static let pagePrefix: UInt8 = 3
-    /// The first byte after all rows of collections.
+    /// The exclusive upper bound of the prefixes that collection rows use.
     package static let end: UInt8 = 4
 
-    /// The most bytes of elements that stay in the key's row.
+    /// A collection stays packed in its key's row until its elements exceed this many bytes.
     static let packedBytesMax = 2_048
-    /// A longer value of a spread hash gets a page of its own, so that its neighbours are cheap to change.
+    /// In a spread hash, values longer than this get their own page.
+    ///
+    /// That keeps buckets small and cheap to rewrite.
     static let inlineValueBytesMax = 512
     /// A table gains a bucket if the average bucket has more members or more bytes than this.
     static let bucketMembersMax = 16
     static let bucketBytesMax = 512
-    /// The bytes counted for a changed row besides its value: its key, and its framing in a batch.
+    /// The overhead charged for each changed row, covering its key and its framing in a write batch.
     package static let rowOverheadBytes = 48
 
     /// The most bytes that one command may read; a few seconds of work.
     package static let workBytesMax = 2 << 30
-    /// Finding a row, or drawing an element, counts as reading this many bytes.
+    /// Each row lookup or random pick of an element is charged as reading this many bytes.
     static let accessWorkBytes = 512
     /// The most bytes that one command may gather in memory.
     static let heldBytesMax = 256 << 20
@@ -57,9 +59,9 @@ package struct PageLimits: Sendable {
 /// Names one row of a spread collection.
 package struct PageKey: Hashable, Comparable, Sendable {
     package enum Part: UInt8, Sendable {
-        /// The row that names the collection's key, for the collector.
+        /// The row that stores the collection's key, so that the garbage collector can find the owner of the pages.
         case head = 0
-        /// A bucket of members; its number is the first position that it covers.
+        /// A hash bucket of a `MemberTable`; the page number is the first hash position that the bucket covers.
         case bucket = 1
         /// A node of the tree, or a long value.
         case node = 2
@@ -112,13 +114,13 @@ package struct PageKey: Hashable, Comparable, Sendable {
         }
     }
 
-    /// The row keys between which all pages of the collection lie.
+    /// The range of row keys that contains all pages of this collection.
     package var pageBounds: (lower: [UInt8], upper: [UInt8]) {
         let lower = [CollectionFormat.pagePrefix] + rowKey[1..<11]
         return (lower, lower + [.max])
     }
 
-    /// The part and the number in one word, which is unique among the rows of the collection.
+    /// `part` and `number` combined into one integer, which identifies the row within its collection.
     package var place: UInt64 { number << 2 | UInt64(part.rawValue) }
 
     package static func < (a: Self, b: Self) -> Bool {

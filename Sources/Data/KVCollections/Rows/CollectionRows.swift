@@ -1,10 +1,10 @@
 import KVBase
 package import KVRequests
 
-/// The rows of one shard, or of a group, as commands read them.
+/// Gives commands read access to the rows of a shard or a group.
 ///
-/// Commands only look up single rows, so they never step over deleted ones. Any error ends the command and changes
-/// nothing.
+/// Commands use only point lookups, so they never iterate over tombstones. Any error aborts the command without
+/// changing anything.
 package protocol CollectionRows {
     /// The row of a key; nil if the key is absent or has expired.
     func row(of key: Bytes) throws -> KeyRow?
@@ -26,9 +26,9 @@ package struct KeyRow: Sendable, Equatable {
     /// In milliseconds since 1970; 0 for never.
     package var expiresAt: UInt64
     package var bytes: [UInt8]
-    /// Valid in rows that were read.
+    /// The key's version when the row was read.
     ///
-    /// A changed row gets its version when it is stored.
+    /// A modified row gets its new version only when it is stored.
     package var version: UInt64
 
     package init(kind: ValueKind, expiresAt: UInt64, bytes: [UInt8], version: UInt64 = 0) {
@@ -50,7 +50,7 @@ package struct KeyRow: Sendable, Equatable {
 package enum Interruption: Error {
     /// The command must read the disk, or needs more work than an event loop may spend.
     case needsWorker
-    /// Something has expired by the leader's clock, but that time is not logged yet.
+    /// A key or field has expired by the leader's clock, but the logged time has not caught up yet.
     case needsTime
     /// The command would gather more than `CommandContext.heldBytesMax`.
     case needsMemory
@@ -70,11 +70,11 @@ package struct CommandContext: Sendable {
     package var secret: UInt64 = 0
     /// After reading this many bytes the command is interrupted, so that a worker can run it.
     package var interruptionBytes = Int.max
-    /// A command that holds more bytes in memory is interrupted.
+    /// The command is interrupted if it holds more than this many bytes in memory.
     ///
     /// Never set this for a command that replicas apply.
     package var heldBytesMax = Int.max
-    /// A listing pauses once its reply has this many bytes; the outcome then holds the rest.
+    /// A long reply is split after this many bytes; `CommandOutcome.rest` says where to continue.
     package var partBytes = Int.max
     package var allowance = Allowance()
     package var pageLimits = PageLimits()

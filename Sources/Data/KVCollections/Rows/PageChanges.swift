@@ -25,9 +25,9 @@ package struct PageChanges: Sequence, Sendable {
 
     package func makeIterator() -> IndexingIterator<[Element]> { entries.makeIterator() }
 
-    /// Visits the changes in order, and calls `prefetch` with the memory of a page a few steps ahead.
+    /// Visits the changes in order, prefetching the page that is four changes ahead.
     ///
-    /// After a long entry the pages are no longer in the CPU cache, so retaining each one would stall.
+    /// After a large log entry, the pages are no longer in the CPU cache, and each retain would be a cache miss.
     package func visit(prefetch: (UnsafeRawPointer, _ count: Int) -> Void, _ body: (PageKey, [UInt8]?) -> Void) {
         for position in 0..<count {
             if let (address, count) = memory(at: position + 4) { prefetch(address, count) }
@@ -36,9 +36,9 @@ package struct PageChanges: Sequence, Sendable {
         }
     }
 
-    /// SAFETY: an array is one reference, read here as an address.
+    /// The address and size of a page's storage, for prefetching.
     ///
-    /// The address is a hint and is never dereferenced.
+    /// SAFETY: an array consists of a single pointer, which is read here as an address and never dereferenced.
     private func memory(at position: Int) -> (address: UnsafeRawPointer, count: Int)? {
         guard position < entries.count, let offset = MemoryLayout<Element>.offset(of: \.page) else { return nil }
         return entries.withUnsafeBytes { bytes in
@@ -99,7 +99,7 @@ package struct PageChanges: Sequence, Sendable {
         return found == 0 ? nil : found - 1
     }
 
-    /// The key's slot, or the vacant one that it would get.
+    /// The index slot that holds `key`, or the empty slot in which to insert it.
     private func slot(for key: PageKey) -> Int {
         let mixed = ((key.id &* 0xd6e8_feb8_6659_fd93) ^ key.place).multipliedFullWidth(by: 0x9e37_79b9_7f4a_7c15)
         var slot = Int(truncatingIfNeeded: mixed.high ^ (mixed.low >> 32)) & (slots.count - 1)

@@ -1,8 +1,8 @@
 import KVBase
 import KVRequests
 
-// Sessions store the reply to a write, and replicas compare those rows. So the texts of all refusals in this module are
-// part of a stored format: never reword them. Most are Redis's own.
+// Never reword the error messages in this module: they are part of a stored format. Sessions store the replies to
+// writes, and those rows must be identical on all replicas. Most of the messages come from Redis.
 
 extension ServiceError {
     static func refused(_ text: String) -> ServiceError { ServiceError(.badRequest, text) }

@@ -15,17 +15,17 @@ package struct RowChanges {
     package var isEmpty: Bool { keys.isEmpty && pages.isEmpty }
 }
 
-/// One command's view of the rows: it keeps the command's changes apart, and enforces its limits.
+/// One command's view of the rows, which buffers the command's changes and enforces its limits.
 ///
 /// The limits count bytes, not time, so every replica reaches them at the same point.
 final class Workspace {
     let context: CommandContext
-    /// The slot of all keys; nil if they may be in several.
+    /// The slot that all of the command's keys share; nil if the keys may span slots.
     let slot: Slot?
     let packedElementsMax: Int
     private(set) var changes = RowChanges()
     private(set) var workBytes = 0
-    /// The greatest size that the changed pages have had.
+    /// The peak total size of the changed pages.
     private(set) var changedBytesPeak = 0
     var allowance: Allowance
     private let rows: any CollectionRows
@@ -69,7 +69,9 @@ final class Workspace {
         return (page, lent != nil)
     }
 
-    /// Drops the other references to a page that the caller has read and will set again.
+    /// Drops other references to a page, so that the caller can edit it in place.
+    ///
+    /// The caller must store the page with `set` afterwards.
     func release(_ key: PageKey) {
         if case .none = changes.pages.lend(key) { rows.willChange(key) }
     }
@@ -93,7 +95,7 @@ final class Workspace {
 
     // MARK: Limits
 
-    /// Counts work, in bytes read or their equivalent.
+    /// Charges work to the command, measured in bytes read, and throws if that exceeds a limit.
     @inline(__always)
     func spend(_ bytes: Int) throws {
         workBytes += bytes
@@ -103,7 +105,7 @@ final class Workspace {
         }
     }
 
-    /// Counts an element, or a buffer, that stays in memory until the command ends.
+    /// Charges memory that stays allocated until the command ends, and throws if that exceeds a limit.
     func hold(_ bytes: Int) throws {
         heldBytes += bytes + 64
         guard heldBytes <= CollectionFormat.heldBytesMax || allowance.admits(rowBytes: heldBytes) else {

@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-// The keys, ids and replies that all commands on streams share.
+// Helpers that all stream commands use to open keys, parse ids and write replies.
 
 extension Call {
     /// Opens a stream, which is saved at the end if it has changed; nil if the key is absent.
@@ -81,7 +81,7 @@ extension Call {
 
     /// Whether this entry still fits into a reply that may be truncated; the first entry always fits.
     func hasRoom(for entry: StreamEntry?, after count: Int) -> Bool {
-        // A field's token is one byte longer than the stored field, so at most twice as long.
+        // Each field takes one byte more in the reply than in storage, so twice the stored size is an upper bound.
         count == 0 || result.count + 2 * (entry?.encodedFields.count ?? 0) <= StreamFormat.replyBytesMax
     }
 }

@@ -3,11 +3,11 @@ import KVRequests
 
 // XCLAIM and XAUTOCLAIM.
 
-/// The terms on which a consumer takes over pending entries.
+/// The options of XCLAIM or XAUTOCLAIM.
 private struct Claim {
     var idleMin: Int64
     var deliveredAt: Int64
-    /// Replaces the count of deliveries.
+    /// If set, overwrites the entry's delivery count (RETRYCOUNT).
     var deliveries: Int64?
     var isForced = false
     var showsOnlyIDs = false
@@ -69,7 +69,7 @@ extension Call {
             }
             index += 1
         }
-        // The client's clock may be ahead, which is no reason to fail.
+        // Replace an out-of-range time instead of failing, because the client's clock may be ahead.
         if !(0...now).contains(claim.deliveredAt) { claim.deliveredAt = now }
     }
 

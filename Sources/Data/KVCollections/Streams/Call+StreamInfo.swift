@@ -9,7 +9,8 @@ extension Call {
         let stream = try existingStream()
         let countMax = try fullCountMax()
         let (entries, first) = (try stream.entries(), try stream.firstEntry())
-        // Tools use the two radix-tree fields as a measure of size, so report the blocks that Redis would have.
+        // kv has no radix tree, but tools estimate size from these fields. Report the block count that Redis would
+        // have.
         let blocks = (entries.count + StreamFormat.blockEntriesDefault - 1) / StreamFormat.blockEntriesDefault
         reply(.map(countMax == nil ? 10 : 9))
         try field("length").reply(entries.count)
@@ -33,7 +34,7 @@ extension Call {
         }
     }
 
-    /// The most items that each list of FULL shows; nil without FULL.
+    /// Parses `FULL [COUNT n]`, and returns the maximum length of each list in the reply; nil without FULL.
     private func fullCountMax() throws -> Int? {
         guard arguments.count > 1 else { return nil }
         guard arguments[1].matches("FULL"), arguments.count == 2 || (arguments.count == 4 && isOption(2, "COUNT"))

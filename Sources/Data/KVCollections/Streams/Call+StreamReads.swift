@@ -6,7 +6,9 @@ import KVRequests
 /// One stream of XREAD or XREADGROUP.
 private struct StreamSource {
     let stream: StoredStream
-    /// Entries after this id are wanted; nil for those that are new to the group.
+    /// Read the entries after this id.
+    ///
+    /// Nil stands for `>`: entries not yet delivered to the group.
     let after: StreamID?
 }
 
@@ -87,7 +89,7 @@ extension Call {
             let count = try replyWithEntries(ranks, of: stream, after: earlier).count
             return count > 0 ? count : nil
         }
-        // Read again, because the same key can be named twice.
+        // Reopen the stream: if the command lists this key twice, the first read may have changed its state.
         let current = try StoredStream(stream.records)
         guard let group = try current.group(arguments[index]) else { return nil }
         var consumer = try consumer(arguments[index + 1], of: group, in: current)
@@ -124,7 +126,9 @@ extension Call {
         return ids
     }
 
-    /// Moves the group past new entries, which become pending if there is a consumer.
+    /// Advances the group past `ids`.
+    ///
+    /// If `consumer` is given, the entries become pending for that consumer.
     private func deliver(
         _ ids: [StreamID],
         of stream: StoredStream,
@@ -137,7 +141,7 @@ extension Call {
         for id in ids { progress.advance(&group, to: id) }
         try stream.put(group)
         guard let consumer else { return }
-        // New entries are already pending only after XGROUP SETID or a forced claim.
+        // Undelivered entries are normally not pending, but they can be after XGROUP SETID or XCLAIM FORCE.
         let mayBePending = try !stream.ranks(group.pendingPrefix, from: ids[0]).isEmpty
         for id in ids {
             let pending = mayBePending ? try stream.pending(id, in: group) : nil

@@ -15,7 +15,7 @@ private struct TrimOptions {
     /// The most entries to remove; 0 means no limit.
     var limit: Int?
     var createsStream = true
-    /// The position of XADD's id.
+    /// The index of the first argument after the options; for XADD, that is the entry's id.
     var end = 1
 }
 
@@ -143,7 +143,9 @@ extension Call {
         return count
     }
 
-    /// Rounds the number of entries to remove down to the end of a block; blocks count from the first entry ever added.
+    /// Rounds `count` down so that trimming stops at a block boundary.
+    ///
+    /// Block boundaries are counted from the first entry ever added to the stream.
     private func wholeBlocks(
         within count: Int,
         of entries: Range<Int>,

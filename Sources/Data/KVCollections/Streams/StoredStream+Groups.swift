@@ -1,9 +1,9 @@
 import KVBase
 
 // Invariants:
-// 1. Every consumer belongs to a group, and every pending entry to a consumer of its group.
-// 2. Every pending entry has exactly one `OwnedEntry`, and the reverse.
-// A pending entry can outlast its entry.
+// 1. Every consumer belongs to a group, and every pending entry belongs to a consumer of its group.
+// 2. `PendingEntry` and `OwnedEntry` records correspond one to one.
+// A `PendingEntry` may refer to a stream entry that has been deleted.
 
 extension StoredStream {
     func group(_ name: Bytes) throws -> ConsumerGroup? { try find(ConsumerGroup.key(name)) }
@@ -49,7 +49,9 @@ extension StoredStream {
         return number
     }
 
-    /// Makes an entry pending for a consumer; `old` is the entry's present record in the group, if it has one.
+    /// Marks an entry as pending for a consumer.
+    ///
+    /// If the entry is already pending in the group, pass that record as `old`.
     func assign(_ id: StreamID, to consumer: Consumer, at time: Int64, deliveries: Int64, old: PendingEntry?) throws {
         let pending = PendingEntry(
             group: consumer.group,
@@ -98,11 +100,11 @@ extension StoredStream {
         return owned.count
     }
 
-    /// Whether reading all pending entries of a group costs less than looking up each one of a consumer.
+    /// Whether scanning all of the group's pending entries is cheaper than one lookup per entry that the consumer owns.
     static func isScanCheaper(_ owned: Range<Int>, _ pending: Range<Int>) -> Bool { owned.count * 32 > pending.count }
 }
 
-/// Derives how far a group has read from the stream's counters, by the rules of Redis 7.4.7.
+/// Computes a consumer group's lag and read count, using the same rules as Redis 7.4.7.
 struct StreamProgress {
     private let state: StreamState
     private let length: Int64
@@ -122,7 +124,7 @@ struct StreamProgress {
         return read.map { state.addedCount - $0 }
     }
 
-    /// Moves a group on to the next entry, which has this id.
+    /// Advances the group by one entry, to `id`.
     func advance(_ group: inout ConsumerGroup, to id: StreamID) {
         if let count = group.readCount, group.lastID >= firstID, !hasGap(from: group.lastID) {
             group.readCount = count.incremented

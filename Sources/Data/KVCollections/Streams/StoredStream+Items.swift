@@ -7,7 +7,9 @@ extension StoredStream {
     /// The number of items, excluding the consumers' indexes, which are derived from the pending entries.
     func itemCount() throws -> Int { try records.count - ranks(StreamSection.owned.prefix()).count }
 
-    /// Visits the items from a cursor on while `body` returns true; returns the next cursor, or 0 at the end.
+    /// Visits items, starting at `cursor`, until `body` returns false.
+    ///
+    /// Returns the next cursor, or 0 at the end.
     func visitItems(from cursor: UInt64, _ body: (StreamItem) throws -> Bool) throws -> UInt64 {
         let owned = try ranks(StreamSection.owned.prefix())
         var rank = min(Int(clamping: cursor), records.count)

@@ -20,7 +20,9 @@ final class StoredStream {
     }
 
     var workspace: Workspace { records.space.workspace }
-    /// The logged time in a write; a read sees the leader's clock, so that idle times grow while nothing is logged.
+    /// The current time: the logged time for writes, and the leader's clock for reads.
+    ///
+    /// Reads use the clock so that idle times keep growing while nothing is logged.
     var now: Int64 { Int64(clamping: workspace.context.wallTime) }
 
     func changeState(_ change: (inout StreamState) -> Void) throws {
@@ -36,7 +38,7 @@ final class StoredStream {
     /// Adds a record whose key is new.
     func insert(_ record: some StreamRecord) throws { try records.add(Element(member: record.record)) }
 
-    /// Adds a record, or replaces the one with its key.
+    /// Adds a record, replacing any record with the same key.
     func put(_ record: some StreamRecord) throws {
         guard let old = try stored(record.key) else { return try insert(record) }
         try replace(old, with: record.record)

@@ -21,7 +21,9 @@ enum StreamFormat {
     static let replyBytesMax = 8 << 20
     /// The most entries that one XREADGROUP delivers, or that one XAUTOCLAIM examines.
     static let deliveriesMax = 50_000
-    /// Approximate trimming removes blocks of entries that have about this many bytes at most.
+    /// The approximate maximum size of a block.
+    ///
+    /// Trimming with `~` removes only whole blocks of entries.
     static let blockBytesMax = 4_096
     /// The entries per block if the request's `packedElementsMax` is 0.
     static let blockEntriesDefault = 100
@@ -71,7 +73,9 @@ struct StreamState: StreamRecord, Equatable {
     /// The largest id that XDEL has removed.
     var lastDeletedID = StreamID.zero
     var addedCount: Int64 = 0
-    /// Groups and consumers have numbers, which keep the keys of pending entries short.
+    /// The number for the next group or consumer.
+    ///
+    /// Keys of pending entries use these numbers, which are shorter than names.
     var nextNumber: UInt64 = 0
 
     var key: [UInt8] { StreamSection.state.prefix() }
@@ -168,7 +172,7 @@ extension PendingEntry {
     }
 }
 
-/// A pending entry in the index of its consumer.
+/// An index record that lists a pending entry under the consumer that owns it.
 struct OwnedEntry: StreamRecord {
     let group: UInt64
     let consumer: UInt64
@@ -254,7 +258,7 @@ struct RecordReader {
 }
 
 extension [UInt8] {
-    /// The key that continues this prefix with an id.
+    /// Returns this key prefix with `id` appended.
     func with(_ id: StreamID) -> [UInt8] {
         var key = self
         key.append(littleEndian: id.milliseconds.byteSwapped)
@@ -262,7 +266,7 @@ extension [UInt8] {
         return key
     }
 
-    /// The key that continues this prefix with a name; such keys sort like their names.
+    /// Returns this key prefix with `name` appended, escaped so that the keys sort by name.
     func with(name: Bytes) -> [UInt8] {
         var key = self
         for byte in name {
@@ -279,6 +283,6 @@ extension [UInt8] {
 }
 
 extension Int64 {
-    /// Saturates, because a client can set a counter to its maximum.
+    /// This value plus one, saturating at `Int64.max` because clients can set a counter to that value.
     var incremented: Int64 { self == .max ? self : self + 1 }
 }

@@ -2,8 +2,8 @@ import KVBase
 
 /// Reads the varints and fields of a page.
 ///
-/// This is the innermost loop of every command. It decodes short numbers without a loop, and leaves those of over three
-/// bytes to `ByteReader`.
+/// This is the innermost loop of every command, so varints of up to three bytes are decoded inline. `ByteReader`
+/// decodes longer varints.
 ///
 /// SAFETY: it holds a view; the caller keeps the bytes alive. Every length is checked before it is used.
 struct CellReader {
@@ -81,7 +81,8 @@ struct CellReader {
             guard offset &+ 1 &+ keyLength < end else { break }
             let valueLength = length(at: offset &+ 1 &+ keyLength)
             guard keyLength | valueLength < 0x80 else { break }
-            // Adjacent cells mostly have equal lengths. Branch prediction then avoids waiting for each length to load.
+            // Adjacent cells usually have the same size. Advancing by a fixed stride lets the CPU run ahead instead of
+            // waiting for each length to load.
             let (size, countBefore) = (2 &+ keyLength &+ valueLength, count)
             while offset &+ size < end, length(at: offset) == keyLength,
                 length(at: offset &+ 1 &+ keyLength) == valueLength

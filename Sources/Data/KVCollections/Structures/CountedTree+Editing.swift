@@ -7,12 +7,11 @@ extension CountedTree {
     private struct Edit {
         /// The change in the number of elements.
         var growth: Int
-        /// If an element was added at either end of the leaf, the byte offset that separates it from the other
-        /// elements.
+        /// The preferred byte offset for splitting the leaf; set if an element was added at either end.
         ///
-        /// Splitting there leaves full pages behind if elements arrive in order.
+        /// Splitting off just the new element keeps pages full when elements are inserted in order.
         var cut: Int?
-        /// False once the update has propagated up to a branch that does not change.
+        /// Whether the edit changed the current page; if not, the pages above it need no update.
         var changesPage = true
     }
 
@@ -42,7 +41,7 @@ extension CountedTree {
 
     /// Replaces an element of an ordered tree.
     ///
-    /// Pages above the common ancestor of both positions do not change.
+    /// Only pages up to the common ancestor of the old and new leaves are rewritten.
     mutating func replace(_ old: Bytes, with new: Bytes, _ space: inout PageSpace) throws {
         var page = exchange(&root, with: Page())
         try space.workspace.spend(page.size)
@@ -67,7 +66,9 @@ extension CountedTree {
         }
     }
 
-    /// Splits a root that is too large, and replaces a root that has only one child by that child.
+    /// Splits the root if it is too large.
+    ///
+    /// If the root has only one child, that child becomes the root.
     mutating func settleRoot(_ space: inout PageSpace, cut: Int? = nil) throws {
         guard space.isSpread else { return }
         var cut = cut
@@ -162,7 +163,8 @@ extension CountedTree {
         _ change: (inout Page, inout PageSpace) throws -> Edit
     ) throws -> Edit {
         var (below, isLent) = try space.borrowNode(child.number)
-        // A leaf always changes, so drop other references to edit it in place. A branch may stay unchanged.
+        // If the child is a leaf, it is certain to change, so drop other references and edit it in place. Branches are
+        // not released, because they may stay unchanged.
         if height == 1, !isLent { space.workspace.release(space.key(.node, child.number)) }
         let (sizeBefore, bytesMax) = (below.size, self.bytesMax(height - 1, space))
         var edit = try change(&below, &space)
@@ -181,8 +183,8 @@ extension CountedTree {
         } else {
             try space.setNode(child.number, to: below)
             if edit.growth != 0 { branch.replaceValue(of: cell, with: child.number, UInt64(child.count + edit.growth)) }
-            // Merge only when the page crosses the threshold, or every change to a small page would rewrite a huge
-            // neighbour.
+            // Merge only when the page first shrinks below the threshold. Otherwise every change to a small page could
+            // rewrite a huge neighbour.
             let merges = below.size < bytesMax / 4 && sizeBefore >= bytesMax / 4
             if merges { try merge(&branch, height, cell.start, &space) }
             edit.changesPage = merges || edit.growth != 0

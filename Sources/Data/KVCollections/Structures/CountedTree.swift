@@ -47,7 +47,7 @@ struct CountedTree {
     enum Place {
         /// Before the element with this rank, or at the end.
         case rank(Int)
-        /// Before the first element that is not below these bytes.
+        /// Before the first element that is greater than or equal to these bytes.
         case element(Bytes)
     }
 
@@ -60,7 +60,7 @@ struct CountedTree {
 
     // MARK: Reading
 
-    /// How many elements are below these bytes.
+    /// The number of elements that sort before `element`.
     func rank(of element: Bytes, _ space: PageSpace) throws -> Int {
         var (page, rank) = (root, 0)
         for _ in 0..<height {
@@ -142,7 +142,7 @@ struct CountedTree {
 
     // MARK: Finding a place
 
-    /// The child of a branch that leads to a place, and the number of elements before that child.
+    /// Finds the child of `branch` that contains `place`; `skipped` is the number of elements in earlier children.
     static func step(in branch: Page, to place: Place) throws -> (cell: Page.Cell, child: Child, skipped: Int) {
         var found: (cell: Page.Cell, child: Child, skipped: Int)?
         var before = 0
@@ -171,7 +171,7 @@ struct CountedTree {
         return found
     }
 
-    /// Like `step`, but `skipped` is 0 for an element, whose search does not need the counts.
+    /// Like `step`, but a search by `.element` does not add up the counts and returns 0 for `skipped`.
     static func descend(in branch: Page, to place: Place) throws -> (cell: Page.Cell, child: Child, skipped: Int) {
         switch place {
         case .rank: return try step(in: branch, to: place)

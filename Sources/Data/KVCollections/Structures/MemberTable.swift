@@ -1,11 +1,11 @@
 import KVBase
 
-/// Members with their values, found by hash in one page read.
+/// A hash table from members to values, in which a lookup reads one page.
 ///
-/// This is linear hashing: the table grows and shrinks by one bucket at a time, so no command rehashes it as a whole.
+/// It uses linear hashing: the table grows and shrinks one bucket at a time, so no command rehashes all of it.
 ///
-/// A member's *position* is the low 32 bits of its hash, reversed. Each bucket then covers one range of positions,
-/// which a split cuts in half. A scan walks the positions upwards, so its cursor stays valid however the table changes.
+/// A member's *position* is the low 32 bits of its hash, bit-reversed. Each bucket covers one range of positions, and a
+/// split halves that range. Scans go by ascending position, so cursors stay valid when the table is resized.
 struct MemberTable {
     /// All cells in the order of insertion, while the collection is packed.
     var packed = Page()
@@ -86,16 +86,17 @@ struct MemberTable {
             .sorted { ($0.position, $0.cell.start) < ($1.position, $1.cell.start) }
         var stoppedAt = UInt64.max
         for (position, cell) in members {
-            // A cursor cannot point between members of the same position.
+            // Stop only when the position changes, because a cursor cannot distinguish members with the same position.
             guard position <= stoppedAt else { return position }
             if try !body(page.key(of: cell), page.value(of: cell)) { stoppedAt = position }
         }
         return bucket(covering: position).upperBound % Self.positionEnd
     }
 
-    /// One attempt to draw a member: a random place in a random bucket, which may be vacant.
+    /// Tries once to pick a random member, using rejection sampling.
     ///
-    /// All buckets count as equally large, so each member is equally likely.
+    /// It picks a random index in a random bucket, and returns nil if there is no such cell. The index range is the
+    /// same for all buckets, so every member is equally likely.
     func draw(_ draws: inout Draws, _ space: PageSpace) throws -> (member: Bytes, value: Bytes)? {
         var (page, places) = (packed, count)
         if bucketCount > 0 {
@@ -124,7 +125,9 @@ struct MemberTable {
         return Self.position(ofIndex: Int(SipHash.hash(member, seed: seed) & 0xffff_ffff))
     }
 
-    /// Reverses 32 bits, which also maps a position back to an index.
+    /// Converts a bucket index to a position by reversing its 32 bits.
+    ///
+    /// The function is its own inverse.
     private static func position(ofIndex index: Int) -> UInt64 {
         var bits = UInt32(truncatingIfNeeded: index).byteSwapped
         bits = (bits & 0x0f0f_0f0f) << 4 | (bits >> 4) & 0x0f0f_0f0f
@@ -166,7 +169,7 @@ struct MemberTable {
         }
     }
 
-    /// The positions of the two halves of the bucket that is split next.
+    /// The start positions of the two buckets that the next split will produce.
     private var nextHalves: (lower: UInt64, upper: UInt64) {
         (Self.position(ofIndex: bucketCount - round), Self.position(ofIndex: bucketCount))
     }

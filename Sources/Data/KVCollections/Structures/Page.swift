@@ -14,7 +14,7 @@ struct Page {
         var range: Range<Int> { start..<end }
     }
 
-    /// The most room that a growing page reserves for later cells.
+    /// The maximum spare capacity to reserve when a page grows.
     private static var spareBytesMax: Int { 160 }
 
     private(set) var bytes: [UInt8]
@@ -29,7 +29,7 @@ struct Page {
 
     // MARK: Reading
 
-    /// The first cell for which `isWanted` holds; it sees each cell's key and value in order.
+    /// Returns the first cell that satisfies `isWanted`, which is called for each cell in order.
     @inline(__always)
     func first(
         from offset: Int = 0,
@@ -102,7 +102,7 @@ struct Page {
         return cells
     }
 
-    /// The cells for whose keys `isFirst` holds, and the others.
+    /// Splits the cells into two pages: cells whose key satisfies `isFirst`, and all other cells.
     func partition(_ isFirst: (_ key: UnsafeRawBufferPointer) -> Bool) throws -> (Page, Page) {
         var (first, second) = ([UInt8](), [UInt8]())
         first.reserveCapacity(size)
@@ -146,7 +146,9 @@ struct Page {
 
     mutating func remove(_ range: Range<Int>) { splice(range, count: 0) { _ in } }
 
-    /// Replaces a range by `count` bytes, all of which `fill` writes; a page that nobody shares changes in place.
+    /// Replaces `range` with `count` bytes, which `fill` must write.
+    ///
+    /// The page is edited in place unless its storage is shared.
     @inline(__always)
     private mutating func splice(_ range: Range<Int>, count: Int, _ fill: (inout CellWriter) -> Void) {
         let (size, growth) = (size, count - range.count)

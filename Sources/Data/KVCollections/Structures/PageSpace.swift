@@ -6,10 +6,10 @@ struct PageSpace {
     let slot: Slot
     /// 0 while the collection is packed, and so has no pages.
     var id: UInt64 = 0
-    /// Numbers of nodes are never used twice.
+    /// The number for the next new node; numbers are never reused.
     var nextNode: UInt64 = 0
 
-    /// A space without pages for the collection of this key.
+    /// Creates an empty page space for the collection at `key`.
     init(workspace: Workspace, of key: Bytes) {
         self.workspace = workspace
         slot = workspace.slot ?? key.withUnsafeBytes { Slot(key: $0) }
@@ -23,7 +23,9 @@ struct PageSpace {
 
     func node(_ number: UInt64) throws -> Page { try node(number, workspace.page(key(.node, number))) }
 
-    /// A node to be edited; if it `isLent`, the caller must set it again, even unchanged.
+    /// Returns a node for editing.
+    ///
+    /// If `isLent` is true, the caller must put it back with `setNode`, even if it is unchanged.
     func borrowNode(_ number: UInt64) throws -> (page: Page, isLent: Bool) {
         let (bytes, isLent) = try workspace.borrow(key(.node, number))
         return (try node(number, bytes), isLent)

@@ -2,13 +2,13 @@ import KVBase
 import KVRequests
 
 extension StoredCollection {
-    /// Copies this spread collection, whose key's row is `row`, reading and writing each page once.
+    /// Copies this spread collection page by page; `row` is the source key's row.
     func copyPages(of row: KeyRow, to destination: Bytes) throws {
         let workspace = space.workspace
         var target = PageSpace(workspace: workspace, of: destination)
         target.id = workspace.makeID()
         try workspace.set(target.key(.head), to: Array(destination))
-        // Ascending numbers are the order of the rows, which a tablet reads and writes fastest.
+        // Copy pages in ascending order of number. That is their key order, in which the tablet is fastest.
         var nodes = try treeNodes()
         for number in table.bucketNumbers {
             let bucket = try space.bucket(number)

@@ -4,7 +4,7 @@ import KVRequests
 // Operations that all types share.
 
 extension StoredCollection {
-    /// After hitting this many vacant positions, a random draw scans the whole collection instead.
+    /// After this many failed attempts to pick a random member, `draw` scans the whole collection instead.
     private static let attemptsMax = 1_000
 
     /// Adds an element to a collection of any type; a list appends it.
@@ -52,7 +52,7 @@ extension StoredCollection {
 
     /// Visits the next few members of a hash, set or sorted set; returns the next position, or 0 at the end.
     ///
-    /// A packed collection is visited whole, in the order in which Redis returns a small one.
+    /// A packed collection is visited in one call, in the order that Redis uses for small collections.
     func scan(from position: UInt64, withValues: Bool = true, _ body: (Element) throws -> Void) throws -> UInt64 {
         if !space.isSpread, isRanked {
             try visitAll(body)
@@ -62,7 +62,7 @@ extension StoredCollection {
             for number in numbers.sorted() { try body(Element(member: Bytes(text: String(number)))) }
             return 0
         }
-        // The long values of one bucket could be too many for one reply.
+        // Count bytes and stop early: a single bucket with long values could be too large for one reply.
         var bytes = 0
         return try table.scan(from: position, space) { member, stored in
             guard let element = try element(member, stored, withValue: withValues) else { return true }
@@ -151,7 +151,7 @@ extension StoredCollection {
         return Element(member: entry.dropFirst(8), score: try SortableScore(entry).score)
     }
 
-    /// The element of a cell of the table; nil if it has expired.
+    /// Decodes a cell of the member table; nil if it is an expired hash field.
     private func element(_ member: Bytes, _ stored: Bytes, withValue: Bool) throws -> Element? {
         if type == .set { return Element(member: member) }
         if type == .sortedSet { return Element(member: member, score: try SortableScore(stored).score) }

@@ -1,7 +1,9 @@
 import KVBase
 import KVRequests
 
-/// The stored form of a field: `u8 flags [· varint expiry] · value`, or `· varint page` in place of a long value.
+/// A hash field as it is stored: `u8 flags [· varint expiry] · value`.
+///
+/// A long value is replaced by the number of the page that holds it, as a varint.
 struct Field {
     private static let hasExpiry: UInt8 = 1
     private static let hasPage: UInt8 = 2
@@ -41,8 +43,8 @@ struct Field {
     func isExpired(at time: UInt64) -> Bool { expiresAt != 0 && expiresAt <= time }
 }
 
-// An expired field is hidden from the moment its time is logged. It stays stored until the sweeper purges it, or it is
-// set again.
+// A field becomes invisible when the logged time reaches its expiry. It stays in storage until the sweeper purges it or
+// a command overwrites it.
 
 extension StoredCollection {
     /// A field that exists and has not expired.

@@ -16,10 +16,10 @@ struct SortableScore {
     init(_ bytes: Bytes) throws { bits = try bytes.read { try $0.readLittleEndian(UInt64.self).byteSwapped } }
 
     var score: Double { Double(bitPattern: bits >> 63 == 1 ? bits & ~(1 << 63) : ~bits) }
-    /// The bytes that sort directly after all entries with this score.
+    /// The next higher encoded score, for use as an exclusive upper bound.
     var next: SortableScore { SortableScore(bits: bits == .max ? bits : bits + 1) }
 
-    /// The entry of a member in an ordered tree.
+    /// Builds the tree element for `member`: this score followed by the member's bytes.
     func entry(_ member: Bytes = []) -> Bytes {
         CellWriter.make(count: 8 + member.count) { writer in
             writer.write(littleEndian: bits.byteSwapped)
@@ -37,7 +37,9 @@ extension StoredCollection {
         return try tree.root.find(member, skipped: 8).map { try SortableScore(tree.root.key(of: $0)).score }
     }
 
-    /// Adds or moves a member; `decide` gets its present score, and returns the new one or nil to leave it.
+    /// Adds a member or changes its score.
+    ///
+    /// `decide` receives the current score, and returns the new score or nil for no change.
     @inline(__always)
     func updateScore(of member: Bytes, _ decide: (_ old: Double?) throws -> Double?) throws {
         var spot = space.isSpread ? try table.spot(of: member, space) : nil
@@ -53,7 +55,9 @@ extension StoredCollection {
         try changed()
     }
 
-    /// Defined only if the members are in lexicographic order, which they are if all scores are equal.
+    /// The rank of the first member that is greater than or equal to `member`.
+    ///
+    /// The members must be in lexicographic order, as they are when all scores are equal.
     func rank(ofFirstMemberNotBelow member: Bytes) throws -> Int {
         let (first, last) = (try tree.element(at: 0, space), try tree.element(at: count - 1, space))
         if first.prefix(8) == last.prefix(8) { return try rank(of: SortableScore(first), member) }

@@ -1,9 +1,9 @@
 import KVBase
 
 extension StoredCollection {
-    /// Reads every page, and throws if any contradicts the key's row.
+    /// Reads every page, and throws if a page is inconsistent with the key's row.
     ///
-    /// No field may have expired at the context's time.
+    /// The context's time must be earlier than every field's expiry.
     func verify() throws {
         func require(_ holds: Bool, _ what: String) throws { if !holds { throw DecodingError.inconsistent(what) } }
         if space.isSpread { try require(space.workspace.page(space.key(.head)) == Array(key), "a wrong head") }

@@ -35,7 +35,7 @@ final class StoredCollection {
     /// Fields that have expired but are still stored.
     var expiredCount = 0
 
-    /// Far more than the deepest tree that fits on any disk.
+    /// A sanity limit on the tree's height, far above that of any real tree.
     private static let heightMax = 64
 
     /// An empty collection.
@@ -130,7 +130,7 @@ final class StoredCollection {
     func save() throws {
         guard isChanged else { return }
         let (workspace, row) = (space.workspace, try row())
-        // An empty collection has no pages left, so the collector need not visit it.
+        // An empty collection has no pages left to garbage-collect, so delete its head row now.
         if space.isSpread, table.count == 0, tree.count == 0 { try workspace.set(space.key(.head), to: nil) }
         if try row != nil || workspace.row(of: key) != nil { workspace.set(key, to: row) }
     }

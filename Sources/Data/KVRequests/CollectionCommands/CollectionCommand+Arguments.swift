@@ -19,7 +19,9 @@ extension CollectionCommand {
         }
     }
 
-    /// The `_RO` variant of a GEORADIUS command that stores nothing, which avoids the log; otherwise `self`.
+    /// Returns the `_RO` variant for a GEORADIUS command without STORE, and `self` otherwise.
+    ///
+    /// The `_RO` variant does not go through the log.
     package func readOnlyForm(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> CollectionCommand {
         guard keyLayout == .radius, radiusDestination(count: count, argument) == nil else { return self }
         return self == .georadius ? .georadiusRO : .georadiusbymemberRO
@@ -27,7 +29,7 @@ extension CollectionCommand {
 
     /// The position of the key after the last STORE or STOREDIST of GEORADIUS or GEORADIUSBYMEMBER.
     func radiusDestination(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> Int? {
-        // Options follow the required arguments, one of which may be a member named "store".
+        // Start after the required arguments, so that a member named "store" is not mistaken for the option.
         var (index, destination): (Int, Int?) = (-arity - 1, nil)
         while index + 1 < count {
             if isWord(argument(index), "STORE") || isWord(argument(index), "STOREDIST") {

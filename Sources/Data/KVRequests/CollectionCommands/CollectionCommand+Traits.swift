@@ -19,7 +19,7 @@ extension CollectionCommand {
     /// The name in lower case.
     package var name: String { row.name }
 
-    /// The number of arguments as Redis counts it: with the name, and negative for a minimum.
+    /// The argument count including the command's name, as in Redis; `-n` means at least `n`.
     package var arity: Int { Int(traits.arity) }
 
     package var keyLayout: KeyLayout { traits.keys }

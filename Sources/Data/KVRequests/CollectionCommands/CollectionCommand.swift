@@ -1,4 +1,4 @@
-// docs/formats/collections.md lists these numbers. They are logged, so a number keeps its meaning forever.
+// These numbers are written to the log, so never change or reuse one. docs/formats/collections.md lists them.
 
 /// A command that `KVCollections` runs; it takes the arguments of the Redis command with the same name.
 ///

@@ -23,10 +23,12 @@ package struct CollectionElement: Equatable, Sendable {
 
 /// The result of `CollectionCommand.page`.
 ///
-/// Paging returns every field or member that exists throughout, exactly once. Lists and streams are paged by index, so
-/// their pages fit together only while the key's version stays the same.
+/// A field or member that exists during the whole iteration is returned exactly once. Lists and streams are paged by
+/// index, so their pages are consistent only if the key's version does not change.
 package struct CollectionPage: Equatable, Sendable {
-    /// A page ends after about this many bytes, unless the count is 0, which asks for the whole value.
+    /// The approximate maximum size of a page.
+    ///
+    /// It does not apply if the request asks for the whole value, with a count of 0.
     package static let bytesMax = 1 << 20
 
     package var type: ValueType
@@ -34,7 +36,9 @@ package struct CollectionPage: Equatable, Sendable {
     package var count: UInt64
     /// The cursor of the next page; 0 after the last page.
     package var cursor: UInt64
-    /// About as many elements as were asked for; a page can have more, or none.
+    /// The page's elements.
+    ///
+    /// The requested count is only a hint, so there may be more elements, or none.
     package var elements: [CollectionElement] = []
 
     /// The arguments of the command; the first page has the cursor 0.
@@ -61,9 +65,9 @@ package struct CollectionPage: Equatable, Sendable {
 
 /// The arguments of `CollectionCommand.load`, which returns the number of elements that the value has afterwards.
 package struct CollectionLoad: Sendable {
-    /// The treatment of an existing key.
+    /// How to handle a key that already exists.
     package enum Mode: String, Sendable {
-        /// Nothing is written, and the result is null.
+        /// If the key exists, nothing is written and the result is null.
         case create
         /// The old value is dropped, whatever its type.
         case replace
@@ -108,7 +112,7 @@ extension ValueType {
     /// Whether elements of this type have both a member and a value.
     package var hasValues: Bool { self == .hash || self == .stream }
 
-    /// How many values describe one element in a page or a load.
+    /// The number of values that encode one element in a `CollectionPage` or a `CollectionLoad`.
     package var valuesPerElement: Int {
         switch self {
         case .string, .list, .set: 1

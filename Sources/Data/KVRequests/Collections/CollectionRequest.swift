@@ -84,13 +84,15 @@ package struct CollectionRequest {
 }
 
 extension CollectionCommand {
-    /// Whether a SORT pattern can form keys outside `slot`, because no hash tag for that slot precedes its `*`.
+    /// Whether a SORT pattern can produce keys outside `slot`.
+    ///
+    /// Only a hash tag before the `*` confines a pattern to one slot.
     package func hasPattern(outside slot: Slot, count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> Bool {
         keyLayout == .sort
             && SortKeys(count: count, argument).patterns.contains { !SortKeys.stays(Array(argument($0)), in: slot) }
     }
 
-    /// The positions of the keys among the `count` arguments after the name; none if a count of keys is invalid.
+    /// The indices of the key arguments, not counting the command's name; empty if `numkeys` is invalid.
     package func keyIndices(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> [Int] {
         func counted(at index: Int) -> [Int] {
             guard let keys = decimal(argument(index)), keys > 0, keys < count - index else { return [] }

@@ -10,7 +10,7 @@ package enum CollectionResult: Equatable, Sendable {
     /// An array or a set; maps and pairs are flattened into it.
     case list([CollectionResult])
 
-    /// No command nests its result deeper.
+    /// An upper bound on the nesting depth of any command's result.
     private static let depthMax = 8
 
     /// Decodes the value of a reply with the outcome `result`.

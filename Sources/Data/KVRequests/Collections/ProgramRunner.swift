@@ -2,12 +2,12 @@
 ///
 /// Its writes are invisible to others until the program ends.
 package protocol ProgramKeys: AnyObject {
-    /// The time at which the whole program runs, as clients see it, in milliseconds since 1970.
+    /// The time that clients see, in milliseconds since 1970; it does not advance while the program runs.
     var time: UInt64 { get }
 
     /// Runs an encoded request and passes the reply to `body` synchronously.
     ///
-    /// If a request uses a key of another group or exceeds a limit, all later requests and the program fail.
+    /// If a request uses a key of another group or exceeds a limit, the program fails, as do all its later requests.
     func serve(_ request: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void)
 
     /// Visits the stored keys in a range in ascending order, until `body` returns false.
@@ -21,7 +21,7 @@ package struct ProgramOutcome: Sendable {
     package var answer: [UInt8]
     /// Whether the program's writes are to be applied.
     package var isCommitted: Bool
-    /// Run at the leader once the writes are applied, before the caller is answered.
+    /// Callbacks that the leader runs after applying the writes and before replying.
     package var afterCommit: [@Sendable () -> Void]
 
     package init(answer: [UInt8], isCommitted: Bool, afterCommit: [@Sendable () -> Void] = []) {

@@ -1,11 +1,12 @@
 package import KVBase
 
 extension RequestBatch {
-    /// Adds a command on collections, with the `count` arguments that follow its name.
+    /// Adds a collection command; `count` is the number of arguments after its name.
     ///
-    /// The reply has the outcome `result`, and the type, version and expiry of the first key after the command.
-    /// - Precondition: the command accepts that many arguments, and its keys are in one slot unless
-    ///   `makeLastSpanSlots` follows. Every receiver refuses it otherwise.
+    /// The reply has the outcome `result`. It also carries the first key's type, version and expiry after the command.
+    ///
+    /// - Precondition: the command accepts `count` arguments. Its keys are in one slot, unless `makeLastSpanSlots` is
+    ///   called next. Otherwise the request is refused.
     package mutating func collection(
         _ command: CollectionCommand,
         count: Int,
@@ -52,7 +53,9 @@ extension RequestBatch {
         }
     }
 
-    /// Adds a request for the next part of a long reply; `number` is the `integer` of the part before.
+    /// Adds a request for the next part of a long reply.
+    ///
+    /// Pass the previous part's `Reply.integer` as `number`.
     package mutating func readOn(_ number: Int64, _ slot: Slot, tag: UInt64, consistency: Consistency) {
         add(.readOn, [], .empty, slot, tag: tag) { $0.append(littleEndian: number) }
         items[items.count - 1].consistency = consistency
@@ -64,9 +67,9 @@ extension RequestBatch {
         requireForLast(FeatureLevel.applications)
     }
 
-    /// Removes the requests that need a higher feature level, and those joined to them.
+    /// Returns the batch without the requests that need a feature level above `level`.
     ///
-    /// Calls `refuse` for each.
+    /// Joined requests are removed together. `refuse` is called for each removed request.
     package func limited(toLevel level: UInt8, refuse: (_ tag: UInt64) -> Void) -> RequestBatch {
         var rest = RequestBatch()
         rest.redirects = redirects

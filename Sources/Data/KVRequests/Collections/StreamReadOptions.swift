@@ -6,7 +6,7 @@ import KVBase
 package struct StreamReadOptions {
     /// The positions of the keys; each key's id is `keys.count` positions later.
     package private(set) var keys = 0..<0
-    /// The position of the group's name, which the consumer's name follows.
+    /// The position of the group's name; the consumer's name comes next.
     package private(set) var group: Int?
     /// The most entries to read from each stream.
     package private(set) var countMax = Int.max
@@ -15,7 +15,9 @@ package struct StreamReadOptions {
     /// False with NOACK.
     package private(set) var expectsAcknowledgement = true
 
-    /// - Throws: refusals with Redis's texts, which sessions store.
+    /// - Throws: errors with the same messages as Redis.
+    ///
+    /// Sessions store these messages, so do not reword them.
     package init(
         _ command: CollectionCommand,
         count: Int,

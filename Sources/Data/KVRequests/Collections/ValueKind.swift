@@ -1,6 +1,6 @@
 /// The type of a key's value.
 ///
-/// The number is stored and sent.
+/// The raw values are part of the storage and wire formats.
 package enum ValueType: UInt8, Sendable, CaseIterable {
     case string = 0
     case hash = 1
@@ -35,7 +35,7 @@ package struct ValueKind: Equatable, Sendable {
     package var isSpread = false
     /// When the first field of a hash expires, in milliseconds since 1970; 0 if none does.
     package var firstFieldExpiry: UInt64 = 0
-    /// When the last field expires, and the key with it; 0 if any field is permanent.
+    /// When the last field expires, which also expires the key; 0 if any field has no expiry.
     package var lastFieldExpiry: UInt64 = 0
 
     package static var string: ValueKind { ValueKind(.string) }

@@ -10,7 +10,7 @@ package struct ChangeEvent: Sendable, Equatable {
     package var database: Database
     /// The key's name in its database; empty for `flush`.
     package var key: [UInt8]
-    /// `kind.name` is the name in all protocols.
+    /// The kind of change; all protocols report it as `kind.name`.
     package var kind: KeyEvent
     /// The type of the value after the change; nil if the change left no key.
     package var type: ValueType?
@@ -24,9 +24,9 @@ package struct ChangeEvent: Sendable, Equatable {
     ///
     /// It is 0 if the key never expires, the event is superseded, or the query wants no values.
     package var expiresAt: UInt64
-    /// Whether the key has changed again, so that this value is lost and a later event follows.
+    /// Whether the key has changed again since this event.
     ///
-    /// Always false if the query wants no values.
+    /// If so, the value is no longer available, and a later event follows. Always false if the query wants no values.
     package var isSuperseded: Bool
     /// For `flush`, the slots whose keys were removed from the database.
     ///
@@ -54,7 +54,7 @@ package struct ChangeEvent: Sendable, Equatable {
     /// Whether the key is gone after the change, whatever its `kind` is.
     package var isRemoval: Bool { type == nil }
 
-    /// How much of a page's bytes the event takes.
+    /// The number of bytes that this event counts towards a page's size limit.
     package var pageBytes: Int { 32 + key.count + (value?.count ?? 0) }
 }
 
@@ -64,10 +64,10 @@ package struct ChangePage: Sendable, Equatable {
     ///
     /// An empty page still reports progress: its position may have moved past changes to other keys.
     package var events: [ChangeEvent]
-    /// The position after all of these events, for the next query.
+    /// The position after these events, at which the next query starts.
     ///
-    /// Give it to a consumer with or after the page's last event. A consumer that got only a part resumes from the
-    /// previous position.
+    /// Do not send it to a consumer before the page's last event. A consumer that received only part of the page must
+    /// resume from the previous position.
     package var position: ChangePosition
     /// Whether more changes are known to be waiting, so that the next query returns immediately.
     package var hasMore: Bool

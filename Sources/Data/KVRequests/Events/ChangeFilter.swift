@@ -33,7 +33,7 @@ package struct ChangeFilter: Sendable, Equatable {
         event.kind == .flush ? databases.contains(event.database) : matches(name: event.key, in: event.database)
     }
 
-    /// The part of the filter whose names start with one of these prefixes; nil if there is none.
+    /// Restricts the filter to keys that start with one of the `allowed` prefixes; nil if nothing would match.
     package func narrowed(to allowed: [[UInt8]]) -> ChangeFilter? {
         func isAllowed(_ name: [UInt8]) -> Bool { allowed.contains { name.starts(with: $0) } }
         let inner = allowed.filter { name in prefixes.contains { name.count > $0.count && name.starts(with: $0) } }

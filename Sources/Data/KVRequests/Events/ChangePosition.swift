@@ -17,7 +17,7 @@ package struct ChangePosition: Sendable, Hashable {
 
     /// The cluster's id, folded to 64 bits.
     package let cluster: UInt64
-    /// By shard number.
+    /// The revision of each shard, indexed by shard number.
     package var revisions: [UInt64]
 
     package init(cluster: ClusterID, revisions: [UInt64]) {

@@ -1,7 +1,8 @@
 /// Asks for the changes after a position, and waits for some if there are none.
 package struct ChangeQuery: Sendable, Equatable {
     package enum Start: Sendable, Equatable {
-        /// After all writes acknowledged before the query, and before all writes that begin after its reply.
+        /// Starts at the present: skips writes acknowledged before the query, and includes writes begun after its
+        /// reply.
         ///
         /// A stream's first query should not wait, so that its consumer gets a position immediately.
         case now
@@ -60,7 +61,7 @@ package struct ChangeQuery: Sendable, Equatable {
 package enum ChangeLimits {
     package static let pageEventsDefault = 1_000
     package static let pageEventsMax = 10_000
-    /// A page ends with the event that reaches this many bytes.
+    /// A page ends as soon as its events total this many bytes.
     package static let pageBytesMax = 1 << 20
     /// How long a stream's queries wait, which is also how often an idle stream reports progress.
     package static let progressMilliseconds: UInt64 = 20_000

@@ -1,7 +1,7 @@
 /// How much of the history a cluster keeps; a change is dropped when it is beyond either limit.
 package struct ChangeRetention: Sendable, Hashable {
     package var milliseconds: UInt64
-    /// For the whole cluster, not counting replicas; the shards have equal shares.
+    /// The size limit for the whole cluster, before replication; it is divided equally among the shards.
     package var bytes: UInt64
 
     /// One hour and 1 GiB.

@@ -1,6 +1,6 @@
 package import KVBase
 
-// These numbers are logged and sent, so a number keeps its meaning forever.
+// These numbers appear in the log and on the wire, so never change or reuse one.
 
 /// A change to a key, by the name that Redis's keyspace notifications give it.
 package enum KeyEvent: UInt8, Sendable, CaseIterable {
@@ -8,7 +8,9 @@ package enum KeyEvent: UInt8, Sendable, CaseIterable {
     case expire, persist, renameFrom, renameTo, moveFrom, moveTo, copyTo, restore
     case expired = 16
     case new = 17
-    /// All keys of some databases are gone; the key is a `DatabaseSet`, little-endian. Each shard reports it.
+    /// One or more databases were flushed.
+    ///
+    /// Each shard reports this event. Its key field holds a little-endian `DatabaseSet`.
     case flush = 18
     case set = 32
     case setrange, incrby, incrbyfloat, append, setbit, pfadd
@@ -69,12 +71,12 @@ package struct KeyEvents: Sendable, Equatable {
 
     package mutating func append(_ other: KeyEvents) { bytes += other.bytes }
 
-    /// Forgets the events that were added since `bytes` had this count.
+    /// Discards the newest events by truncating `bytes` to an earlier length.
     package mutating func rollBack(toByteCount count: Int) { bytes.removeLast(bytes.count - count) }
 
     /// Visits the events; each key is valid during its call.
     package func visit(_ body: (KeyEvent, _ key: UnsafeRawBufferPointer) -> Void) {
-        // The bytes were written or checked by this type.
+        // Decoding cannot fail, because this type wrote or validated the bytes.
         try? bytes.withUnsafeBytes { try Self.read($0, body) }
     }
 

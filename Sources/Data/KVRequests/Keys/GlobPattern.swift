@@ -44,7 +44,9 @@ package struct GlobPattern: Sendable {
         }
     }
 
-    /// A class that is not closed ends with the pattern, as in Redis.
+    /// Parses a `[…]` class.
+    ///
+    /// Without a closing bracket, the class extends to the end of the pattern, as in Redis.
     private static func readClass(_ rest: inout ArraySlice<UInt8>) -> ByteSet {
         let isNegated = rest.first == UInt8(ascii: "^")
         if isNegated { rest.removeFirst() }
@@ -96,7 +98,7 @@ package struct GlobPattern: Sendable {
         return count
     }
 
-    /// The end of the first match of a run of elements.
+    /// Searches the text for the pattern elements in `run`, and returns the offset just past the first match.
     private func search(_ run: Range<Int>, _ text: [UInt8], in range: Range<Int>) -> Int? {
         var (start, wasted) = (range.lowerBound, 0)
         while start + run.count <= range.upperBound {
@@ -110,7 +112,9 @@ package struct GlobPattern: Sendable {
         return nil
     }
 
-    /// The shift-and algorithm, for texts with many near matches: bit i says that the first i + 1 elements end here.
+    /// Searches with the shift-and algorithm, which stays fast on text with many near matches.
+    ///
+    /// Bit i of `state` is set if the first i + 1 elements match the text that ends at the current byte.
     private func searchByBits(_ run: Range<Int>, _ text: ArraySlice<UInt8>) -> Int? {
         let wordCount = (run.count + 63) / 64
         var state = [UInt64](repeating: 0, count: wordCount)

@@ -31,7 +31,7 @@ package struct KeyRange: Equatable, Sendable {
 }
 
 extension Database {
-    /// The stored keys of this database whose names start with a prefix, ascending.
+    /// The ascending ranges of stored keys that cover all names with `prefix` in this database.
     package func ranges(ofNames prefix: [UInt8] = []) -> [KeyRange] {
         let range = KeyRange(prefix: stored(prefix))
         guard self == .first else { return [range] }

@@ -5,7 +5,7 @@ package import KVBase
 /// Protocol servers use it to choose how to send requests that span slots.
 package struct ShardLayout: Sendable {
     package var locate: @Sendable (Slot) -> (shard: ShardID, group: GroupID) = { _ in (ShardID(0), GroupID(1)) }
-    /// Whether there are several data groups, so that any shard can move to another log.
+    /// Whether there are several data groups, in which case shards can move between groups.
     package var isDivided = false
     /// False while any connected node runs a release without the leader executor.
     package var hasLeaderExecutor = true
@@ -16,7 +16,7 @@ package struct ShardLayout: Sendable {
 }
 
 extension ServiceError {
-    /// Earlier releases end their refusal with the same words.
+    /// Do not reword this: `isApart` recognizes errors by this suffix, including errors from older nodes.
     private static let apartAdvice = "give them a common {tag}, which keeps keys together"
 
     /// The error for two keys in different groups.
@@ -34,7 +34,7 @@ extension ServiceError {
         "a script cannot list keys that are in several groups: list them in the client"
     )
 
-    /// Whether a request was refused because its keys do not share a log.
+    /// Whether a request was refused because its keys are, or may be, in different groups.
     package var isApart: Bool {
         code == .badRequest
             && (message.hasSuffix(Self.apartAdvice) || self == RequestBatch.dividedError || self == .listingApart)

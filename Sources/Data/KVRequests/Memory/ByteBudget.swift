@@ -8,7 +8,9 @@ package final class ByteBudget: Sendable {
     private let used = Atomic(0)
     private let whole: ByteBudget?
 
-    /// An unused budget; its bytes also count against `whole`, which other budgets share.
+    /// Creates an empty budget.
+    ///
+    /// If `whole` is given, added bytes also count against that shared parent budget.
     package init(bytesMax: Int, partOf whole: ByteBudget? = nil) {
         self.bytesMax = min(bytesMax, whole?.bytesMax ?? .max)
         self.whole = whole

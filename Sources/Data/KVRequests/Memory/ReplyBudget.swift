@@ -7,11 +7,11 @@ package final class ReplyBudget: Sendable {
     /// Smaller replies never wait, and are not charged.
     @inlinable package static var chargedBytesMin: Int { 4 << 10 }
 
-    /// Large results wait while this much is used.
+    /// While usage is at or above this limit, requests with large results must wait.
     package let bytesMax: Int
     /// Output that clients have not read yet.
     ///
-    /// Its separate limit covers replies that could not be delayed.
+    /// It has its own limit, because some replies cannot be made to wait for memory.
     package let unread: ByteBudget
     fileprivate let charged = Atomic(0)
     private let waiting = Atomic(0)
@@ -27,10 +27,11 @@ package final class ReplyBudget: Sendable {
     package var isOverrun: Bool { bytes > bytesMax + bytesMax / 2 }
     /// How many requests wait for memory.
     package var waitingCount: Int { waiting.load(ordering: .relaxed) }
-    /// Whether clients that have stopped reading must be disconnected now, before their write timeout.
+    /// Whether memory is so short that clients who have stopped reading must be disconnected before their write
+    /// timeout.
     package var needsRoom: Bool { isStarved.load(ordering: .relaxed) || isOverrun }
 
-    /// Charges replies that are in memory already; nil if they are small.
+    /// Charges the budget for replies that are already in memory; nil if they are too small to be charged.
     package func charge(for replies: [OwnedReply]) -> ReplyCharge? {
         let bytes = replies.reduce(0) { $0 + ($1.value?.count ?? 0) }
         return bytes < Self.chargedBytesMin ? nil : ReplyCharge(bytes, to: self)
@@ -71,7 +72,7 @@ package enum ReplyDemand: Sendable {
     case later
     /// The reply can be sent as soon as the budget has room.
     case ready
-    /// The sink holds charges that it can return only after it has this reply.
+    /// The sink holds reserved memory, and cannot release it until it receives this reply.
     case blocked
     /// The client has disconnected.
     case gone

@@ -13,19 +13,23 @@ package struct WriteScale {
 
     /// Shorter values are ignored in the estimate.
     private static let valueBytesMin = 16 << 10
-    /// The guess for the answer of a script in a transaction.
+    /// The assumed reply size of a script inside a transaction.
     private static let answerBytes = 1 << 20
-    /// Each element counts as this much, unless its collection is known to have longer ones.
+    /// The assumed size of an element, unless the collection is known to have longer elements.
     package static let elementBytesMin = 4 << 10
 
-    /// The part of the estimates so far that comes from known sizes, not from guesses.
+    /// How many of the bytes estimated so far are based on known sizes rather than guesses.
     package private(set) var certainBytes = 0
-    /// The weight of each bitmap so far; an entry writes it once, however many commands change it.
+    /// The bytes already counted for each bitmap key.
+    ///
+    /// A log entry writes a bitmap only once, however many commands change it.
     private var bitmaps: [[UInt8]: Int] = [:]
 
     package init() {}
 
-    /// A quick test that rules out most writes without decoding them.
+    /// Whether a write might need extra memory.
+    ///
+    /// This check rules out most writes without decoding them.
     @inline(__always)
     package static func mayWeigh(
         _ bytes: UnsafeRawBufferPointer,
@@ -63,7 +67,8 @@ package struct WriteScale {
         case .put, .delete: return request.flags.contains(.returnPrevious) ? weigh(stored(request.key)) : 0
         case .rename(_, let options):
             let value = stored(request.key)
-            // Only a copy needs the elements. A rename across slots runs in the leader executor, one at a time.
+            // Count the elements only for a copy. Renames across slots also copy elements, but the leader executor runs
+            // them one at a time.
             return max(weigh(value), options.contains(.keepsSource) ? Self.weigh(elements: .max, of: value) : 0)
         case .program: return Self.answerBytes
         case .get, .expire, .append: return weigh(stored(request.key))
@@ -103,14 +108,15 @@ package struct WriteScale {
     }
 
     private static func weigh(elements wanted: Int, of stored: Stored) -> Int {
-        // Cap a guessed size at the longest value; the longest possible reply would be too pessimistic.
+        // If the size is only a guess, cap it at the maximum value size. The maximum reply size would be too
+        // pessimistic.
         let (count, bytes, weightMax) =
             switch stored {
             case .bytes: (0, 0, 0)
             case .spread(let count, let elementBytes): (min(wanted, count), elementBytes, Limits.atomicBytesMax)
             case .assumed(let guess): (wanted, guess, Limits.valueBytesMax)
             }
-        // One short element is like any other small reply.
+        // A single short element makes a small reply, and small replies are not charged.
         guard count > 1 || bytes > elementBytesMin else { return 0 }
         return min(min(count, weightMax) * max(bytes, elementBytesMin), weightMax)
     }
@@ -134,7 +140,7 @@ package struct WriteScale {
         return weight
     }
 
-    /// The byte that an offset in bits names; `#n` counts fields of `width` bits.
+    /// Converts a bit offset argument to a byte offset; `#n` means `n * width` bits.
     private static func byte(at text: UnsafeRawBufferPointer, width: Int64) -> Int {
         let isScaled = text.first == UInt8(ascii: "#")
         let number = decimal(UnsafeRawBufferPointer(rebasing: text.dropFirst(isScaled ? 1 : 0))) ?? 0

@@ -9,11 +9,14 @@ package struct Reply {
         ///
         /// `value` is the previous value, if it was requested and existed.
         case done = 0
-        /// A get or head found the key: `version`, `expiresAt`, `integer` (length), and for a get `value`.
+        /// A get or head found the key.
+        ///
+        /// The reply has `version`, `expiresAt` and the value's length in `integer`. A get also sets `value`.
         case found = 1
         /// A get, head, expire or delete found no key.
         case absent = 2
-        /// `integer` is an increment's result, an append's new length, or an expire's 1 or 0.
+        /// The result is in `integer`: the new value after an increment, the new length after an append, or 1 or 0
+        /// after an expire.
         ///
         /// `version` is set if the key changed.
         case number = 3
@@ -75,7 +78,7 @@ package protocol ReplySink: AnyObject, Sendable {
 
     /// Whether the sink can accept a reply of this size now.
     ///
-    /// Polled on the home scheduler until it can.
+    /// The home scheduler polls this until the sink is ready.
     func demand(for tag: UInt64, bytes: Int) -> ReplyDemand
 
     /// Holds a charge until the future reply for `tag` has been sent.

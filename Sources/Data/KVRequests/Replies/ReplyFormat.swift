@@ -68,7 +68,7 @@ package enum ReplyFormat {
     }
 
     private static func text(_ reader: inout ByteReader) throws(DecodingError) -> String {
-        // A text that is not UTF-8 is repaired, not refused: it is only shown.
+        // Repair invalid UTF-8 instead of failing, because the text is only for display.
         String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
     }
 }

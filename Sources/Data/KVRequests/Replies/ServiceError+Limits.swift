@@ -4,7 +4,9 @@ extension ServiceError {
     /// Whether a higher `limits.atomic_bytes` or `limits.atomic_read_bytes` would have let the request pass.
     package var needsAllowance: Bool { excess != nil }
 
-    /// The message, reworded to name the setting if there is one.
+    /// The message to show.
+    ///
+    /// If raising a setting would avoid the error, the message names that setting.
     package var messageNamingSetting: String {
         if code == .overloaded, message.hasPrefix(Self.fullEntryText) {
             return "\(message), and raise limits.atomic_bytes if that fails too"

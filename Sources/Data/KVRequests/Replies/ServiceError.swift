@@ -83,7 +83,8 @@ package struct ServiceError: Error, Equatable, Sendable {
         self.slot = slot
     }
 
-    /// Replaces `unknownOutcome`, which makes no sense for a request that changes nothing.
+    /// This error as reported for a read-only request: `unknownOutcome` becomes `timeout`, since nothing can have
+    /// changed.
     package var withoutEffect: ServiceError {
         guard code == .unknownOutcome else { return self }
         return ServiceError(.timeout, "the read was not confirmed in time, and nothing was changed; try again")

@@ -48,7 +48,7 @@ extension ServiceError {
         ServiceError(.tooLarge, "the command would \(what), so nothing was done: work on fewer elements at a time")
     }
 
-    /// The start of the refusal of a request for which its log entry has no room left.
+    /// The prefix of the error message for a request that no longer fits into its log entry.
     package static let fullEntryText = "one log entry rewrites too many bytes of shard"
 
     /// Stored instead of a reply that is too long to keep.
@@ -59,7 +59,7 @@ extension ServiceError {
         )
     }
 
-    /// This error as the reason why a whole transaction was rolled back.
+    /// Wraps this error to say that the request at `position` failed and its transaction was rolled back.
     package func failingTransaction(at position: Int) -> ServiceError {
         ServiceError(code, "request \(position) of the transaction failed, nothing was done: \(message)")
     }

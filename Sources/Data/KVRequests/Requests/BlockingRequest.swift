@@ -2,7 +2,7 @@ package import KVBase
 
 /// A command that waits until one of its keys has data, such as BLPOP.
 package struct BlockingRequest: Sendable, Equatable {
-    /// One key, with the two encoded requests that serve the command from it.
+    /// One of the keys to wait for, with encoded requests to check it for data and to take the data.
     package struct Source: Sendable, Equatable {
         package var key: [UInt8]
         /// A read whose result is an integer: how many waiting clients the key can serve.
@@ -10,7 +10,7 @@ package struct BlockingRequest: Sendable, Equatable {
         /// The non-blocking form of the command; a null result means that the key was empty.
         package var take: [UInt8]
 
-        /// Takes both requests from a batch that has the probe and then the command.
+        /// Creates a source from a batch of two requests: first `probe`, then `take`.
         package init(key: [UInt8], _ batch: borrowing RequestBatch) {
             let split = Int(batch.items[1].offset)
             self.init(key: key, probe: Array(batch.bytes[..<split]), take: Array(batch.bytes[split...]))
@@ -24,7 +24,9 @@ package struct BlockingRequest: Sendable, Equatable {
     /// The most keys that one command may wait for.
     package static let sourcesMax = 1_024
 
-    /// The claim of the command's first attempt; it may use the following `ClaimStamp.attemptsMax` numbers.
+    /// Identifies the command's first attempt.
+    ///
+    /// Retries use the following sequence numbers, up to `ClaimStamp.attemptsMax` of them.
     package var claim: ClaimStamp
     /// In the order of preference.
     package var sources: [Source]
@@ -38,11 +40,11 @@ package struct BlockingRequest: Sendable, Equatable {
     }
 }
 
-/// Names one attempt of a client to take an element, so that its outcome can be found after a failure.
+/// Identifies one attempt by a blocked client to pop an element, so that the outcome can be recovered after a failure.
 ///
-/// A shard remembers only each client's latest attempt that took something, and refuses earlier ones.
+/// A shard remembers only each client's latest successful attempt, and refuses earlier attempts.
 package struct ClaimStamp: Sendable, Hashable {
-    /// How many numbers each command of a client reserves.
+    /// The number of sequence numbers reserved for each blocking command.
     package static let attemptsMax: UInt64 = 1 << 24
     /// How long a shard remembers an attempt.
     package static let keptMilliseconds: UInt64 = 600_000

@@ -4,7 +4,7 @@
 /// Further places are rounded, with halves away from zero.
 package struct DecimalNumber: Equatable, Sendable {
     package static let fractionDigitsMax = 17
-    /// The longest text that is read.
+    /// The maximum length of text that can be parsed.
     package static let textBytesMax = 256
 
     /// The number times 10¹⁷.
@@ -81,7 +81,7 @@ package struct DecimalNumber: Equatable, Sendable {
         var magnitude: Int128 = 0
         for index in 0..<count {
             if index >= digits.count, magnitude == 0 { return 0 }
-            // Check first, because ten times the bound overflows 128 bits.
+            // Check before multiplying, because `10 * bound` would overflow `Int128`.
             guard magnitude < tenthOfBound else { return nil }
             magnitude = magnitude * 10 + (index < digits.count ? Int128(digits[index]) : 0)
         }
@@ -91,7 +91,7 @@ package struct DecimalNumber: Equatable, Sendable {
 
     /// The sum; nil if it is too large.
     package func adding(_ other: DecimalNumber) -> DecimalNumber? {
-        // Twice the bound overflows 128 bits.
+        // Two valid numbers can overflow `Int128` when added, so check for that as well as for `bound`.
         let (sum, overflows) = scaled.addingReportingOverflow(other.scaled)
         return !overflows && sum.magnitude < Self.bound.magnitude ? DecimalNumber(scaled: sum) : nil
     }

@@ -192,7 +192,7 @@ package struct Decision {
             return
         }
         let isPermanent = expiry == .none
-        // A key without an expiry compares as expiring last.
+        // Treat "no expiry" as later than any expiry time.
         let before = live.expiresAt == 0 ? UInt64.max : live.expiresAt
         let after = isPermanent ? UInt64.max : moment.expiresAt
         let applies =

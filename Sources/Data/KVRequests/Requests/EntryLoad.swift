@@ -1,17 +1,17 @@
 package import KVBase
 
-/// An upper bound on the bytes that one log entry writes to each shard, whatever the keys hold.
+/// Tracks an upper bound on the bytes that a log entry writes to each shard, regardless of the stored values.
 ///
-/// A shard refuses a request that exceeds its limit for the entry, without telling other shards. Joined requests are
-/// therefore atomic only if each is sure to fit. These bounds mirror the limits of `ShardStateMachine`.
+/// Each shard enforces its per-entry limit on its own, without telling other shards. Joined requests are therefore
+/// atomic only if all are guaranteed to fit. These bounds mirror the limits of `ShardStateMachine`.
 package struct EntryLoad {
     private struct Shard {
         var rowBytes = 0
-        /// A single command may use most of the room for collections.
+        /// Only the first collection write is guaranteed to fit, because it may use up most of the entry's limit.
         var hasChangedCollection = false
     }
 
-    /// A shard counts this much for each row, besides its key and its bytes.
+    /// The overhead that a shard charges for each row, in addition to its key and value.
     private static let rowOverheadBytes = 24
     /// Room for a row's header and for a number as text.
     private static let shortRowBytesMax = 128
@@ -33,7 +33,7 @@ package struct EntryLoad {
         switch request.body {
         case .get, .head, .check: return true
         case .put(let value, _, _):
-            // A put always fits: values carried in the entry count against a higher limit, which no entry can reach.
+            // A put always fits: shards check puts against a higher limit, which is larger than any entry.
             _ = addRow(bytes: shortRowBytesMax + value.count)
             return true
         case .delete: return addRow(bytes: 0)
@@ -55,9 +55,10 @@ extension RequestBatch {
     /// The longest encoded reply that holds a number or an error.
     private static let shortReplyBytesMax = 512
 
-    /// Whether `joinAsChain` keeps `items[first...]` atomic; otherwise they need the leader executor.
+    /// Whether `items[first...]` stay atomic if sent with `joinAsChain`; if not, they need the leader executor.
     ///
-    /// No link may fail alone, so all writes must fit into one empty entry and all replies within their limit.
+    /// No transaction in the chain may fail on its own. So all writes must fit into one empty entry, and all replies
+    /// must fit within the reply limit.
     package func mayChain(from first: Int, in layout: ShardLayout) -> Bool {
         let parts = items[first...]
         if layout.isDivided {

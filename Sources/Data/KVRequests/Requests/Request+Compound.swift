@@ -119,7 +119,7 @@ extension Request {
         return milliseconds
     }
 
-    /// The write inside a session's or a token's request.
+    /// Reads the write that an `inSession` or `once` request wraps.
     private static func readInner(
         _ reader: inout ByteReader,
         _ slot: Slot,
@@ -175,11 +175,11 @@ extension Request {
         return true
     }
 
-    /// Whether an encoded write only removes data, or manages a session that removals need.
+    /// Whether an encoded write only removes data, and so is accepted on a full disk.
     ///
-    /// Such writes are accepted on a full disk, because they free space.
+    /// Session management also counts, because clients may need a session to send removals.
     package static func isRemoval(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        // A malformed request is refused when it is applied.
+        // Ignore decoding errors here; a malformed request is refused when it is applied.
         guard let request = try? Request(bytes, from: .logged) else { return false }
         switch request.body {
         case .delete, .clear, .sweep, .sweepRecord, .openSession, .keepSession, .endSession, .clearDatabases, .settle:

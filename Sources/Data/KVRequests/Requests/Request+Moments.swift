@@ -5,12 +5,13 @@ import KVBase
 // in its reply.
 
 extension Request {
-    /// A retry with an idempotency token must have the same bytes, so its times are shifted by whole minutes.
+    /// Times in a request with an idempotency token are shifted in whole minutes, because a retry must encode to the
+    /// same bytes.
     private static let tokenStepMilliseconds: Int64 = 60_000
 
     /// Shifts the absolute times in an encoded write by a signed offset; nil if it has none.
     package static func movingMoments(of bytes: UnsafeRawBufferPointer, by milliseconds: Int64) -> [UInt8]? {
-        // A malformed request is refused when it is applied.
+        // Ignore decoding errors here; a malformed request is refused when it is applied.
         try? moved(bytes, milliseconds)
     }
 
@@ -93,7 +94,7 @@ extension Request {
 
     /// Whether an encoded request is a transaction, possibly wrapped in a session or an idempotency token.
     package static func isTransaction(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        // A malformed request is refused when it is applied.
+        // Ignore decoding errors here; a malformed request is refused when it is applied.
         guard let request = try? Request(bytes, from: .logged) else { return false }
         return switch request.body {
         case .transaction: true
@@ -125,7 +126,7 @@ extension Reply {
                 }
             }
         } catch {
-            // The receiver detects the malformed reply when it decodes it.
+            // Pass a malformed reply on; the receiver reports the error when decoding it.
             return body(moved)
         }
         replies.withUnsafeBytes {

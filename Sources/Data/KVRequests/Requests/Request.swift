@@ -33,17 +33,17 @@ package struct Request {
         /// The reply is in the form of `ReplyFormat`.
         case settle(ClaimStamp, reply: UnsafeRawBufferPointer)
         case clearDatabases(DatabaseSet)
-        /// Internal.
+        /// Internal: advances the logged time.
         case advanceTime
-        /// Internal: remove if expired and of this version.
+        /// Internal: removes the key if it has expired and still has this version.
         case sweep(version: UInt64)
-        /// Internal.
+        /// Internal: removes an expired session or idempotency token.
         case sweepRecord
-        /// Internal.
+        /// Internal: one step in moving the shard to another group.
         case shardOrder(ShardOrder)
-        /// Internal: the fields as the collector wrote them.
+        /// Internal: an encoded `Collector.Orphan`, whose pages are to be removed.
         case collect(UnsafeRawBufferPointer)
-        /// Internal: the fields as the leader executor wrote them.
+        /// Internal: rows computed by the leader executor, encoded as `LoggedRows`.
         case rows(UnsafeRawBufferPointer)
         /// Internal: an encoded `HistoryOrder`.
         case history(UnsafeRawBufferPointer)
@@ -59,9 +59,9 @@ package struct Request {
         case submitted
         /// An entry of the log, whose checksum was verified and whose requests were checked when they were submitted.
         case logged
-        /// Like `submitted`, but inside `across`: further keys may be in other slots.
+        /// Like `submitted`, for the request inside an `across` request; its keys may be in different slots.
         case spanning
-        /// Like `spanning`, but inside a transaction that spans slots: nothing may nest further.
+        /// Like `spanning`, for a request inside a multi-slot transaction; no further nesting is allowed.
         case nested
     }
 

@@ -16,22 +16,23 @@ extension RequestBatch {
     ///
     /// The items may include programs, transactions and requests that span slots.
     package mutating func joinAcrossSlots(from first: Int, tag: UInt64) {
-        // Do not route by a program without keys, because its slot is arbitrary.
+        // Choose the request whose slot routes the transaction. Skip programs without keys, whose slot is arbitrary.
         let routed = items[first...].first { $0.operation != .program || bytes[Int($0.offset) + 4] != 0 }
         join(from: first, in: (routed ?? items[first]).slot, flags: [], tag: tag)
         makeLastSpanSlots()
     }
 
-    /// Like `joinAcrossSlots`, for requests of one slot each.
+    /// Like `joinAcrossSlots`, but each request must stay within one slot.
     ///
     /// The leader executor logs such requests unchanged, so they need no higher feature level.
+    ///
     /// - Precondition: `ShardLayout.hasLeaderExecutor`.
     package mutating func joinForExecutor(from first: Int, tag: UInt64) {
         join(from: first, in: items[first].slot, flags: [], tag: tag)
         wrapLast(.across, tag: nil) { _ in }
     }
 
-    /// One request that answers these gets and heads from one state of their group.
+    /// Combines `get` and `head` requests into one request that reads a consistent snapshot of their group.
     package func groupView(of reads: ArraySlice<Item>) -> RequestBatch {
         let (first, body) = (reads[reads.startIndex], transactionBody(reads))
         var view = RequestBatch()
@@ -51,7 +52,9 @@ extension RequestBatch {
         return last
     }
 
-    /// Makes the last request a claim: it takes effect once, and its reply is kept if it took something.
+    /// Wraps the last request in a claim, so that it pops at most once.
+    ///
+    /// If it pops an element, the shard stores the reply for retries.
     package mutating func claimLast(_ stamp: ClaimStamp) {
         wrapLast(.claim, tag: nil, stamp.append(to:))
         requireForLast(FeatureLevel.applications)
@@ -68,7 +71,7 @@ extension RequestBatch {
         requireForLast(FeatureLevel.applications)
     }
 
-    /// Adds the removal of all keys of some databases from the shard that has `slot`.
+    /// Adds a request that empties `databases` in the shard that owns `slot`.
     package mutating func clear(_ databases: DatabaseSet, _ slot: Slot, tag: UInt64) {
         add(.clearDatabases, [], .empty, slot, tag: tag) { $0.append(littleEndian: databases.rawValue) }
         requireForLast(FeatureLevel.applications)
@@ -76,7 +79,7 @@ extension RequestBatch {
 }
 
 extension Request {
-    /// The length-prefixed gets and heads of a request from `groupView`; nil for any other request.
+    /// If `groupView` built this request, the reads inside it, each prefixed with its length; otherwise nil.
     package var readsOfGroupView: UnsafeRawBufferPointer? {
         guard case .across(let bytes) = body, let inner = try? Request(bytes, from: .logged),
             case .transaction(let reads) = inner.body, inner.flags.contains(.allOrNothing)
@@ -94,7 +97,9 @@ extension Request {
         return true
     }
 
-    /// Reads the request inside `across`; a transaction there may hold one further level of such requests.
+    /// Decodes the body of an `across` request.
+    ///
+    /// If the body is a transaction, it may contain `across` requests itself, but only one level deep.
     static func readAcross(
         _ reader: inout ByteReader,
         _ slot: Slot,

@@ -25,9 +25,9 @@ extension RequestBatch {
         add(.addDecimal, key, tag: tag) { $0.append(lengthPrefixed: amount) }
     }
 
-    /// Adds a move of a value, with its expiry, to another key.
+    /// Adds a request that moves a value and its expiry to another key.
     ///
-    /// - Precondition: both keys have one slot, or `makeLastSpanSlots` follows.
+    /// - Precondition: both keys are in the same slot, or `makeLastSpanSlots` is called next.
     package mutating func rename(
         _ key: UnsafeRawBufferPointer,
         to destination: UnsafeRawBufferPointer,
@@ -46,10 +46,10 @@ extension RequestBatch {
         add(.check, key, tag: tag) { Self.append(condition, to: &$0) }
     }
 
-    /// Adds the removal of all keys of the shard that has `slot`.
+    /// Adds a request that removes all keys from the shard that owns `slot`.
     package mutating func clear(_ slot: Slot, tag: UInt64) { addKeyless(.clear, slot, tag: tag) { _ in } }
 
-    /// Adds the opening of a session in the shard that has `slot`.
+    /// Adds a request that opens a session in the shard that owns `slot`.
     package mutating func openSession(_ session: UInt64, lifeMilliseconds: UInt64, _ slot: Slot, tag: UInt64) {
         addKeyless(.openSession, slot, tag: tag) {
             $0.append(littleEndian: session)
@@ -62,7 +62,7 @@ extension RequestBatch {
         addKeyless(.keepSession, slot, tag: tag) { $0.append(littleEndian: session) }
     }
 
-    /// Adds the end of a session in the shard that has `slot`.
+    /// Adds a request that ends a session in the shard that owns `slot`.
     package mutating func endSession(_ session: UInt64, _ slot: Slot, tag: UInt64) {
         addKeyless(.endSession, slot, tag: tag) { $0.append(littleEndian: session) }
     }
@@ -95,7 +95,7 @@ extension RequestBatch {
         pass(needs)
     }
 
-    /// The properties that a request takes from the requests inside it.
+    /// The properties that a compound request inherits from its inner requests.
     private struct Needs {
         var usesCollections = false
         var featureLevel: UInt8 = 0

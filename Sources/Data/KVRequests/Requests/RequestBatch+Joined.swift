@@ -4,9 +4,9 @@ package import KVBase
 // be committed, and would block all later entries.
 
 extension RequestBatch {
-    /// The framing that a joined request needs in a log entry and in a row.
+    /// The framing overhead of each joined request, in the log entry and in its stored row.
     private static let joinedOverheadBytes = 64
-    /// A removal writes no row header.
+    /// The overhead of a joined delete, which is lower because a delete writes no row header.
     private static let removalOverheadBytes = 20
 
     /// The longest request that is logged, or sent to another node, in one piece.
@@ -18,7 +18,7 @@ extension RequestBatch {
             || size(from: first, overhead: 4) > Limits.batchBytesMax
     }
 
-    /// Whether `items[first...]` may exceed the size limit if each became a link of a chain.
+    /// Whether `items[first...]` could exceed the size limit if `joinAsChain` put each in its own transaction.
     func mayOutgrowChain(from first: Int) -> Bool {
         size(from: first, overhead: Self.joinedOverheadBytes + 16) > Limits.batchBytesMax
     }
@@ -38,7 +38,8 @@ extension RequestBatch {
 
     /// Makes the last `count` requests atomic within each group.
     ///
-    /// - Precondition: they are all gets and heads, all puts, all deletes or all clears. Other requests can fail alone.
+    /// - Precondition: they are all reads (`get` or `head`), all puts, all deletes or all clears. With other
+    ///   operations, one request could fail while the rest succeed.
     package mutating func joinLast(_ count: Int) {
         guard count > 1 else { return }
         for index in items.indices.suffix(count - 1) { items[index].joinsPrevious = true }
@@ -58,7 +59,9 @@ extension RequestBatch {
         without({ !items[$0.lowerBound].isWrite }, take: { if !$0.isEmpty { take(items[$0]) } })
     }
 
-    /// Removes joined requests that are too long together, and calls `refuse` for each with their total size.
+    /// Removes joined requests whose combined size is over the limit.
+    ///
+    /// For each removed request, it calls `refuse` with the combined size.
     ///
     /// - Returns: the remaining requests in order; nil if nothing was removed.
     package func withoutOutgrown(_ refuse: (_ tag: UInt64, _ bytes: Int) -> Void) -> RequestBatch? {
@@ -123,7 +126,7 @@ extension RequestBatch {
         "a transaction cannot span several shards in a cluster with several groups: give its keys the same {tag}"
     )
 
-    /// The error for joined requests that are too long together.
+    /// The error for joined requests whose combined size is over the limit.
     package static func outgrownError(bytes: Int) -> ServiceError {
         ServiceError(
             .tooLarge,
@@ -133,7 +136,7 @@ extension RequestBatch {
 }
 
 extension [RequestBatch.Item] {
-    /// The chains of transactions whose slots do not all have the same `home`.
+    /// The index ranges of joined transactions that span several shards; `home` maps a slot to its shard.
     package func dividedTransactions(_ home: (Slot) -> ShardID?) -> [Range<Int>] {
         chains { isDividedTransaction($0, home) }
     }

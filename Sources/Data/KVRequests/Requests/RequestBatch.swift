@@ -23,17 +23,19 @@ package struct RequestBatch: Sendable {
         package var tag: UInt64
         package var slot: Slot
         package var operation: Operation
-        /// Whether the request goes through the log: true for writes, and for transactions other than views.
+        /// Whether the request goes through the log: true for writes, and for transactions unless `Request.isView`.
         package var isWrite: Bool
         /// How fresh a read must be; writes ignore it.
         package var consistency: Consistency
-        /// Whether the request must share a log entry with the previous one, so that both are atomic (MSET).
+        /// Whether this request and the previous one must be atomic.
         ///
-        /// Joined gets and heads see one state of their group (MGET).
+        /// Joined writes share a log entry (MSET). Joined reads see the same snapshot of their group (MGET).
         package var joinsPrevious: Bool
-        /// Whether a node that does not lead the shard replies with the leader instead of forwarding the request.
+        /// Whether a node that is not the leader should redirect the client instead of forwarding the request.
         package var redirects = false
-        /// Whether another node forwarded the request; that node reroutes it if this node cannot serve it.
+        /// Whether another node forwarded the request.
+        ///
+        /// If it cannot be served here, the forwarding node reroutes it.
         package var isForwarded = false
         /// Whether the request contains a command on collections.
         package var usesCollections = false

@@ -50,7 +50,7 @@ package import KVBase
 
 /// The kind of a request.
 ///
-/// The number is stored and sent.
+/// The raw values are part of the log and wire formats.
 package enum Operation: UInt8, Sendable, CaseIterable {
     /// Reads value, version and expiry.
     case get = 1
@@ -82,7 +82,7 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case clear = 25
     /// Runs a command that changes collections or bits.
     case collectionWrite = 26
-    /// Has the leader run a program, and log its writes as a transaction.
+    /// Runs a program, such as a script, on the leader, which logs the writes as a transaction.
     case program = 27
     /// Several requests that take effect atomically.
     case transaction = 32
@@ -96,7 +96,7 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case keepSession = 36
     /// Ends a session.
     case endSession = 37
-    /// Has the leader run a request whose keys are in several slots, and log its changes to each of them.
+    /// Runs a multi-slot request on the leader, which logs the resulting changes for each slot.
     case across = 38
     /// Takes an element for a blocked client, at most once.
     case claim = 39
@@ -120,7 +120,7 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case history = 70
     /// Internal: runs the commands that earlier entries have stored in parts.
     case runParts = 71
-    /// Internal: raises the limits of all commands of its entry to the leader's settings.
+    /// Internal: raises the size limits for all commands in the same entry, using the leader's settings.
     case allowance = 72
 
     /// Whether the operation goes through the log.
@@ -142,7 +142,7 @@ package struct RequestFlags: OptionSet, Sendable {
     package init(rawValue: UInt8) { self.rawValue = rawValue }
     /// The reply to a put or delete carries the previous value.
     package static let returnPrevious = RequestFlags(rawValue: 1)
-    /// A delete whose caller does not care whether the key was there: it reads nothing.
+    /// Deletes without reading the key first; the caller does not learn whether it existed.
     package static let blind = RequestFlags(rawValue: 2)
     /// Rolls back the whole transaction if one of its requests fails or has a false condition.
     package static let allOrNothing = RequestFlags(rawValue: 4)
@@ -175,9 +175,9 @@ package enum Expiry: Equatable, Sendable {
     case at(milliseconds: UInt64)
 }
 
-/// When an `expire` applies (Redis 7's NX, XX, GT, LT).
+/// The condition under which an `expire` applies (Redis 7's NX, XX, GT, LT).
 ///
-/// The number is stored and sent.
+/// The raw values are part of the log and wire formats.
 package enum ExpireRule: UInt8, Sendable {
     case always = 0
     /// Only if there is no expiry.
@@ -201,7 +201,9 @@ package enum ExpireRule: UInt8, Sendable {
 package enum ShardOrder: Equatable, Sendable {
     /// The group stops serving the shard.
     case freeze
-    /// The group keeps the shard that it has held since this epoch, and serves it under the order's epoch.
+    /// Cancels a move: the group serves the shard again, under the order's epoch.
+    ///
+    /// `since` is the epoch at which the group acquired the shard.
     case resume(since: Epoch)
     /// The given group now owns the shard, so the local data is dropped.
     case release(to: GroupID)

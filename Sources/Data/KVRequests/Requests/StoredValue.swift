@@ -2,7 +2,7 @@
 ///
 /// SAFETY: `bytes` is a view; the caller keeps the row alive while using it.
 package struct StoredValue {
-    /// The latest possible expiry; clients use signed integers.
+    /// The latest possible expiry time, limited to `Int64` because clients use signed integers.
     package static let expiryMax = UInt64(Int64.max)
 
     package let version: UInt64

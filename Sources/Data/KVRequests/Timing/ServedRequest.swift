@@ -30,7 +30,7 @@ package struct KeyStart: Sendable {
     package init(_ key: UnsafeRawBufferPointer) {
         guard let source = key.baseAddress else { return }
         let count = min(key.count, MemoryLayout.size(ofValue: words))
-        // SAFETY: `count` is within both the key and the words.
+        // SAFETY: `count` exceeds neither the key's length nor the size of `words`.
         withUnsafeMutableBytes(of: &words) { $0.baseAddress?.copyMemory(from: source, byteCount: count) }
         self.count = count
     }

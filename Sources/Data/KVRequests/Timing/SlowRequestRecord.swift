@@ -1,9 +1,9 @@
 package import KVBase
 
-/// A record in the slow log: a request that exceeded the configured duration, with its time per stage.
+/// A slow-log record: a request that exceeded the configured duration, with the time spent in each stage.
 ///
-/// The protocol server knows the command and the user, and the leader knows the stages. A record has both parts if both
-/// are on one node. At the leader, the write that waited longest represents its whole entry.
+/// The protocol server supplies the command and the user, and the leader supplies the stages. A record has both only if
+/// they run on the same node. For each log entry, the leader records only the write that waited longest.
 package struct SlowRequestRecord: Sendable, Equatable {
     /// The time of each stage, in nanoseconds, one after the other.
     package struct Stages: Sendable, Equatable {
@@ -36,7 +36,7 @@ package struct SlowRequestRecord: Sendable, Equatable {
     package var shard: ShardID
     /// The operation at the leader; if nil, the group, shard, index and stages are unknown.
     package var operation: Operation?
-    /// Nil if only the leader's part is known.
+    /// The protocol server's measurement; nil if only the leader recorded the request.
     package var served: ServedRequest?
     /// Truncated to `keyBytesMax`.
     package var key: [UInt8]
@@ -73,7 +73,7 @@ package struct SlowRequestRecord: Sendable, Equatable {
 }
 
 extension SlowRequestRecord {
-    /// A record without a leader's part.
+    /// Creates a record from the protocol server's measurement alone, without the leader's stage timings.
     package init(_ served: ServedRequest, finishedAt: UInt64) {
         self.init(
             id: 0,

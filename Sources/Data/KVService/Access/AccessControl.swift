@@ -13,7 +13,7 @@ package final class AccessControl: Sendable {
         var tokens: [UInt64: String] = [:]
     }
 
-    /// Notified after each change, so that blocked clients are checked again without sending a request.
+    /// Notified after each change, so that permissions are also rechecked for blocked clients, which send no requests.
     package let observers = Observers()
     private let state = Mutex(State())
     private let generationNumber = Atomic<UInt64>(1)

@@ -9,9 +9,9 @@ package struct AccessState: Sendable, Equatable {
     package private(set) var isEnabled = false
     /// The users by name.
     package private(set) var users: [String: AccessUser] = [:]
-    /// Grows with each change.
+    /// Incremented with each change.
     ///
-    /// Credential versions come from it, so they do not repeat if a user is recreated.
+    /// It supplies credential versions, so a recreated user never gets an old version again.
     package private(set) var revision: UInt64 = 0
 
     /// No users, and authentication is off.

@@ -10,7 +10,7 @@ package struct Permissions: OptionSet, Sendable, Hashable {
     /// All bits that this version knows.
     package static let all: Permissions = [.read, .write]
 
-    /// As people write them: `r`, `w` or `rw`.
+    /// The text form: `r`, `w` or `rw`.
     package var text: String {
         (contains(.read) ? "r" : "") + (contains(.write) ? "w" : "")
     }

@@ -9,7 +9,7 @@ extension CollectionRequest {
             principal.mayDo(permissions(forKey: position, arguments), with: arguments[index])
         }
         guard mayUseKeys, hasKeyPatterns else { return mayUseKeys }
-        // Every key that a pattern forms starts with the bytes before its star.
+        // Check the part of each pattern before the `*`, because every key that the pattern produces has that prefix.
         return SortKeys(count: arguments.count) { arguments[$0] }.patterns.allSatisfy { index in
             guard let star = arguments[index].firstIndex(of: UInt8(ascii: "*")) else { return true }
             return principal.mayDo(.read, with: UnsafeRawBufferPointer(rebasing: arguments[index][..<star]))

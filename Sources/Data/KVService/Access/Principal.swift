@@ -87,7 +87,7 @@ extension Request {
             guard let request = try? Request(inner, from: .logged) else { return false }
             return request.isAllowed(to: principal)
         case .collection(let collection): return collection.isAllowed(to: principal)
-        // `readOn` needs the unguessable number of a long reply. A program's requests are checked one by one.
+        // `readOn` is safe because it requires an unguessable reply id. A program's requests are checked as it runs.
         case .openSession, .keepSession, .endSession, .readOn, .program: return true
         case .clear, .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .settle, .clearDatabases, .rows,
             .history, .runParts, .allowance:

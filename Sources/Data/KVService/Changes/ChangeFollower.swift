@@ -23,7 +23,7 @@ package final class ChangeFollower: Sendable {
             now: { [start = ContinuousClock.now] in UInt64(start.duration(to: .now) / .milliseconds(1)) },
             after: { delay, body in
                 Task {
-                    // Nobody can cancel this task.
+                    // Ignoring the error is safe, because nothing can cancel this task.
                     try? await Task.sleep(for: .milliseconds(delay))
                     body()
                 }
@@ -40,7 +40,7 @@ package final class ChangeFollower: Sendable {
         /// The last page's `hasMore`; nil before the first page.
         var hasMore: Bool?
         var isStopped = false
-        /// Counts the queries, so that a late `ChangeWait` does not replace that of a newer query.
+        /// Numbers the queries, so that an older query cannot overwrite a newer query's `wait`.
         var queryCount = 0
         var wait: ChangeWait?
     }
@@ -67,7 +67,9 @@ package final class ChangeFollower: Sendable {
 
     package var isStopped: Bool { state.withLock { $0.isStopped } }
 
-    /// Ends the present wait, and keeps later requests from waiting and retrying.
+    /// Ends the current wait.
+    ///
+    /// Later requests neither wait nor retry.
     package func stop() {
         let wait = state.withLock { state in
             state.isStopped = true
@@ -85,13 +87,13 @@ package final class ChangeFollower: Sendable {
         try await page { poll(waitMilliseconds: wait, completion: $0) }
     }
 
-    /// Reads the next page of a stream; an empty page reports progress.
+    /// Reads the next page of a stream; an empty page only reports progress.
     ///
-    /// The first page does not wait, so the client gets a position or an error immediately. A page after one with
-    /// `hasMore` does not wait either, so the client learns when it has caught up.
+    /// The first call does not wait, so the client gets a position or an error immediately. If the previous page had
+    /// `hasMore`, the call does not wait either, so the client learns when it has caught up.
     package func next() async throws(ChangeFailure) -> ChangePage {
         let hasMore = state.withLock { $0.hasMore }
-        // Idle streams wake together on whole seconds, because waking a thread costs more than reporting progress.
+        // End the wait on a whole second, so that idle streams share one thread wake-up, which is their main cost.
         let wait = hasMore == false ? ChangeLimits.progressMilliseconds - timer.now() % 1_000 : 0
         let patience = hasMore == nil ? 0 : Self.patienceMilliseconds
         return try await page { ask(Attempt(waitLeft: wait, patience: patience, completion: $0)) }
@@ -110,7 +112,8 @@ package final class ChangeFollower: Sendable {
     private func ask(_ attempt: Attempt) {
         let share = min(attempt.waitLeft ?? .max, ChangeLimits.waitMillisecondsMax)
         let (query, number, isAnchored) = state.withLock { state in
-            // A query from `now` or `oldest` must not wait: if it failed, its retry could skip the changes in between.
+            // Wait only if the query starts at a fixed position. Retrying a failed wait from `now` or `oldest` could
+            // skip the changes made in the meantime.
             let isAnchored = state.query.start != .now && state.query.start != .oldest
             // A retry does not wait for changes, so that recovery from the failure is noticed immediately.
             let waits = isAnchored && !state.isStopped && attempt.failingSince == nil

@@ -58,11 +58,13 @@ extension ChangeService {
 }
 
 extension ChangeService {
-    /// Takes the position for a listing; call it before the first page is read.
+    /// Returns the change-stream position from which to watch after listing keys.
     ///
-    /// All pages that are read afterwards hold every change up to this position, so one position serves the whole
-    /// listing. They may also hold later changes, which the stream then repeats. The result is nil if the stream is
-    /// off, and for a stale listing, whose replica may be behind the position.
+    /// Call it once, before reading the first page. Every page then reflects all changes up to this position. Pages may
+    /// also reflect later changes, which the stream delivers again.
+    ///
+    /// The result is nil if the stream is off. It is also nil for a stale listing, whose replica may be behind the
+    /// position.
     package func listingPosition(
         _ consistency: Consistency,
         completion: @escaping @Sendable (Result<ChangePosition?, ServiceError>) -> Void
@@ -79,7 +81,8 @@ extension ChangeService {
         }
     }
 
-    /// Takes the position for a listing; call it before the first page is read.
+    /// Returns the change-stream position from which to watch after listing keys; call it before reading the first
+    /// page.
     package func listingPosition(_ consistency: Consistency) async throws(ServiceError) -> ChangePosition? {
         try await withCheckedContinuation { continuation in
             listingPosition(consistency) { continuation.resume(returning: $0) }

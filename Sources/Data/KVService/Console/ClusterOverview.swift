@@ -1,6 +1,6 @@
 package import KVBase
 
-/// Describes the whole cluster cheaply enough to be asked every second.
+/// Provides an overview of the whole cluster; cheap enough to poll every second.
 package protocol OverviewService: AnyObject, Sendable {
     /// Polls the peers and answers within a second, even without a majority.
     ///
@@ -10,7 +10,7 @@ package protocol OverviewService: AnyObject, Sendable {
 
 /// The cluster as one node sees it.
 package struct ClusterOverview: Sendable, Equatable {
-    /// Whether a member answers the node that describes the cluster.
+    /// Whether a member is reachable from the node that produced this overview.
     package enum Contact: String, Sendable {
         case up
         /// Connected, but the last poll timed out.
@@ -51,7 +51,7 @@ package struct ClusterOverview: Sendable, Equatable {
         package init(id: GroupID) { self.id = id }
     }
 
-    /// The part that is large and changes rarely.
+    /// The placement of groups and shards, kept separate because it is large and rarely changes.
     package struct Layout: Sendable, Equatable {
         package var groups: [Group]
         /// The group of each shard.
@@ -65,7 +65,7 @@ package struct ClusterOverview: Sendable, Equatable {
         }
     }
 
-    /// The node that describes the cluster.
+    /// The node that produced this overview.
     package var node: NodeID
     package var clusterName = ""
     /// Ascending by id.

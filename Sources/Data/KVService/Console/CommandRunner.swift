@@ -3,15 +3,15 @@ package import KVRequests
 
 /// Runs Redis commands for a client of another protocol.
 package protocol CommandRunner: Sendable {
-    /// Runs the commands in order, as one short Redis connection would; any thread.
+    /// Runs the commands in order, as if on a short-lived Redis connection.
     ///
-    /// If one of them needs a lasting connection, none is run and the error is `badRequest`.
+    /// If any command needs a persistent connection, nothing runs and the error is `badRequest`. Thread-safe.
     func run(_ series: CommandSeries, completion: @escaping @Sendable (Result<CommandResults, ServiceError>) -> Void)
 }
 
-/// Commands, and the state of the connection in which they start.
+/// Commands to run in order, with the initial connection state.
 package struct CommandSeries: Sendable {
-    /// A key's name in the series' database, and a version of that key; 0 stands for an absent key.
+    /// A watched key and its expected version; version 0 means that the key is absent.
     package struct Watched: Sendable, Equatable {
         package var name: [UInt8]
         package var version: UInt64
@@ -22,7 +22,7 @@ package struct CommandSeries: Sendable {
         }
     }
 
-    /// The words of each command; none is empty.
+    /// Each command as its name followed by its arguments; no command is empty.
     package var commands: [[[UInt8]]]
     package var database = Database.first
     /// Keys that start out as watched, as if WATCH had seen these versions.
@@ -57,7 +57,7 @@ package enum CommandReply: Sendable, Equatable {
     case status(String)
     case error(String)
     case bytes([UInt8])
-    /// An integer or a fraction as it was written, which may be `inf`.
+    /// A number in its original text form, which may be an integer, a decimal or `inf`.
     case number(String)
     case boolean(Bool)
     case array([CommandReply])

@@ -2,7 +2,7 @@ package import KVAdminModel
 
 /// One node's health and counters at one moment; rates are computed from two summaries.
 package struct NodeSummary: Sendable, Equatable {
-    /// The numbers that only the host process knows; its counters start at zero when it starts.
+    /// Process-level statistics; the counters reset when the process restarts.
     package struct Process: Sendable, Equatable {
         package var uptimeMilliseconds: UInt64 = 0
         package var processorMicroseconds: UInt64 = 0
@@ -29,7 +29,9 @@ package struct NodeSummary: Sendable, Equatable {
         }
     }
 
-    /// A slow request, with names as text so that any release can show them.
+    /// A slow request.
+    ///
+    /// Its operation and stage are strings, so that nodes on other releases can display them.
     package struct Slow: Sendable, Equatable {
         /// In milliseconds since 1970.
         package var finishedAt: UInt64
@@ -50,7 +52,7 @@ package struct NodeSummary: Sendable, Equatable {
         }
     }
 
-    /// The most alarms, and the most snapshots, that a summary lists.
+    /// The maximum length of `alarms` and of `snapshots`.
     package static let listedMax = 16
     package static let slowMax = 5
 

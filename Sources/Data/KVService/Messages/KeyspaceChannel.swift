@@ -31,9 +31,10 @@ package enum KeyspaceChannel {
         if flags.contains(.keyevent) { body(keyevent + middle + eventName, name) }
     }
 
-    /// The name for which a receiver needs read permission: a notification's key, or otherwise the channel.
+    /// The name to check a subscriber's read permission against.
     ///
-    /// Nil if the name is in the message and no message is given.
+    /// It is the affected key for a keyspace notification, and otherwise the channel. A `__keyevent@` channel carries
+    /// the key in `message`, so the result is nil if `message` is nil.
     package static func subject(
         of channel: UnsafeRawBufferPointer,
         message: UnsafeRawBufferPointer?

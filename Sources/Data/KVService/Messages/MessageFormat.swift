@@ -1,13 +1,16 @@
 package import KVBase
 import KVRequests
 
-// docs/formats/peer-call.md, topic 50. The queues to this node's own event loops hold the same records.
+// The records that nodes exchange for pub/sub (docs/formats/peer-call.md, topic 50). The same encoding is used to queue
+// messages for local event loops.
 
-/// One item in the queue of an outlet; its views are valid only during the call that it is passed to.
+/// One item in a `MessageOutlet` queue.
+///
+/// Its buffers are valid only during the call that receives the record.
 package enum MessageRecord {
     /// A message for a channel or a shard channel.
     case message(Subscription.Kind, channel: UnsafeRawBufferPointer, payload: UnsafeRawBufferPointer)
-    /// The number of subscribers at the sender.
+    /// Reports how many subscribers the sending node has for a subscription.
     case interest(Subscription, count: Int)
     /// The name of a key that has changed.
     case changed(UnsafeRawBufferPointer)

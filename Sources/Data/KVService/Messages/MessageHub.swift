@@ -12,9 +12,9 @@ package struct MessageStatistics: Sendable {
     package var queuedBytes = 0
 }
 
-/// Carries published messages and changes of keys to the outlets that have subscribers. docs/design/messages.md
+/// Routes published messages and key changes to the peers and event loops that have subscribers.
 ///
-/// Any thread. Callbacks run on the thread whose call caused them, after the lock is released.
+/// Thread-safe. Callbacks run on the calling thread, after the lock is released. See docs/design/messages.md.
 package final class MessageHub: Sendable {
     package let limits: MessageLimits
     private let router: Mutex<MessageRouter>
@@ -41,9 +41,10 @@ package final class MessageHub: Sendable {
 
     // MARK: Outlets
 
-    /// Adds an outlet; after `wake` is called, its owner takes batches until there are none.
+    /// Adds a queue for a peer or an event loop.
     ///
-    /// If a peer `hasMissed` messages, it first gets a `restart` record.
+    /// When `wake` is called, the owner must call `take` until the queue is empty. If `hasMissed` is set, the queue
+    /// starts with a `restart` record.
     package func attach(isPeer: Bool, hasMissed: Bool = false, wake: @escaping @Sendable () -> Void) -> MessageOutlet {
         let outlet = MessageOutlet(isPeer: isPeer, wake: wake)
         change { $0.attach(outlet, hasMissed: hasMissed) }
@@ -83,7 +84,9 @@ package final class MessageHub: Sendable {
         }.get()
     }
 
-    /// Whether a connected peer's release lacks messaging, so that changes to the keys it leads are not reported.
+    /// Whether a connected peer runs a release without pub/sub.
+    ///
+    /// Such a peer does not report key changes in the groups that it leads.
     package var hasOlderPeer: Bool { olderPeerExists.load(ordering: .acquiring) }
 
     package func noteOlderPeers(exist: Bool) {
@@ -109,7 +112,9 @@ package final class MessageHub: Sendable {
         }.get()
     }
 
-    /// - Precondition: the outlet has a subscriber for each.
+    /// Removes one subscriber from each subscription.
+    ///
+    /// - Precondition: the outlet has a subscriber for each subscription.
     package func unsubscribe(_ subscriptions: [Subscription], at outlet: MessageOutlet) {
         change { router in for subscription in subscriptions { router.count(subscription, -1, at: outlet) } }
     }
@@ -158,7 +163,7 @@ package final class MessageHub: Sendable {
         if wantsKeyEvents { change { $0.report(events) } }
     }
 
-    /// Tells this node's tracking clients that changes may have gone unnoticed.
+    /// Invalidates the caches of this node's CLIENT TRACKING clients, because key changes may have been missed.
     package func invalidateAll() { change { $0.invalidateAll() } }
 
     package var keyspaceFlags: KeyspaceFlags { router.withLock { $0.setting.flags } }

@@ -15,10 +15,10 @@ package final class MessageOutlet: @unchecked Sendable {
     let wake: @Sendable () -> Void
     /// The number of subscribers at the destination.
     var interest: [Subscription: Int] = [:]
-    /// Once this position is settled, the peer knows again that clients of this node track keys.
+    /// The queue position at which the peer has been told again that this node has CLIENT TRACKING clients.
     var trackingKnownAt: UInt64?
     private(set) var written: UInt64 = 0
-    /// The position up to which records were handled or given up.
+    /// The position up to which all records were either handled or dropped.
     private(set) var settled: UInt64 = 0
     private var batches: [Batch] = []
     /// Whether the owner was woken and has not found the queue empty since.

@@ -25,7 +25,7 @@ struct MessageRouter {
     private var waiters: [Waiter] = []
     private var subscriptionBytes = 0
     private var localPatternCount = 0
-    /// Counts the (outlet, subscription) pairs that can receive keyspace notifications, and those that track keys.
+    /// The number of (outlet, subscription) pairs for keyspace notifications, and for CLIENT TRACKING.
     private var listeners = (notifications: 0, changes: 0)
     /// Caches the route for consecutive messages on one channel; any change of subscriptions clears it.
     private var lastRoute: Route?

@@ -2,7 +2,7 @@ package import KVRequests
 
 /// Something that a client listens to.
 package struct Subscription: Hashable, Sendable {
-    /// The numbers are sent between nodes.
+    /// The kind of subscription; the raw values are part of the peer protocol.
     package enum Kind: UInt8, Sendable, CaseIterable {
         case channel = 0
         case pattern = 1
@@ -57,7 +57,9 @@ package struct MessageLimits: Sendable {
     package var batchBytes = 256 << 10
     /// Publishers pause while a queue is larger than this.
     package var congestedBytes = 4 << 20
-    /// The size at which a queue is dropped; it must hold all subscriptions.
+    /// A queue that exceeds this size is dropped.
+    ///
+    /// The limit must leave room to send a peer all of this node's subscriptions.
     package var queueBytesMax = 96 << 20
 
     package init() {}

@@ -1,6 +1,6 @@
 import KVRequests
 
-/// Finds the members that a message is for.
+/// Maps channels and patterns to the receivers ("members") that subscribe to them.
 package struct SubscriptionIndex<Member: AnyObject> {
     /// A member, and its number of subscribers.
     package struct Share {

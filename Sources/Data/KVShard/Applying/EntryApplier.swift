@@ -31,10 +31,10 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
 
     /// The highest time of any applied entry; stale reads use it to decide expiry.
     package private(set) var loggedTime: UInt64
-    /// The row bytes that the last entry wrote, or read for commands on collections.
+    /// The work done for the last entry: bytes written, plus bytes read by collection commands.
     package private(set) var workBytes = 0
 
-    /// Replaces the time of entries under `PlantedBugs.expiresByLocalClock`; nil otherwise.
+    /// For tests: with `PlantedBugs.expiresByLocalClock`, this clock is used instead of the entries' timestamps.
     package var localClock: (any Clock)?
     /// The keyspace events to record for the next entries.
     package var demand: EventDemand = []
@@ -47,7 +47,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     private var machines: [ShardStateMachine<Store>?]
     /// The shards of the current entry, in the order of their first commands.
     private var touched: [ShardStateMachine<Store>] = []
-    /// How many of `touched` are written; -1 if the entry is not prepared.
+    /// How many shards in `touched` have been written; -1 if the entry is not prepared yet.
     private var writtenCount = -1
     private var preparedIndex: LogIndex = 0
     private var prefetch = WritePrefetch()
@@ -106,7 +106,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             for machine in touched { machine.announce(to: &prefetch) }
             prefetch.run()
         }
-        // Reads go on during a stall, and must not see the entry in only some of its shards.
+        // Make room in every shard before writing to any. Reads continue during a write stall, and must not see a
+        // partly applied entry.
         var next = writtenCount + 1
         while next < touched.count {
             guard touched[next].store.makeRoom(for: touched[next].batch) else { return .stalled }
@@ -134,9 +135,9 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         self[shard]?.deliver(rows)
     }
 
-    /// Visits the replies to the last entry, shard by shard, each with its command's ordinal.
+    /// Visits the replies to the last entry, shard by shard, with the ordinal of each command.
     ///
-    /// An entry that was skipped as already applied has none. The replies are valid until the next `apply`.
+    /// There are no replies if the entry was skipped as already applied. The replies are valid until the next `apply`.
     package func forEachReply(_ body: (_ ordinal: UInt32, _ reply: borrowing Reply) -> Void) {
         for machine in touched { machine.forEachReply(body) }
         for stray in strays {
@@ -237,7 +238,9 @@ package struct MissingRows<Store: RowStore>: Sendable {
     package let keys: [[UInt8]]
     /// The keys for which the row header is enough.
     let heads: Set<[UInt8]>
-    /// Prepares the shard's whole part of the entry; set if its commands discover their rows only while running.
+    /// Prepares all of this shard's commands on the worker.
+    ///
+    /// It is set if the rows that the commands need cannot be known without running them.
     var prepare: (@Sendable () -> Result<PreparedEntry, ApplyError>)?
 
     /// Reads the rows, from disk if necessary.

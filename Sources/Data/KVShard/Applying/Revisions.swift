@@ -3,16 +3,16 @@ package import KVStorage
 
 /// Chooses a shard's next revision after a restore or recovery, when clients may have seen versions that were lost.
 package enum Revisions {
-    /// The increment if the time cannot be used.
+    /// How far to advance the revision if the current time cannot serve as the new revision.
     ///
-    /// It exceeds the revisions issued between any backup and its restore.
+    /// It is more than a shard could issue between a backup and its restore.
     private static let jump: UInt64 = 1 << 40
 
     /// The revision to continue from, given the last known `revision`.
     ///
-    /// `moment` is in microseconds since 1970, or 0 if unknown. No shard sustains a million revisions a second, so it
-    /// exceeds all earlier revisions, even after several restores. It is a parameter because all members must use the
-    /// same number.
+    /// `moment` is the time in microseconds since 1970, or 0 if unknown. No shard sustains a million revisions a
+    /// second, so `moment` exceeds all earlier revisions, even after several restores. The caller supplies it because
+    /// all replicas must use the same value.
     package static func next(after revision: UInt64, from moment: UInt64) -> UInt64 {
         revision < moment ? moment : revision + jump
     }
@@ -28,7 +28,7 @@ extension ShardStateMachine {
         next.appliedIndex = entry.index
         next.appliedTerm = entry.term
         next.revision = Revisions.next(after: mark.revision, from: moment)
-        // Readers may have seen changes that this replica never had.
+        // Restart the change history, because consumers may have seen changes that this replica never had.
         var batch = WriteBatch()
         next.restartHistory(in: &batch)
         try continueFrom(next, writing: batch)

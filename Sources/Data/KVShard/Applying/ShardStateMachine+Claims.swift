@@ -1,12 +1,14 @@
 import KVBase
 import KVRequests
 
-// Claims let a blocked client find out after any failure whether an element was taken for it (docs/design/scripts.md).
+// After a failure, a claim lets a blocked client find out whether its pop succeeded (docs/design/scripts.md).
 //
-// A client has one token row in a shard. The row's hash field holds the number of the client's latest attempt.
+// A shard stores one `TokenRecord` per client. Its `hash` field holds the sequence number of the latest attempt.
 
 extension ShardStateMachine {
-    /// Runs a request that takes an element, and keeps its reply if it took one; nil if rows must be read first.
+    /// Runs a pop for a blocked client, and stores the reply if an element was popped.
+    ///
+    /// Returns nil if rows must be read first.
     func claim(_ request: Request, _ stamp: ClaimStamp) throws(ApplyError) -> StagedReply? {
         let row = try record(RecordRows.claim(of: stamp.client))
         guard try hasRows(for: request), let row else { return nil }
@@ -25,7 +27,9 @@ extension ShardStateMachine {
         return answer
     }
 
-    /// Returns the kept reply of a claim; if there is none, `encoded` becomes its reply.
+    /// Returns a claim's stored reply.
+    ///
+    /// If there is none, it stores `encoded` as the reply and returns that.
     func settle(_ stamp: ClaimStamp, as encoded: UnsafeRawBufferPointer) throws(ApplyError) -> StagedReply? {
         guard let row = try record(RecordRows.claim(of: stamp.client)), missing.isEmpty else { return nil }
         if let kept = try keptReply(in: row, to: stamp) { return kept }

@@ -18,7 +18,7 @@ extension ShardStateMachine {
             end.withUnsafeBytes { hash.add($0) }
         }
         staged.chainedHash = hash.value
-        // The store still has the old rows, so they must not be read from there.
+        // Mark the cleared keys as absent, because the store keeps their old rows until the entry is written.
         for key in Array(known.keys) where databases?.contains(Database(of: key.bytes)) != false {
             known[key] = .absent
         }
@@ -32,9 +32,10 @@ extension ShardStateMachine {
         return StagedReply(outcome: .done)
     }
 
-    /// Pages do not record their database.
+    /// The row ranges to delete.
     ///
-    /// If only some databases are cleared, the collector removes their pages later.
+    /// Collection pages do not record their database, so they are included only if all databases are cleared. Otherwise
+    /// the garbage collector removes them later.
     private func rowRanges(of databases: DatabaseSet?) -> [(start: [UInt8], end: [UInt8])] {
         let (first, end) = ([TabletRows.userPrefix], [TabletRows.dataEnd(staged)])
         guard let databases else { return [(first, end)] }

@@ -70,7 +70,9 @@ extension ShardStateMachine {
         }
     }
 
-    /// Adds a key to `known` without replacing an existing row, because a program adds keys while it runs.
+    /// Adds a key to `known`.
+    ///
+    /// It keeps any row already there, because programs add keys after earlier commands have run.
     private func note(_ key: UnsafeRawBufferPointer) {
         known[BorrowedKey(key), default: .unread].needsValue = true
     }
@@ -91,7 +93,7 @@ extension ShardStateMachine {
         case .runParts: return try leavePartsToWorker()
         case .history(let fields): return try obeyHistoryOrder(fields)
         case .claim(let stamp, let bytes):
-            // The fixed limits apply, because a claim's reply must fit into one row and one message.
+            // Suspend the allowance for a claim, because its reply must fit into one row and one message.
             let granted = exchange(&allowance, with: Allowance())
             defer { allowance = granted }
             return try claim(decoded(bytes), stamp)
@@ -103,7 +105,9 @@ extension ShardStateMachine {
         }
     }
 
-    /// Reads the rows that `fields` replaces, so that expired ones are reported; the sweeper will never see them.
+    /// Reads the rows that `fields` is about to overwrite, so that expired keys still produce an event.
+    ///
+    /// The sweeper cannot report a key once it is overwritten.
     private func readRowsThatMayHaveExpired(replacedBy fields: UnsafeRawBufferPointer) throws(ApplyError) {
         guard demand.contains(.expiries), mark.flags.contains(.holdsExpiries) else { return }
         var keys: [UnsafeRawBufferPointer] = []
@@ -262,7 +266,7 @@ extension ShardStateMachine {
             return try moveCollection(from: source, to: destination, keepsSource: options.contains(.keepsSource))
         }
         let before = savepoint()
-        // The row's bytes are copied: staging may move the arena.
+        // Copy the row's bytes, because staging may reallocate the arena.
         let bytes = Array(arena[from.bytes])
         var answer = StagedReply(outcome: .done)
         let count = bytes.withUnsafeBytes {

@@ -9,11 +9,11 @@ package struct EventDemand: OptionSet, Sendable {
     package let rawValue: UInt8
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// All events, except that a plain SET does not tell whether its key is new.
+    /// Records all events, except the `new` event of a plain SET.
     package static let changes = EventDemand(rawValue: 1)
-    /// A plain SET reads its key, to report whether the key is new.
+    /// Makes a plain SET read its key first, so that it can report the `new` event.
     package static let newKeys = EventDemand(rawValue: 2)
-    /// A plain SET reads a key that may have expired, because the sweeper cannot report an overwritten key.
+    /// Makes a plain SET check whether the old value had expired; the sweeper cannot report a key that was overwritten.
     package static let expiries = EventDemand(rawValue: 4)
 }
 
@@ -25,7 +25,9 @@ extension ShardStateMachine {
         return demand.contains(.newKeys) || mark.flags.contains(.holdsExpiries)
     }
 
-    /// Records the events of a write to one key that has just been staged; `known` still has the row from before.
+    /// Records the keyspace events for a single-key write.
+    ///
+    /// Call it right after staging, while `known` still holds the old row.
     func recordEvents(of request: Request, _ answer: StagedReply) {
         let key = request.key
         let before = known[BorrowedKey(key)].flatMap { $0.state == .present || $0.state == .absent ? $0 : nil }
@@ -47,7 +49,9 @@ extension ShardStateMachine {
         }
     }
 
-    /// Reports the expiry of a key whose row is being removed or replaced.
+    /// Call this when a row is removed or replaced.
+    ///
+    /// If the key had already expired, it counts and reports the expiry.
     @inline(__always)
     func noteIfExpired(_ key: @autoclosure () -> UnsafeRawBufferPointer, _ before: KnownRow) {
         guard before.state == .present, !isLive(before) else { return }

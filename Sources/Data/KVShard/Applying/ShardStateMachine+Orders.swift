@@ -53,7 +53,7 @@ package struct ShardOrderEntry: Sendable, Equatable {
     package init?(_ payload: [UInt8]) {
         let found = payload.withUnsafeBytes { payload -> (EntryCommand, ShardOrder)? in
             var reader = EntryReader(payload)
-            // A malformed entry is reported when it is applied.
+            // Ignore decoding errors here; a malformed entry is reported when it is applied.
             guard let command = try? reader.next() else { return nil }
             let request = command.request(in: payload)
             guard request.first == Operation.shardOrder.rawValue,

@@ -37,28 +37,28 @@ extension ShardStateMachine {
         }
     }
 
-    /// Starts an entry whose commands are not known yet.
+    /// Starts a speculative entry, to which `trial` adds commands one at a time.
     func beginTrials(_ entry: EntryStamp) {
         precondition(isOnWorker, "only an overlay may block")
         begin(entry)
     }
 
-    /// Starts the next entry, and keeps the staged rows because the store may not have them yet.
+    /// Starts the next speculative entry, keeping the staged rows because the store may not have them yet.
     ///
-    /// `mark` keeps its old chained hash. If a command uses that hash (`hasUsedHash`), the caller must discard the
+    /// The chained hash in `mark` is then stale. If a command uses it (`hasUsedHash`), the caller must discard the
     /// result.
     func continueTrials(_ entry: EntryStamp) {
         (staged.appliedIndex, staged.loggedTime) = (entry.index, max(staged.loggedTime, entry.time))
         collections.hasUsedHash = false
     }
 
-    /// How many bytes the trials keep in memory.
+    /// The memory used by the requests run with `trial`, in bytes.
     var trialBytes: Int { arena.count + batch.byteCount + collections.byteCount }
 
-    /// The size of the rows, pages and replies of the trials, each counted once.
+    /// Like `trialBytes`, but counts each row, page and reply only once.
     var trialHeldBytes: Int { arena.count + collections.pages.byteCount }
 
-    /// How many bytes the trials have read.
+    /// The bytes read by the requests run with `trial`.
     var trialWork: Int { collections.workBytes + arena.count }
 
     /// Stages a request as the entry's next command, passes its reply to `body`, and returns whether anything changed.

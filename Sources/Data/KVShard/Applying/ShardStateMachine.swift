@@ -29,13 +29,18 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// The mark that `commit` will write.
     var staged: TabletMark
     var batch = WriteBatch()
-    /// Counted here instead of by the storage engine, so that all engine versions reach the limit at the same command.
+    /// The size of the staged writes.
+    ///
+    /// It is counted here, not by the storage engine, so that replicas with different engine versions hit the limit at
+    /// the same command.
     var stagedBytes = 0
     /// Rows read or rewritten in this entry, one after the other; only grows within an entry.
     var arena: [UInt8] = []
-    /// Scratch space for a new row, which cannot be built in the arena while the old row is read from there.
+    /// Scratch space for building a new row.
+    ///
+    /// The arena cannot be used, because the old row is being read from it.
     var rowBuffer: [UInt8] = []
-    /// Holds the reply that belongs to `rowBuffer`.
+    /// Scratch space for the reply to the command whose new row is in `rowBuffer`.
     var tokenBuffer: [UInt8] = []
     /// The decoded requests.
     ///
@@ -46,7 +51,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// Writes to other keys are not tracked, because no command of the entry reads them. The keys are views into the
     /// payload.
     var known: KnownRows = [:]
-    /// The rows of sessions and tokens that this entry read or wrote, by row key; nil for one that is not there.
+    /// The session and token rows that this entry has read or written, by row key; nil means that the row is absent.
     var records: [[UInt8]: [UInt8]?] = [:]
     var missing: [[UInt8]] = []
     /// The missing rows for which the header is enough.
@@ -54,17 +59,19 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var fetched = FetchedRows()
     var collections = CollectionStage()
     package var longPages = LongPages()
-    /// The raised limits that apply to the current entry, leader executor job or write in parts.
+    /// The raised size limits for the commands that are currently running.
     var allowance = Allowance()
-    /// The chained hash that the leader executor saw, before the parts of its write were stored.
+    /// The random seed for a write that is logged in parts.
+    ///
+    /// It is the chained hash from before the parts were stored, which the leader executor also used.
     var secretOfParts: UInt64?
     /// Whether the entry in `staged` is prepared, and waits only for other shards.
     private var isReady = false
     /// Whether this is an overlay on a worker, which may read the disk and run for a long time.
     private(set) var isOnWorker = false
-    /// A larger arena is freed instead of reused for the next entry.
+    /// The largest arena to reuse for the next entry; larger arenas are freed.
     private static var arenaBytesKept: Int { 1 << 20 }
-    /// Prefetching searches for each key twice, which pays off only with at least this many keys.
+    /// The minimum number of keys worth prefetching, since prefetching looks up each key a second time.
     private static var announcedReadsMin: Int { 6 }
     package var plantedBugs: PlantedBugs = []
     /// The kinds of events to collect in `events` for this entry.
@@ -74,7 +81,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var expiredCount: UInt64 = 0
     /// This entry's changes, encoded for history rows.
     var recordedChanges: [UInt8] = []
-    /// Holds the header of a row of the history.
+    /// Scratch space for the header of a change-history row.
     var historyHeader: [UInt8] = []
     var replies: [StagedReply] = []
     /// The errors of this entry's failed replies, indexed by `StagedReply.fault`.
@@ -189,8 +196,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         staged = mark
         staged.appliedIndex = entry.index
         staged.appliedTerm = entry.term
-        // A frozen shard's time must not advance: nodes hand it to its next group at different times, and must agree on
-        // its state.
+        // Do not advance a frozen shard's time. Nodes hand the shard to its new group at different moments, and its
+        // state must be the same on all of them.
         if !mark.flags.contains(.frozen) { staged.loggedTime = max(mark.loggedTime, entry.time) }
     }
 
@@ -204,7 +211,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         return .ready
     }
 
-    /// Registers the memory that `commit` will touch, so that it is prefetched together with that of other shards.
+    /// Adds the memory that `commit` will touch to `prefetch`, which prefetches for all shards together.
     func announce(to prefetch: inout WritePrefetch) { store.announce(batch, to: &prefetch) }
 
     /// Writes the prepared changes.
@@ -328,7 +335,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         } else if looksForNewKey(request) {
             _ = try present(request.key)
         }
-        // If rows are missing, only collect the other rows that the entry needs.
+        // If any row is missing, stage nothing. This pass then only finds out which other rows must be fetched.
         guard missing.isEmpty else { return }
         let isTracked = readsRow || known[BorrowedKey(request.key)] != nil
         var answer = stage(request, row, isTracked: isTracked)
@@ -348,7 +355,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         let isLive = isLive(row)
         var answer = StagedReply(outcome: .done)
         var rowCount = 0
-        // Only a change of expiry keeps a collection's bytes.
+        // `expire` keeps the value's type; every other write here stores a string.
         let kind = request.operation == .expire ? row.kind : .string
         arena.withUnsafeBytes { arena in
             let stored = row.state == .present ? StoredValue(row, in: arena) : nil
@@ -383,7 +390,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         }
         if isTracked, answer.changed {
             track(request.key, rowCount, answer, kind: kind)
-            // The new value is the answer.
+            // `addDecimal` replies with the new value.
             if request.operation == .addDecimal { answer.value = known[BorrowedKey(request.key)]?.bytes }
         }
         return answer
@@ -399,8 +406,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     ) -> Int {
         withUnsafeTemporaryAllocation(byteCount: NewRow.scratchBytes, alignment: 1) { scratch in
             let row = NewRow(change, version: staged.revision + 1, kind: kind, scratch)
-            // Rewriting long values can exceed the batch limit; the same commands then fail on every replica. Values
-            // that are contained in the entry always fit, so no put of an atomic group fails alone.
+            // A command that rewrites a long value can exceed the batch limit, and then fails on every replica alike.
+            // Puts have a higher limit that always suffices, so an atomic MSET cannot partly fail.
             let size = key.count + row.count + 24
             let bytesMax = operation == .put ? Limits.stagedBytesMax : Limits.batchBytesMax
             // Earlier commands may have used up the allowance, but a put must still fit.

@@ -7,16 +7,18 @@ import KVStorage
 ///
 /// Their rows enter the batch only at the end of the entry, so a row that many commands change is written once.
 struct CollectionStage {
-    /// How many bytes an entry with this many commands may read on the home scheduler.
+    /// The read limit, in bytes, for applying an entry on the home scheduler.
     ///
-    /// A long pipeline of short commands gets more, because it would otherwise have to run again on a worker.
+    /// It grows with `commandCount`, so that a long pipeline of cheap commands need not be rerun on a worker.
     static func homeWorkBytesMax(_ commandCount: Int) -> Int { min(12 << 20, 4 << 20 + commandCount * 8 << 10) }
 
-    /// A larger page holds one long value, and would push many small pages out of the block cache.
+    /// The largest page to cache.
+    ///
+    /// Larger pages hold a single long value, and would evict many small pages.
     static let rememberedBytesMax = 4 << 10
 
     var pages = PageChanges()
-    /// The size of the changed pages and of the deferred rows of keys.
+    /// The total size of the changed pages and deferred key rows.
     var byteCount = 0
     /// The databases and pages that this entry has cleared; their rows in the store must be ignored.
     var cleared = DatabaseSet.none
@@ -27,7 +29,7 @@ struct CollectionStage {
     /// A command is interrupted if `workBytes` would exceed this; nil uses the default for the current thread.
     var workBytesMax: Int?
     var needsWorker = false
-    /// Whether the row of a spread collection is long enough for `LongPages`.
+    /// Whether the entry wrote a spread collection with an unusually long key row; see `LongPages.hasLongRoot`.
     var hasLongRoot = false
     /// Whether a staged change depends on the shard's chained hash.
     var hasUsedHash = false
@@ -54,9 +56,9 @@ struct PreparedEntry: Sendable {
 }
 
 extension PageKey {
-    /// The page's key in the block cache.
+    /// The page's key in the block cache; nil for head rows, which are not cached.
     ///
-    /// Head rows are not cached, because they can be read after a range deletion has removed them. Other rows cannot,
-    /// since collection ids are never reused.
+    /// A head row may be looked up after a range deletion, when a cached copy would be stale. Other pages are never
+    /// read after deletion, because collection ids are not reused.
     var remembered: RememberedKey? { part == .head ? nil : RememberedKey(family: id, number: place) }
 }

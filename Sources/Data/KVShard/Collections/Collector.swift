@@ -16,7 +16,7 @@ package struct Collector: Sendable {
     }
 
     private static let headsMax = 4_096
-    /// A larger collection is removed as a range.
+    /// A collection with more pages than this is removed with a range deletion.
     private static let singlePagesMax = 1_024
     /// The limits of one round.
     ///
@@ -86,7 +86,9 @@ package struct Collector: Sendable {
 }
 
 extension EntryBuilder {
-    /// Adds the removal of an orphan; every replica checks again that no key names it.
+    /// Adds a command that removes an orphaned collection.
+    ///
+    /// Each replica rechecks that no key refers to it.
     package mutating func append(_ orphan: Collector.Orphan, shard: ShardID, epoch: Epoch) {
         var request: [UInt8] = [Operation.collect.rawValue, 0]
         request.append(littleEndian: orphan.head.slot.rawValue)
@@ -109,7 +111,7 @@ extension EntryBuilder {
 }
 
 extension ShardStateMachine {
-    /// Removes the rows of a collection, unless a key names it.
+    /// Removes a collection's rows, unless a key still refers to the collection.
     func collect(_ fields: UnsafeRawBufferPointer, in slot: Slot) throws(ApplyError) -> StagedReply {
         let orphan: Collector.Orphan
         do { orphan = try Collector.Orphan(fields, in: slot) } catch {

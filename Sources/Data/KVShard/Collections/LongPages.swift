@@ -1,26 +1,26 @@
 import KVCollections
 import KVRequests
 
-/// An estimate of the longest page of each collection of a shard, and so of its longest element.
+/// Estimates the longest page of each collection in a shard, as a bound on the size of its elements.
 ///
-/// Only this node's estimates of memory depend on it, so replicas need not agree.
+/// It is used only for local memory estimates, so replicas need not agree.
 package struct LongPages {
     static let countMax = 1_024
     static let hugeCountMax = 65_536
-    /// Longer pages are *huge*.
+    /// Pages longer than this are *huge*.
     ///
-    /// They are tracked only while they exist, because a high estimate slows down every pop.
+    /// A huge page raises the estimate only until it is deleted, because a high estimate slows down every pop.
     static let lastingBytesMax = 128 << 10
 
-    /// The estimate for all collections up to an id.
+    /// A shared estimate for all collections whose id is at most `id`.
     private var older: (id: UInt64, bytes: Int)
     private var longest: [UInt64: Int] = [:]
     private var huge: [UInt64: (pages: Set<PageKey>, bytes: Int)] = [:]
     private var hugeCount = 0
-    /// Whether a key's own row has had a long element; the root of a tree is stored there.
+    /// Whether a long element was ever stored in a tree's root, which lives in the key's row instead of a page.
     var hasLongRoot = false
 
-    /// Starts with a bound for the collections that exist, whose ids are at most `revision`.
+    /// Uses `bytes` as the initial estimate for existing collections, whose ids are at most `revision`.
     package init(bytes: Int = 0, through revision: UInt64 = 0) { older = (revision, min(bytes, Self.lastingBytesMax)) }
 
     package var isEmpty: Bool { older.bytes == 0 && longest.isEmpty && huge.isEmpty && !hasLongRoot }

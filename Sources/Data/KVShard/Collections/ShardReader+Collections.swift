@@ -8,12 +8,16 @@ import KVStorage
 extension ShardReader {
     /// How many bytes a read may touch on the home scheduler.
     private static var homeWorkBytesMax: Int { 128 << 10 }
-    /// A longer listing is sent in parts; the first has about this size.
+    /// Replies longer than this are sent in parts, and the first part has about this size.
     private static var partBytes: Int { 1 << 20 }
-    /// Later parts are smaller, because other clients wait while an event loop encodes one for each reader.
+    /// The size of each part after the first.
+    ///
+    /// It is smaller because encoding a part blocks the event loop for other clients.
     private static var laterPartBytes: Int { 256 << 10 }
 
-    /// Runs a command; with `isInParts`, a long listing pauses and its rest is returned.
+    /// Runs a read command.
+    ///
+    /// If `isInParts` is set, a long reply stops after its first part, and `rest` says where to resume.
     package func run(
         _ collection: CollectionRequest,
         _ request: Request,
@@ -43,7 +47,9 @@ extension ShardReader {
         }
     }
 
-    /// Returns false, without a reply, if the engine must run the command.
+    /// Tries the `PackedRead` fast path.
+    ///
+    /// Returns false, without replying, if `CollectionEngine` must run the command.
     private func answer(
         _ read: PackedRead,
         _ key: UnsafeRawBufferPointer,
@@ -63,7 +69,7 @@ extension ShardReader {
         return isAnswered
     }
 
-    /// Reads the next part of a listing, and returns the rest after that part.
+    /// Reads the next part of a long reply, and returns where to resume; nil after the last part.
     package func resume(_ listing: Listing, loggedTime: UInt64, _ body: (borrowing Reply) -> Void) throws -> Listing? {
         var context = CommandContext(time: loggedTime)
         context.partBytes = Self.laterPartBytes
@@ -79,7 +85,7 @@ extension ShardReader {
         let presence = try withRow(key, memoryOnly) { bytes in
             found = Result {
                 let row = try StoredValue(bytes)
-                // Copying a long string would hold up the home scheduler, whatever the command then does.
+                // Leave long values to a worker, because even copying them would stall the home scheduler.
                 if memoryOnly, row.bytes.count > Self.homeWorkBytesMax { throw Interruption.needsWorker }
                 return KeyRow(kind: row.kind, expiresAt: row.expiresAt, bytes: Array(row.bytes), version: row.version)
             }
@@ -100,7 +106,7 @@ extension ShardReader {
     }
 }
 
-/// The rows of one read.
+/// Provides the rows for one read-only command.
 final class ReadRows<Store: RowStore>: CollectionRows {
     private let reader: ShardReader<Store>
     private let clocks: (logged: UInt64, wall: UInt64)

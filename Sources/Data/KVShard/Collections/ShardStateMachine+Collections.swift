@@ -37,7 +37,9 @@ extension ShardStateMachine {
         return answer
     }
 
-    /// Runs a command of the engine; the reply describes `key` as the command leaves it.
+    /// Runs a `CollectionEngine` command and stages its changes.
+    ///
+    /// The reply carries the new metadata of `key`.
     private func stage(
         outcomeFor key: UnsafeRawBufferPointer,
         _ run: (CommandContext) throws -> CommandOutcome
@@ -73,7 +75,9 @@ extension ShardStateMachine {
         return context
     }
 
-    /// The result of `body`; nil if a worker must prepare the entry, which discards everything that was staged.
+    /// Runs `body`, and returns nil if it is interrupted.
+    ///
+    /// The staged changes are then discarded, and a worker prepares the entry.
     func unlessInterrupted<Value>(_ body: () throws -> Value) throws(ApplyError) -> Value? {
         do {
             return try body()

@@ -3,7 +3,7 @@ import KVCollections
 import KVRequests
 import KVStorage
 
-// Holds back the rows that commands on collections change, and writes each of them once at the end of the entry.
+// Buffers the rows changed by collection commands, and writes each row once at the end of the entry.
 
 extension ShardStateMachine {
     /// Returns false, and stages nothing, if the entry has no room for the changes.
@@ -25,7 +25,9 @@ extension ShardStateMachine {
         return true
     }
 
-    /// Stages a command that a `PackedEdit` can do; nil, with nothing staged, for any other.
+    /// Tries to stage a command with the `PackedEdit` fast path.
+    ///
+    /// Returns nil and stages nothing if it does not apply.
     func editPacked(_ collection: CollectionRequest, _ key: UnsafeRawBufferPointer) -> StagedReply? {
         guard let index = known.index(forKey: BorrowedKey(key)) else { return nil }
         let (before, isLive) = (known.values[index], isLive(known.values[index]))
@@ -56,7 +58,7 @@ extension ShardStateMachine {
         return answer
     }
 
-    /// Copies the row and the reply of an edit, whose views point into the arena.
+    /// Copies an edit's row and reply into scratch buffers, because the edit holds pointers into the arena.
     @inline(__always)
     private func buffer(
         _ type: ValueType,
@@ -78,7 +80,7 @@ extension ShardStateMachine {
         return index
     }
 
-    /// How many more bytes the entry holds if a key's row gets this size.
+    /// How much the entry's staged data grows if this key's row is rewritten with `size` bytes.
     private func growth(of row: KnownRow, _ keyCount: Int, toRowOf size: Int) -> Int {
         guard row.deferredCapacity == nil else { return size - row.bytes.count }
         return size + keyCount + CollectionFormat.rowOverheadBytes + TabletRows.headerBytesMax
@@ -104,7 +106,7 @@ extension ShardStateMachine {
         noteIfExpired(known.keys[index].bytes, before)
         var (start, capacity) = (before.bytes.lowerBound, before.deferredCapacity ?? -1)
         if capacity < count || start < collections.arenaFloor {
-            // A row that changes twice in one entry is likely to grow further.
+            // If the row has already changed in this entry, reserve 50 % extra, because it is likely to keep growing.
             (start, capacity) = (arena.count, before.deferredCapacity == nil ? count : count + count / 2)
             arena.append(contentsOf: bytes)
             if capacity > count { arena.append(contentsOf: repeatElement(0, count: capacity - count)) }
@@ -124,9 +126,9 @@ extension ShardStateMachine {
         recordChange(kind == nil ? .del : .set, known.keys[index].bytes, type: kind?.type ?? .string)
     }
 
-    /// Puts the deferred rows and the pages into the batch.
+    /// Adds the deferred rows and pages to the write batch.
     ///
-    /// Their order differs between replicas, so the chained hash takes the sum of their hashes.
+    /// Replicas visit the rows in different orders, so the row hashes are summed before they enter the chained hash.
     func writeDeferredRows() {
         var sum: UInt64 = 0
         for (key, row) in known where row.deferredCapacity != nil {

@@ -6,11 +6,13 @@ import KVStorage
 // Batches consecutive commands on one spread collection, which are typical of pipelines and hot keys.
 
 extension ShardStateMachine {
-    /// The requests from `start` on that can run as one `CommandSeries`, which needs at least two.
+    /// Collects consecutive requests, beginning at `start`, that can run as one `CommandSeries`.
+    ///
+    /// A series needs at least two requests.
     @_specialize(where Store == Tablet)
     func series(from start: Int) throws(ApplyError) -> [CollectionRequest] {
         let key = BorrowedKey(requests[start].key)
-        // Keyspace events are derived from the changes of single commands.
+        // Do not use a series while keyspace events are recorded, because they need each command's changes separately.
         guard start + 1 < requests.count, BorrowedKey(requests[start + 1].key) == key, !demand.contains(.changes),
             case .collection(let first) = requests[start].body, let type = CommandSeries.type(for: first.command),
             isServed(commands[start]), let row = try present(key.bytes), missing.isEmpty, isLive(row),
@@ -63,7 +65,8 @@ extension ShardStateMachine {
 ///
 /// The commit caches them again. Until then, or if the series is abandoned, readers find the old pages in the tablet.
 private final class SeriesRows: CollectionRows {
-    // Closures are specialized for the store, whereas a generic conformance would look up its metadata in every call.
+    // Closures are faster here than a generic class: they are specialized for the store, so calls need no metadata
+    // lookup.
     private let readRow: (Bytes) throws -> KeyRow?
     private let readPage: (PageKey) throws -> [UInt8]?
     private let vacate: (RememberedKey) -> Void

@@ -7,7 +7,7 @@ import KVStorage
 package struct KeyCounts: Sendable, Equatable {
     package var keys: [ValueType: UInt64] = [:]
     package var bytes: [ValueType: UInt64] = [:]
-    /// The rows of collections that no key names any more.
+    /// The size of the rows that belong to deleted collections and await garbage collection.
     package var orphanedBytes: UInt64 = 0
 
     package init() {}
@@ -24,7 +24,7 @@ package struct KeyCounts: Sendable, Equatable {
 /// Writes continue during a pass, so the result is an estimate. A pass skips shards that have not changed, and a group
 /// that never stored a collection is not read at all.
 package struct TypeCensus: Sendable {
-    /// The remaining work of a round.
+    /// How many more rows and bytes the current round may read.
     package struct Budget {
         var rows: Int
         var bytes: Int
@@ -46,7 +46,9 @@ package struct TypeCensus: Sendable {
 
     package init() {}
 
-    /// The census after the next piece of its pass; for a worker thread.
+    /// Counts the next batch of rows, and returns the updated census.
+    ///
+    /// Call it on a worker thread.
     ///
     /// - Precondition: the shards are in ascending order.
     package func afterRound<Store: RowStore>(
@@ -82,14 +84,15 @@ package struct TypeCensus: Sendable {
         }
         let own = Set(shards.map(\.shard))
         finished = finished.filter { own.contains($0.key) }
-        // A shard that arrived during the pass may be missing.
+        // Publish the totals only if every shard was counted; a shard that arrived during the pass may have been
+        // missed.
         guard finished.count == own.count else { return }
         counts = finished.values.reduce(into: KeyCounts()) { $0.add($1.counts) }
         roundsToRest = Self.restingRounds
     }
 }
 
-/// The count of one shard.
+/// The counts for one shard, and how far its scan has progressed.
 private struct ShardCount: Sendable {
     /// Opening a cursor, or looking up a collection's key, costs about as much as reading this many rows.
     private static let rowsPerLookup = 32
@@ -141,7 +144,7 @@ private struct ShardCount: Sendable {
         return true
     }
 
-    /// The type of the collection to which a row belongs; nil if no key names that collection.
+    /// The type of the collection that owns `page`; nil if that collection was deleted.
     private func type<Store: RowStore>(
         ofOwner page: PageKey,
         _ reader: ShardReader<Store>

@@ -63,7 +63,7 @@ package struct EntryBuilder: Sendable {
         return request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
     }
 
-    /// Adds the removal of a key that has this version and is expired at the entry's time.
+    /// Adds a command that removes `key` if it still has `version` and has expired by the entry's time.
     @discardableResult
     package mutating func appendSweep(_ key: [UInt8], version: UInt64, shard: ShardID, epoch: Epoch) -> Int {
         var request: [UInt8] = []
@@ -76,7 +76,7 @@ package struct EntryBuilder: Sendable {
         return request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
     }
 
-    /// Adds the removal of a session or a token's record that is expired at the entry's time.
+    /// Adds a command that removes a session or idempotency token if it has expired by the entry's time.
     @discardableResult
     package mutating func appendSweep(record rowKey: [UInt8], shard: ShardID, epoch: Epoch) -> Int {
         var request: [UInt8] = [Operation.sweepRecord.rawValue, 0]
@@ -85,7 +85,7 @@ package struct EntryBuilder: Sendable {
         return request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
     }
 
-    /// Adds an order about the shard itself, under the order's epoch.
+    /// Adds one step of a shard move; `epoch` is the order's epoch.
     @discardableResult
     package mutating func append(_ order: ShardOrder, shard: ShardID, epoch: Epoch) -> Int {
         var request: [UInt8] = [Operation.shardOrder.rawValue, 0]

@@ -6,12 +6,14 @@ import KVRequests
 //
 //   u64 id · varint count · u64 secret · varint staged bytes
 
-/// One shard's commands of a write that is too large for one entry.
+/// Locates one shard's commands for a write that is too large for a single log entry.
 ///
-/// Earlier entries have stored them as the pages of a collection that no key names. So they are in snapshots and
-/// backups like any rows, and the collector removes them if their leader never finishes.
+/// Earlier entries store the commands in parts, as the pages of a collection that belongs to no key. Snapshots and
+/// backups therefore include them, and they are garbage-collected if the leader never finishes the write.
 package struct LoggedParts {
-    /// Ids of real collections are revisions, which never get this high.
+    /// The bit that marks a collection id as holding parts.
+    ///
+    /// Ordinary ids are revision numbers, which never get this high.
     static let idMark: UInt64 = 1 << 63
 
     package let head: PageKey
@@ -48,7 +50,7 @@ extension LoggedParts {
         stagedBytes = try reader.readVarint()
     }
 
-    /// Nil for any other request, and for one that cannot be decoded.
+    /// Decodes a `runParts` request; nil if the request has another operation or is malformed.
     fileprivate init?(request bytes: UnsafeRawBufferPointer) {
         guard bytes.first == Operation.runParts.rawValue, let request = try? Request(bytes, from: .logged),
             case .runParts(let fields) = request.body
@@ -56,7 +58,7 @@ extension LoggedParts {
         try? self.init(fields, in: request.slot)
     }
 
-    /// Nil if the entry runs no parts.
+    /// The total `stagedBytes` of the entry's `runParts` commands; nil if it has none.
     package static func stagedBytes(ofEntry payload: [UInt8]) -> UInt64? {
         payload.withUnsafeBytes { payload in
             var (reader, sum) = (EntryReader(payload), UInt64?.none)
@@ -71,9 +73,10 @@ extension LoggedParts {
 }
 
 extension ShardStateMachine {
-    /// Defers the entry to a worker.
+    /// Hands an entry with a `runParts` request over to a worker.
     ///
-    /// A worker expands the parts beforehand, so it gets here only for a malformed or repeated request.
+    /// Workers expand `runParts` before running the entry, so reaching this on a worker means that the request is
+    /// malformed or duplicated.
     func leavePartsToWorker() throws(ApplyError) -> StagedReply? {
         guard !isOnWorker else {
             throw .unreadableEntry(index: staged.appliedIndex, .invalid(offset: 0, what: "parts that cannot run"))
@@ -82,7 +85,9 @@ extension ShardStateMachine {
         return nil
     }
 
-    /// Replaces a `run parts` among `commands` with the stored commands, and returns the payload that holds them all.
+    /// Replaces a `runParts` command in `commands` with the commands stored in its parts.
+    ///
+    /// Returns the payload with those commands appended.
     func expandingParts(of payload: [UInt8], at index: LogIndex) throws(ApplyError) -> [UInt8] {
         for (position, command) in commands.enumerated() where index > mark.appliedIndex && isServed(command) {
             guard let parts = payload.withUnsafeBytes({ LoggedParts(request: command.request(in: $0)) }) else {

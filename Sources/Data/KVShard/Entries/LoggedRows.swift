@@ -75,7 +75,9 @@ package struct LoggedRows {
         return PageKey(slot: slot, id: id, part: part, number: try reader.readVarint())
     }
 
-    /// One encoded request for each slot that has changes; ids were taken from the numbers after `revision`.
+    /// Encodes the changes as one `rows` request per slot.
+    ///
+    /// New collections have ids starting at `revision + 1`.
     static func requests(for changes: RowChanges, revision: UInt64) -> [[UInt8]] {
         let slots = changes.keys.map { $0.key.withUnsafeBytes { Slot(key: $0) } }
         var distinct: [Slot] = []

@@ -2,14 +2,14 @@ import DequeModule
 package import KVBase
 package import KVStorage
 
-/// Paces a leader's removal of expired rows, within one term.
+/// Paces a leader's removal of expired rows during one term.
 ///
-/// A worker finds removals in *rounds*. They wait here until they are proposed, and count until they are applied. A
-/// leader loses no entry of its own term, so each row needs to be found only once.
+/// A worker searches for expired rows in *rounds*. The removals are queued here until proposed, and count as in flight
+/// until applied. A leader never loses entries of its own term, so each row needs to be found only once.
 package struct ExpirySweep {
-    /// One piece of the search, for a worker.
+    /// One bounded step of the search for expired rows, which runs on a worker.
     package struct Round: Sendable {
-        /// The budget for the forward search, and again for the backward search, in row look-ups.
+        /// The budget in row lookups; the forward search and the backward search each get this much.
         package static let workMax = 8_192
 
         var sweepers: [Sweeper]
@@ -30,19 +30,19 @@ package struct ExpirySweep {
         }
     }
 
-    /// The bytes of removals in flight while clients write little.
+    /// The limit on in-flight removals, in bytes, when there are few client writes.
     ///
-    /// It is small because client writes queue behind them.
+    /// It is small because client writes queue behind the removals.
     static let windowMin = 256 << 10
     static let windowMax = 8 << 20
-    /// A search that stalls for this long restarts, because it keeps memtables and files from being freed.
+    /// A search that is stalled for this long is restarted, because its open scans pin memtables and files.
     private static let stallMillisecondsMax: UInt64 = 5_000
 
     /// The term in which this replica leads; nil if it does not.
     package private(set) var term: Term?
-    /// Rounds find the rows that have expired by this moment.
+    /// The cutoff time: rounds look for rows that have expired by then.
     ///
-    /// It advances only with ticks, so that rounds come to an end.
+    /// Only `tick` advances it, so the search can catch up and stop between ticks.
     package private(set) var time: UInt64 = 0
     /// Distinguishes the running round from one that started before a reset.
     package private(set) var roundNumber = 0
@@ -66,7 +66,9 @@ package struct ExpirySweep {
     /// How far the search is behind the last tick.
     package var delayMilliseconds: UInt64 { time - min(time, sweptThrough ?? time) }
 
-    /// Forgets everything; a new search finds all rows that are left.
+    /// Discards all state.
+    ///
+    /// Nothing is lost, because the next search finds the remaining expired rows again.
     package mutating func reset() {
         let number = roundNumber + 1
         self = ExpirySweep()
@@ -80,7 +82,10 @@ package struct ExpirySweep {
         clientBytes /= 2
     }
 
-    /// Removals get a larger share of the log than the clients, who therefore cannot outrun them.
+    /// Records the volume of client writes.
+    ///
+    /// The limit on in-flight removals grows with it, so that clients cannot create expiring keys faster than they are
+    /// removed.
     package mutating func noteWrites(bytes: Int) { clientBytes = max(clientBytes, bytes) }
 
     package var wantsRound: Bool {
@@ -97,7 +102,7 @@ package struct ExpirySweep {
         }
         isRunning = true
         roundNumber += 1
-        // The shards take turns at being the first to use the budget.
+        // Rotate the starting shard, so that no shard always uses up the budget first.
         let first = roundNumber % shards.count
         let sweepers = (shards[first...] + shards[..<first]).map { seed in
             if let old = known[seed.shard], old.tablet === seed.store, old.epoch == seed.mark.epoch { return old }

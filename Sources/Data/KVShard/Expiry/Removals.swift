@@ -20,10 +20,12 @@ package struct Removals: Sendable {
     }
 
     package static let batchCostMax = 32 << 10
-    /// This much cost is charged to a search's budget as one look-up, so that long keys use up the budget sooner.
+    /// The removal cost that counts as one lookup in the search budget.
+    ///
+    /// This makes long keys use up the budget sooner.
     static let costPerWork = 64
     static let purgeCost = 128
-    /// A hash gets this many purges together if one was not enough.
+    /// The number of purge commands to log together for a hash that still has expired fields after a purge.
     static let purgesMax = 8
 
     package private(set) var batches: [Batch] = []

@@ -10,7 +10,7 @@ import KVStorage
 ///
 /// Every replica checks the row again when it applies a removal, so a key that was rewritten meanwhile is kept.
 struct Sweeper: Sendable {
-    /// The first period that the search of the past covers; each further one is four times as long.
+    /// The length of the backward search's first time window; each later window is four times as long.
     private static let firstPeriodMilliseconds: UInt64 = 500
     private static let retryMilliseconds: UInt64 = 10_000
 
@@ -25,12 +25,12 @@ struct Sweeper: Sendable {
     let shard: ShardID
     let epoch: Epoch
     let tablet: Tablet
-    /// The moment through which the forward search is complete.
+    /// The forward search has covered all expiry times up to this time.
     private(set) var sweptThrough: UInt64
     private var seenSequence: UInt64
     private var present: (scan: ExpiryScan, through: UInt64)?
     private var past: Past
-    /// Whether a scan has missed rows, so that the past must be searched again.
+    /// Whether a scan has missed rows, in which case the backward search must be repeated.
     private var hasGaps = false
     private var retryAt: UInt64 = 0
     /// The row keys of the hashes with a purge in flight; `recheck` removes them.
@@ -57,7 +57,9 @@ struct Sweeper: Sendable {
         return false
     }
 
-    /// Finds rows that expired earlier, until `work` is used up; returns whether none are left for now.
+    /// Continues the backward search for rows that expired before this sweeper started, within the `work` budget.
+    ///
+    /// Returns true if there is currently nothing left to search.
     mutating func catchUp(at time: UInt64, work: inout Int, into removals: inout Removals) -> Bool {
         while work > 0 {
             switch past {
@@ -83,7 +85,9 @@ struct Sweeper: Sendable {
         return false
     }
 
-    /// Checks a hash again after its purge, which removes a limited number of fields and fails if its entry is full.
+    /// Checks whether a hash still has expired fields after a purge.
+    ///
+    /// A purge removes only a limited number of fields, and fails if its log entry is full.
     mutating func recheck(_ hash: Removals.Hash, at time: UInt64, into removals: inout Removals) {
         purging.remove(hash.rowKey)
         do throws(StorageError) {
@@ -118,7 +122,7 @@ struct Sweeper: Sendable {
         _ removals: inout Removals
     ) {
         guard rowKey.first == TabletRows.userPrefix else {
-            // Removing a session also removes the results that its row lists.
+            // Charge extra for a session, because removing it also removes all its stored results.
             let extra = RecordRows.isSession(rowKey) ? row.count : 0
             return removals.add(extraCost: extra) { $0.appendSweep(record: Array(rowKey), shard: shard, epoch: epoch) }
         }

@@ -10,13 +10,13 @@ package import KVStorage
 //
 // A row holds the changes after the previous row's last revision, through its own.
 
-/// The numbers that decide which history rows replicas store; changing one takes a new feature level.
+/// Constants that determine the stored history rows; changing one requires a new feature level.
 package enum HistoryFormat {
     package static let prefix: UInt8 = 4
-    /// The first byte after all rows of the history.
+    /// The exclusive upper bound of history row keys.
     package static let end: UInt8 = 5
     static let keyBytes = 9
-    /// A row ends with the change that reaches this many bytes, so that a reader never has to skip many.
+    /// A new row starts once the current row reaches this size, so that readers never skip many changes within a row.
     static let rowBytes = 8 << 10
 
     /// The key of the row that ends with this revision.
@@ -35,7 +35,9 @@ package enum HistoryFormat {
 ///
 /// SAFETY: `key` is a view into the row.
 package struct RecordedChange {
-    /// The outcome for the key, whichever command caused it; the numbers are stored.
+    /// How the key changed, regardless of the command.
+    ///
+    /// The raw values are part of the storage format.
     package enum Kind: UInt8, Sendable, CaseIterable {
         /// The key has a new value, or its collection has changed.
         case set = 0
@@ -44,7 +46,7 @@ package struct RecordedChange {
         case del = 3
         /// The sweeper removed the key.
         case expired = 4
-        /// The key is a `DatabaseSet`, little-endian.
+        /// Databases were flushed; `key` holds a little-endian `DatabaseSet`.
         case flush = 5
 
         package var leavesKey: Bool { rawValue < Self.del.rawValue }
@@ -74,7 +76,9 @@ package struct RecordedChange {
         return (0..<Database.count).compactMap { Database($0) }.filter(cleared.contains)
     }
 
-    /// Reads a change whose revision counts from `base` and may exceed it by `span`.
+    /// Decodes a change.
+    ///
+    /// Its revision is stored as an offset from `base`, which must not exceed `span`.
     init(_ reader: inout ByteReader, base: UInt64, span: UInt64) throws(DecodingError) {
         let start = reader.offset
         let number = try reader.readByte()
@@ -91,7 +95,7 @@ package struct RecordedChange {
 ///
 /// SAFETY: it holds a view; the caller keeps the row's value alive.
 package struct HistoryRow {
-    /// No change of the row has a higher revision, and every change of a later row does.
+    /// Changes in this row have revisions up to this one; changes in later rows have higher revisions.
     package let lastRevision: UInt64
     /// The logged time of its changes.
     package let time: UInt64

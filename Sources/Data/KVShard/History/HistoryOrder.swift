@@ -15,12 +15,12 @@ package struct HistoryOrder: Sendable, Equatable {
         case stop
         /// Starts the history, unless it is on already.
         case keep
-        /// Removes the rows through a revision; the other two numbers are the new fields of the `HistoryMark`.
+        /// Removes the rows up to revision `through`, and stores `trimmedBytes` and `oldestTime` in the `HistoryMark`.
         case trim(through: UInt64, trimmedBytes: UInt64, oldestTime: UInt64)
     }
 
     package let action: Action
-    /// The generation of the setting that the leader followed.
+    /// The generation of the retention setting on which this order is based.
     package let generation: UInt64
 
     package init(_ action: Action, generation: UInt64) { (self.action, self.generation) = (action, generation) }

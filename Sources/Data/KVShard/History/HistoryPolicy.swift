@@ -7,9 +7,9 @@ package import KVStorage
 package struct HistoryPolicy: Sendable, Equatable {
     private static let stepsOfLimit: UInt64 = 8
 
-    /// 0 if the cluster never had a retention.
+    /// The version number of the retention setting; 0 if retention was never configured.
     package let generation: UInt64
-    /// The shard's share; nil if no history is kept.
+    /// The retention limits for one shard, with its share of the cluster's bytes; nil if no history is kept.
     package let retention: ChangeRetention?
 
     package init(generation: UInt64, retention: ChangeRetention?, shardCount: Int) {
@@ -19,12 +19,12 @@ package struct HistoryPolicy: Sendable, Equatable {
         }
     }
 
-    /// The order that makes a shard follow this setting; nil if it follows this one or a later one.
+    /// The order that switches a shard to this setting; nil if the shard already has this generation or a newer one.
     package func switchOrder(for extent: HistoryMark) -> HistoryOrder? {
         generation > extent.generation ? HistoryOrder(retention == nil ? .stop : .keep, generation: generation) : nil
     }
 
-    /// Whether the shard follows this setting, and keeps too much at this logged time.
+    /// Whether the shard's history is too large or too old at `time`; false unless the shard has this `generation`.
     package func isTrimDue(_ extent: HistoryMark, at time: UInt64) -> Bool {
         guard let retention, extent.generation == generation, extent.keptBytes > 0 else { return false }
         let age = time - min(time, extent.oldestTime)
@@ -47,7 +47,8 @@ package struct HistoryPolicy: Sendable, Equatable {
         var walk = try HistoryWalk(shard)
         // Invariant: rows up to `low` are trimmed, and rows after `high` are kept.
         var (low, high) = (extent.start, shard.mark.revision)
-        // Rows that are added before the order is applied are not older than the shard's logged time.
+        // The default applies if all rows are trimmed. Any row added later is at least as new as the current logged
+        // time.
         var firstKept = (offset: extent.addedBytes, time: shard.mark.loggedTime)
         while low < high {
             let middle = high - (high - low) / 2

@@ -2,9 +2,9 @@ package import KVBase
 package import KVRequests
 import KVStorage
 
-/// The work that reads of the history may still do; several shards can share one budget.
+/// The remaining work allowed for reading the history; several shards can share one budget.
 ///
-/// A read with any budget left makes progress, and each limit can be exceeded by one change.
+/// A read makes progress if any budget is left, so it may exceed a limit by one change.
 package struct HistoryBudget: Sendable, Equatable {
     /// Events to return.
     package var events: Int
@@ -26,7 +26,7 @@ package struct HistoryBudget: Sendable, Equatable {
 package enum HistoryRead: Sendable, Equatable {
     /// All matching changes through the revision `through`, in order; if `hasMore`, the budget ended the read early.
     case events([ChangeEvent], through: UInt64, hasMore: Bool)
-    /// As in `ShardHistory.Coverage`.
+    /// Some of the requested changes were trimmed; `oldest` is the earliest valid starting position.
     case compacted(oldest: UInt64)
     case notApplied
 }
@@ -114,7 +114,9 @@ package struct PinnedHistory<Store: RowStore>: Sendable {
         )
     }
 
-    /// Reports a value even if it has expired, because the sweeper's removal follows as a separate event.
+    /// Adds the key's value to the event.
+    ///
+    /// An expired value is included too, since its removal will follow as a separate event.
     private func addValue(of key: UnsafeRawBufferPointer, to event: inout ChangeEvent) throws(ApplyError) {
         var reader = pinned.reader
         reader.moment = pinned.snapshot

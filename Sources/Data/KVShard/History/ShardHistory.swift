@@ -1,9 +1,9 @@
 package import KVBase
 package import KVStorage
 
-/// The extent of one replica's history of a shard, computed without I/O.
+/// Describes which part of a shard's change history this replica has, without doing I/O.
 ///
-/// Every change has its own revision, so "all changes through revision r" is exact. Revisions may skip numbers.
+/// Every change has its own revision, so a revision identifies an exact position. Revisions may skip numbers.
 package struct ShardHistory: Sendable, Equatable {
     /// Whether this replica has the changes after a given revision.
     package enum Coverage: Sendable, Equatable {
@@ -11,7 +11,7 @@ package struct ShardHistory: Sendable, Equatable {
         case covered
         /// Some changes were trimmed; reading can start after `oldest` at the earliest.
         case compacted(oldest: UInt64)
-        /// The replica has not yet applied the revision, or started its history.
+        /// The replica has not reached this revision yet, or has not started recording history.
         ///
         /// Wait, or ask another replica.
         case notApplied
@@ -19,7 +19,9 @@ package struct ShardHistory: Sendable, Equatable {
 
     package let shard: ShardID
     package let revision: UInt64
-    /// Whether changes are recorded; each shard follows the cluster's setting a moment after group 0 has stored it.
+    /// Whether this shard records changes.
+    ///
+    /// It can lag briefly behind the cluster-wide setting.
     package let isOn: Bool
     /// Whether the shard is moving, so that later changes may appear in another group.
     package let isFrozen: Bool

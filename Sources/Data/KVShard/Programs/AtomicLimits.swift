@@ -13,12 +13,14 @@ package struct AtomicLimits: Sendable {
     /// Longer writes are logged in parts of `partBytes`.
     package var entryBytesMax = Limits.batchBytesMax
     package var partBytes = 256 << 10
-    /// Reads on workers share this limit.
+    /// The limit on working memory, which also applies to reads on workers.
     package var working = WorkingMemory()
 
     package init() {}
 
-    /// The limits for commands outside the leader executor; their fixed limits still apply if those are higher.
+    /// The allowance for commands outside the leader executor.
+    ///
+    /// It can only raise the built-in limits, never lower them.
     package var allowance: Allowance { Allowance(bytes: bytesMax, readBytes: readBytesMax) }
     /// Whether the allowance makes any difference.
     package var raisesFixedLimits: Bool {
@@ -28,7 +30,7 @@ package struct AtomicLimits: Sendable {
 
     /// The limit on a job's encoded writes: `bytesMax`, plus room for a key and framing.
     var writtenBytesMax: Int { bytesMax + Limits.batchBytesMax - Limits.valueBytesMax }
-    /// The memory limit for a job's read values, replies and changed rows.
+    /// The memory limit for a job, covering the values it reads, its replies and the rows it changes.
     var heldBytesMax: Int { min(256 << 20, working.bytesMax / 2) + 2 * bytesMax }
 
     package var tooLarge: ServiceError {

@@ -54,7 +54,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         case .across(let bytes):
             guard let inner = try? Request(bytes, from: .logged) else { return body(.failed(Self.undecodable)) }
             if case .transaction(let requests) = inner.body { return transact(requests, body) }
-            // A command on one key is here only because it is too long for a log entry.
+            // A single-key command is wrapped in `across` only if it is too long for one log entry, so run it normally.
             if case .collection(let long) = inner.body, long.command.keyLayout == .first {
                 return perform(inner, bytes, body)
             }
@@ -66,7 +66,8 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         }
     }
 
-    /// Shifts a request's absolute times into log time, and the times in its reply back.
+    /// Runs a request with its absolute times converted to logged time, and converts the reply's times back to real
+    /// time.
     private func inLoggedTime(
         _ bytes: UnsafeRawBufferPointer,
         isTransaction: Bool,
@@ -139,7 +140,9 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         replies.withUnsafeBytes { body(Reply(.done, value: $0)) }
     }
 
-    /// Runs a request unless its claim is settled, and settles the claim if the request took something.
+    /// Runs a blocked client's pop, unless the claim already has a stored reply.
+    ///
+    /// If an element is popped, the reply is stored.
     private func claim(
         _ stamp: ClaimStamp,
         in slot: Slot,

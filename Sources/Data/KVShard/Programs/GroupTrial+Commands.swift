@@ -39,7 +39,9 @@ extension GroupTrial: CollectionRows {
         }
     }
 
-    /// New collections take ids that none of the keys' shards has used.
+    /// Builds the context for a multi-shard command.
+    ///
+    /// It uses the highest revision among the keys' shards, so that new collection ids are unused in all of them.
     private func context(for keys: [Bytes]) throws -> CommandContext {
         var context = CommandContext(time: stamp.time)
         for key in keys {

@@ -5,13 +5,14 @@ import KVRequests
 // KEYS and SCAN inside a script.
 
 extension GroupTrial {
-    /// Passing a row counts as reading this many bytes.
+    /// Each row that a listing visits is charged as reading this many bytes.
     private static var rowWorkBytes: Int { 256 }
 
     /// Visits the keys in a range in ascending order, including this round's changes, until `body` returns false.
     func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError) {
         do {
-            // A script that reads page after page opens the shards only once.
+            // Resume the paused listing if this is its next page, so that a script's SCAN loop opens the cursors only
+            // once.
             var merge = try pausedListing.take().flatMap { $0.rest == range ? $0.merge : nil } ?? merge(of: range)
             var last: [UInt8]?
             while failure == nil, let (key, type) = merge.first {

@@ -2,15 +2,14 @@ package import KVBase
 import KVCollections
 import KVRequests
 
-/// Runs a round of the leader executor speculatively on overlays of a group's shards, and collects its writes.
+/// Runs a round of leader executor jobs speculatively, on overlays of a group's shards, and collects the writes.
 ///
-/// A trial can continue into the next round before its entry is applied. The overlays cover all rows that the entry
-/// changes, so it does not matter when the stores apply it. However, a continued trial cannot rebuild an overlay, and
-/// so cannot undo a job.
+/// The next round can reuse the overlays before the previous round's entry is applied, because they hold every row that
+/// the entry changes. Such a *continued* round cannot rebuild an overlay from the store, so it cannot undo a job.
 ///
-/// SAFETY: the overlays keep views into `copies`, which are freed only with the trial.
+/// SAFETY: the overlays keep views into `copies`, which are freed only with this object.
 package final class GroupTrial<Store: RowStore> {
-    /// A request for the round's entry.
+    /// A write request that will be logged in this round's entry.
     package struct Write {
         package let request: UnsafeRawBufferPointer
         let slot: Slot
@@ -18,13 +17,13 @@ package final class GroupTrial<Store: RowStore> {
         package let epoch: Epoch
     }
 
-    /// A trial that keeps more bytes is not continued.
+    /// The overlays are reused for the next round only if they hold at most this many bytes.
     private static var continuedBytesMax: Int { 2 << 20 }
 
     package private(set) var stamp: EntryStamp
     /// Whether the running round began before the last round's entry was applied.
     private(set) var isContinued = false
-    /// Whether a job was undone, so that overlays may be missing.
+    /// Whether a job was rolled back, which discards overlays.
     private(set) var hasUndone = false
     package private(set) var writes: [Write] = []
     package private(set) var writtenBytes = 0
@@ -70,7 +69,9 @@ package final class GroupTrial<Store: RowStore> {
             && overlays.values.reduce(copiedBytes) { $0 + $1.trialBytes } <= Self.continuedBytesMax
     }
 
-    /// Starts another round, whose entry will directly follow that of the last one.
+    /// Starts another round on the same overlays.
+    ///
+    /// Its log entry must directly follow the previous round's entry.
     package func continueRound(_ next: EntryStamp) {
         precondition(
             !hasUndone && next.index == stamp.index + 1,
@@ -81,16 +82,16 @@ package final class GroupTrial<Store: RowStore> {
         for overlay in overlays.values { overlay.continueTrials(next) }
     }
 
-    /// Whether the last job must run again, in a round that starts from the applied state.
+    /// Whether the last job must be rerun in a fresh round, after earlier entries have been applied.
     package var needsAppliedState: Bool { isContinued && hasUndone }
 
     private static var startsOver: ServiceError {
         ServiceError(.unavailable, "the request must wait for earlier writes; try again")
     }
 
-    /// Ends the trial and turns its writes into parts.
+    /// Splits the collected writes into parts for logging, and frees the overlays.
     ///
-    /// This frees the trial's memory on the worker instead of the home scheduler.
+    /// Freeing them here keeps that work on the worker, off the home scheduler.
     package func takeParts() -> PartedWrite {
         let stagedBytes = overlays.mapValues(\.trialHeldBytes)
         overlays = [:]
@@ -106,7 +107,7 @@ package final class GroupTrial<Store: RowStore> {
 
     // MARK: Jobs
 
-    /// Starts on a client's request, with limits of its own.
+    /// Resets the per-job limits and state for the next client request.
     func beginJob() {
         (workBytesLeft, jobStart, heldBytes) = (limits.readBytesMax, writtenBytes, 0)
         (failure, spansSlots, first) = (nil, false, nil)
@@ -173,7 +174,7 @@ package final class GroupTrial<Store: RowStore> {
         return overlay
     }
 
-    /// Ends the running job because of an error that was thrown, and returns the reason for its client.
+    /// Fails the running job with a thrown error, and returns the `ServiceError` to send to the client.
     func failing(with error: any Error) -> ServiceError {
         let reason =
             error is Interruption
@@ -205,7 +206,7 @@ package final class GroupTrial<Store: RowStore> {
             let (before, held) = (overlay.trialWork, overlay.trialHeldBytes)
             let isChanged = try overlay.trial(request, workEnd: before + workBytesLeft) { reply in
                 if overlay.allowance.use == .exceeded { fail(limits.tooLarge) }
-                // The entry is full, so only a part of the job would fit.
+                // `overloaded` means that the entry is full. Fail the whole job, so that it is not partly applied.
                 if let error = reply.error, error.code == .overloaded { fail(error) }
                 body(reply)
             }

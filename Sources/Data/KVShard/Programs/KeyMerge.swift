@@ -6,7 +6,7 @@ struct KeyMerge<Store: RowStore> {
     private struct Source {
         let overlay: ShardStateMachine<Store>
         var walk: ShardWalk<Store>
-        /// Descending.
+        /// The overlay's staged keys, in descending order.
         var staged: [[UInt8]]
     }
 
@@ -18,7 +18,7 @@ struct KeyMerge<Store: RowStore> {
     }
 
     private var sources: [Source] = []
-    /// The next key of each source that has one, descending.
+    /// The next key of each unfinished source, in descending order.
     private var heads: [Head] = []
 
     init(_ overlays: [ShardStateMachine<Store>], _ range: KeyRange) throws(ApplyError) {
@@ -32,7 +32,7 @@ struct KeyMerge<Store: RowStore> {
         }
     }
 
-    /// The lowest key that is left; it has no type if it is removed or expired by now.
+    /// The smallest remaining key; `type` is nil if the key was deleted or has expired.
     var first: (key: [UInt8], type: ValueType?)? {
         guard let head = heads.last else { return nil }
         let overlay = sources[head.source].overlay

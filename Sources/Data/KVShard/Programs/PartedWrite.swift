@@ -12,7 +12,9 @@ package struct PartedWrite {
     private let partBytes: Int
     private var payloads: Deque<[UInt8]> = []
     private var shards: [(shard: ShardID, epoch: Epoch, parts: LoggedParts)] = []
-    /// The index that the next entry must get; any other entry in between could change the state that the round saw.
+    /// The log index that the next entry must get.
+    ///
+    /// An unrelated entry in between could change the state from which this write was computed.
     package private(set) var nextIndex: LogIndex
 
     init(_ stamp: EntryStamp, partBytes: Int) {

@@ -1,13 +1,15 @@
 package import KVRequests
 
-/// How many bytes a request may gather in memory while it runs, if no other replica has to repeat it.
+/// Limits the memory that a request may use while it runs.
+///
+/// It applies only to requests that other replicas do not re-execute.
 package struct WorkingMemory: Sendable {
     /// The bound for one request.
     package var bytesMax = Int.max
 
     package init() {}
 
-    /// A read that gathers more waits in `LargeReads`.
+    /// A read that needs more memory than this must queue in `LargeReads`.
     package var sharedBytesMax: Int { bytesMax / 32 }
 
     package var exceeded: ServiceError {

@@ -9,9 +9,13 @@ package struct ShardReader<Store: RowStore>: Sendable {
     package let store: Store
     /// The snapshot to read from; nil reads the latest state.
     package var moment: Store.Snapshot?
-    /// A command that would gather more bytes in memory ends with `needsDisk`, even on a worker.
+    /// The memory limit for one command.
+    ///
+    /// A command that exceeds it returns `needsDisk`, even on a worker.
     package var heldBytesMax = Int.max
-    /// Reads are not logged, so they follow the settings of the node that serves them.
+    /// The raised size limits.
+    ///
+    /// Reads are not logged, so these come from the serving node's own settings.
     package var allowance = Allowance()
 
     package init(shard: ShardID, store: Store) {
@@ -134,7 +138,9 @@ package struct PinnedShard<Store: RowStore>: Sendable {
     /// The shard's applied state at the snapshot.
     package let mark: TabletMark
     let snapshot: Store.Snapshot
-    /// The group's logged time; expiry by this time is final.
+    /// The group's logged time.
+    ///
+    /// A key that has expired by this time has expired for good, on every replica.
     package var loggedTime: UInt64 = 0
     /// How far `loggedTime` is ahead of real time.
     package var millisecondsAhead: UInt64 = 0

@@ -3,7 +3,7 @@ import KVCollections
 package import KVRequests
 import KVStorage
 
-// Reads over whole ranges, for a worker: they walk tables and may read from the disk at every step.
+// Range scans. They run on a worker, because every step may read from disk.
 
 extension ScanRequest {
     /// How many bytes of keys and values a page holds at most, give or take one row.
@@ -27,9 +27,9 @@ extension ScanPage.Row {
 }
 
 extension [UInt8] {
-    /// The least byte string that is greater than all that start with this one.
+    /// The smallest byte string that sorts after every string with this prefix.
     ///
-    /// - Precondition: one byte is below 255 (a user's row key starts with 1).
+    /// - Precondition: at least one byte is below 255. That holds for user row keys, which start with 1.
     var successorOfPrefix: [UInt8] {
         var bytes = self
         while bytes.last == .max { bytes.removeLast() }
@@ -40,7 +40,7 @@ extension [UInt8] {
 }
 
 extension PinnedShard {
-    /// A row's expiry by the wall clock, or 0.
+    /// The row's expiry converted to wall-clock time; 0 if it never expires.
     func shownExpiry(of stored: StoredValue) -> UInt64 {
         stored.expiresAt == 0 ? 0 : max(stored.expiresAt, millisecondsAhead + 1) - millisecondsAhead
     }
@@ -206,7 +206,7 @@ package enum ShardScan {
                 continue
             }
             let isBefore = walks[position].userKey.lexicographicallyPrecedes(walks[present].userKey)
-            // No key is in two shards, so "not before" is "after".
+            // Keys from different shards are never equal, so `!isBefore` means "after".
             if isBefore != isReversed { best = position }
         }
         return best

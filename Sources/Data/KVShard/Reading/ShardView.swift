@@ -27,7 +27,7 @@ extension ShardReader {
         let requests: [Request]
         do {
             requests = try Request.requests(ofTransaction: bytes)
-            // Each command on collections has its own budget of work.
+            // Limit the number of collection commands, because the work limit applies to each one separately.
             if memoryOnly, requests.count(where: { $0.operation == .collectionRead }) > HomeBounds.collectionReadsMax {
                 return .needsDisk
             }

@@ -1,4 +1,4 @@
-/// A key in the payload, to look up by its bytes.
+/// A dictionary key that points into the entry's payload instead of copying the bytes.
 ///
 /// SAFETY: used only while the payload is borrowed; the dictionary is emptied before `prepare` returns.
 struct BorrowedKey: Hashable {
@@ -33,7 +33,9 @@ struct BorrowedKey: Hashable {
         return Int(truncatingIfNeeded: state)
     }
 
-    /// The eight bytes from `offset` on, or the last eight if fewer are left; all bytes of a shorter key.
+    /// Loads eight bytes at `offset`, or the last eight bytes if fewer remain.
+    ///
+    /// A key shorter than eight bytes is loaded whole.
     @inline(__always)
     private func word(at offset: Int) -> UInt64 {
         guard bytes.count >= 8 else { return bytes.reduce(0) { $0 << 8 | UInt64($1) } }

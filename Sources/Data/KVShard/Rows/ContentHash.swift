@@ -43,7 +43,7 @@ package struct ContentHash: Sendable, Equatable {
     @inline(__always)
     private static func mix(_ a: UInt64, _ b: UInt64) -> UInt64 {
         let product = a.multipliedFullWidth(by: b)
-        // The sum prevents a zero factor from erasing the earlier state.
+        // Add a term that depends only on `a`, so that a zero product does not erase the hash state.
         return (product.high ^ product.low) &+ (a.multipliedReportingOverflow(by: 0xff51_afd7_ed55_8ccd).partialValue)
     }
 }

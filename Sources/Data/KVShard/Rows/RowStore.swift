@@ -7,7 +7,7 @@ package import KVStorage
 package protocol RowStore: AnyObject, Sendable {
     /// A point-in-time view to read in key order.
     associatedtype Cursor: RowCursor
-    /// A point in time that stays readable while the value lives.
+    /// A consistent view of the rows, which stays readable until it is released.
     associatedtype Snapshot: Sendable
 
     /// The applied state that matches the stored rows.
@@ -44,10 +44,14 @@ package protocol RowStore: AnyObject, Sendable {
     /// Home scheduler only.
     func announceReads(_ prefix: UInt8, _ keys: [UnsafeRawBufferPointer])
 
-    /// Keeps a copy of a value in memory while there is room; nil forgets the copy. Home scheduler only.
+    /// Caches a value, or removes it from the cache if `value` is nil.
+    ///
+    /// Home scheduler only.
     func remember(_ value: [UInt8]?, as key: RememberedKey)
 
-    /// The value that was last remembered; nil if it is no longer kept. Any thread.
+    /// The value cached by `remember`; nil if it was evicted.
+    ///
+    /// Thread-safe.
     func recall(_ key: RememberedKey) -> [UInt8]?
 
     /// Thread-safe.
@@ -114,7 +118,7 @@ package enum ApplyError: Error, Equatable, Sendable, CustomStringConvertible {
     case unreadableCommand(index: LogIndex, ordinal: UInt32, DecodingError)
     case damagedRow(ShardID, DecodingError)
     case storage(ShardID, StorageError)
-    /// The shard came from another group with this entry: its data is in that group's tablets.
+    /// This entry adopts a shard from another group, and the shard's data is still in that group's tablet.
     case arrival(ShardID, from: GroupID)
     /// The cluster's feature level is higher than this release supports.
     case newerFeatureLevel(UInt32, supported: UInt32)

@@ -24,7 +24,9 @@ package enum RecordRows {
 
     static func token(_ token: UnsafeRawBufferPointer) -> [UInt8] { tokenPrefix + [UInt8](token) }
 
-    /// The token row of a blocked client; clients cannot guess each other's numbers.
+    /// The row key of a blocked client's claim.
+    ///
+    /// Client ids are random, so clients cannot guess each other's keys.
     static func claim(of client: UInt64) -> [UInt8] {
         bigEndian(client, after: tokenPrefix + [0xff, UInt8(ascii: "c")])
     }
@@ -75,7 +77,7 @@ struct SessionRecord: Equatable {
     var lastUsed: UInt64
     /// The client no longer waits for any lower sequence number.
     var lowest: UInt64 = 0
-    /// Results up to this one were dropped because there were too many; 0 for none.
+    /// The highest sequence number whose result was dropped for lack of room; 0 if none was.
     var forgotten: UInt64 = 0
     /// Kept results, ascending by sequence, and their sizes.
     var results: [(sequence: UInt64, bytes: Int)] = []

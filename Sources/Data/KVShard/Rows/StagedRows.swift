@@ -15,7 +15,7 @@ package struct EntryStamp {
 /// Rows that were read from disk for a blocked entry; nil marks an absent row.
 package struct FetchedRows: Sendable {
     var rows: [[UInt8]: [UInt8]?] = [:]
-    /// The outcome, if a worker has prepared the shard's whole part of the entry.
+    /// Set if a worker prepared all of the entry's commands for this shard.
     var prepared: Result<PreparedEntry, ApplyError>?
 
     init() {}

@@ -25,9 +25,9 @@ package enum TabletRows {
     package static let userPrefix: UInt8 = 1
     /// The exclusive upper bound of user rows.
     package static let userEnd: UInt8 = 2
-    /// The first byte of the rows that a memtable may overwrite in place.
+    /// The key prefix of rows that a memtable may overwrite in place.
     ///
-    /// Pages change often, and their readers need a consistent view of several rows anyway.
+    /// This suits collection pages: they change often, and their readers need a consistent view of several rows anyway.
     package static let rewrittenPrefix = CollectionFormat.pagePrefix
 
     static let hasExpiry: UInt8 = 1
@@ -62,7 +62,7 @@ package enum TabletRows {
 
     static let headerBytesMax = 1 + 10 + 10 + 1 + 10 + 10
 
-    /// Writes the start of a user's row, which the user's bytes follow; returns its length.
+    /// Writes the header that precedes the value in a user row, and returns its length.
     ///
     /// - Precondition: `destination` has room for `headerBytesMax`.
     static func writeHeader(
@@ -97,12 +97,16 @@ package enum TabletRows {
         return count
     }
 
-    /// The rule by which tablets index rows that expire; their tables store the result, so it is part of the format.
+    /// Tells the storage engine when a row expires, for its expiry index.
+    ///
+    /// SSTables store that index, so changing this rule changes the storage format.
     package static let expiry = RowExpiry(flags: [.holdsExpiries, .holdsRecords]) { key, keyCount, row, rowCount in
         TabletRows.firstExpiry(.init(start: key, count: keyCount), .init(start: row, count: rowCount))
     }
 
-    /// When a row or the first of its fields expires; 0 for never, and for a damaged row, which reads report.
+    /// The earliest expiry time of a row or any of its fields; 0 for never.
+    ///
+    /// A damaged row also yields 0, and the damage is reported when the row is read.
     @inline(__always)
     private static func firstExpiry(_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) -> UInt64 {
         guard !key.isEmpty, !row.isEmpty else { return 0 }
@@ -113,7 +117,7 @@ package enum TabletRows {
         return own == 0 || field == 0 ? max(own, field) : min(own, field)
     }
 
-    /// The first byte after all rows that hold the users' data in a tablet with this mark.
+    /// The exclusive upper bound of the key prefixes that hold user data, including any collection pages.
     static func dataEnd(_ mark: TabletMark) -> UInt8 {
         mark.flags.contains(.holdsCollections) ? CollectionFormat.end : userEnd
     }
@@ -154,9 +158,13 @@ extension StoredValue {
 }
 
 extension TabletMark.Flags {
-    /// A row with an expiry was written at some time: without this flag there is nothing to sweep.
+    /// Set once a row with an expiry has been written.
+    ///
+    /// Without this flag, there are no keys to sweep.
     package static let holdsExpiries = TabletMark.Flags(rawValue: 2)
-    /// A session or a token was recorded at some time: without this flag there is none to sweep.
+    /// Set once a session or an idempotency token has been stored.
+    ///
+    /// Without this flag, there are none to sweep.
     package static let holdsRecords = TabletMark.Flags(rawValue: 4)
     /// Set once a collection was stored.
     ///
