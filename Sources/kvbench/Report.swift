@@ -16,7 +16,7 @@ func show(_ report: some BenchmarkReport, json: Bool) throws {
         line = String(decoding: try encoder.encode(report), as: UTF8.self)
     }
     print(line)
-    // Output to a pipe is buffered, and would be lost if the process were killed.
+    // Flush now. Output to a pipe is buffered, and would be lost if the process were killed.
     fflush(nil)
 }
 
@@ -35,7 +35,7 @@ func reported(_ error: any Error) -> ExitCode {
 
 /// Formats a number with `digits` decimal places, right-aligned to `width`.
 func fixed(_ value: Double, _ digits: Int, _ width: Int = 0) -> String {
-    // The largest number has 309 digits before the point.
+    // 512 bytes suffice: the largest `Double` has 309 digits before the decimal point.
     withUnsafeTemporaryAllocation(of: CChar.self, capacity: 512) { buffer in
         let count = withVaList([Int32(digits), value]) { vsnprintf(buffer.baseAddress, buffer.count, "%.*f", $0) }
         let text = buffer.prefix(max(0, min(Int(count), buffer.count - 1))).map { UInt8(bitPattern: $0) }

@@ -3,10 +3,10 @@ import KVEnvironment
 import KVPosix
 import KVTLS
 
-/// A file that lists, one per line, the advertised hosts that the last certificate in use covered.
+/// Records which of the node's advertised hosts its certificate covers, in a file with one host per line.
 ///
-/// It lets `--check-config` distinguish a renewal that dropped a host from a certificate that never had it. The latter
-/// is normal if clients use another name.
+/// `--check-config` uses the file to notice if a renewed certificate drops a host. A host that was never covered is
+/// normal, because clients may use another name.
 struct CertifiedHosts {
     let path: String
     private let directory: String
@@ -21,7 +21,7 @@ struct CertifiedHosts {
         String(decoding: (try? files.readAll(path)) ?? [], as: UTF8.self).split(separator: "\n").map(String.init)
     }
 
-    /// Whether the defect is a missing host that the previously used certificate still covered.
+    /// Whether the new certificate lacks a host that the previous certificate covered.
     func isLoss(_ defect: CertificateDefect) -> Bool { defect.host.map { hosts.contains($0) } ?? false }
 
     /// Saves the hosts; a failure is ignored, because the next certificate check tries again.

@@ -72,7 +72,8 @@ final class HostWatch: Sendable {
     private func judge(_ readings: HostReadings, _ state: inout State) -> [(NodeAlarm, String?)] {
         var short: [String] = []
         for disk in readings.disks {
-            // Negated, because less space is worse. The alarm is raised below the bound, and cleared 25 % above it.
+            // `Watermark` triggers on high values, so negate the free space. The alarm is raised below `bound`, and
+            // cleared 25 % above it.
             let bound = Double(min(state.diskFreeBytes, disk.size / 10))
             let isLow = state.disks[disk.location, default: Watermark(raiseAt: -bound, clearBelow: -bound * 1.25)]
                 .update(-Double(disk.free))
@@ -80,7 +81,7 @@ final class HostWatch: Sendable {
             short.append("\(disk.free >> 20) of \(disk.size >> 20) MiB are free on the \(disk.location) disk")
         }
         let memory = share(readings.residentBytes, readings.memoryLimitBytes)
-        // The remaining descriptors are reserved for files.
+        // Clients cannot use the descriptors that are reserved for files.
         let forClients = readings.descriptorsMax - DescriptorReserve.count(of: readings.descriptorsMax)
         let descriptors = share(UInt64(readings.openDescriptors), UInt64(forClients))
         let isMemoryHigh = state.memory.update(memory)

@@ -8,7 +8,7 @@ import KVTransport
 import Logging
 import NIOCore
 
-/// Joins a cluster by asking its members until one says which replicas this node hosts.
+/// Joins a cluster, by polling its members until one of them tells this node which replicas to host.
 struct Joining {
     private let configuration: NodeConfiguration
     private let settings: NodeSettings

@@ -8,7 +8,7 @@ import Synchronization
 
 /// Keeps the process within its memory limit by measuring resident memory and resizing the cache and buffers.
 ///
-/// Measuring also covers the memory that no budget counts, such as that of scripts and of the allocator itself.
+/// Resident memory includes allocations that no budget tracks, such as scripts and allocator overhead.
 final class MemoryKeeper: Sendable {
     static let interval = TimeAmount.milliseconds(250)
 
@@ -19,7 +19,7 @@ final class MemoryKeeper: Sendable {
     private let workers: any WorkerPool
     private let isLooking = Atomic(false)
     private let hasShrunk = Atomic(false)
-    /// The part of `buffers` that the keeper has taken, so that clients cannot use it.
+    /// The part of the `buffers` budget that is held back from clients while memory is short.
     private let withheldBytes = Atomic(0)
 
     init(_ plan: MemoryPlan, _ node: Node, workers: any WorkerPool) {

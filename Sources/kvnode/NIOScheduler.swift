@@ -2,9 +2,9 @@ import KVEnvironment
 import KVListening
 import NIOCore
 
-/// A NIO event loop as the home scheduler: groups and the connections of that loop then share one thread.
+/// Adapts a NIO event loop to `Scheduler`, so that groups run on the same thread as that loop's connections.
 ///
-/// SENDABLE: an event loop may be used from any thread, and that is all this holds.
+/// SENDABLE: the only state is the event loop, which is thread-safe.
 final class NIOScheduler: Scheduler, @unchecked Sendable {
     private let loop: any EventLoop
 

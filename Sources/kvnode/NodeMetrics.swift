@@ -19,7 +19,7 @@ final class NodeMetrics: Sendable {
         var peers: [NodeID: PeerStatistics]
     }
 
-    /// Metrics whose series must disappear with their peer, replica, shard or leadership.
+    /// Metrics whose series are removed when their peer, replica or shard goes away, or when leadership is lost.
     private static let transient: [Metric] = [
         .raftReplicationLag, .peerConnected, .peerQueueBytes, .shardBytes, .shardMemtableBytes, .raftState, .raftTerm,
         .raftIsLeader, .raftLeaderID, .raftCommittedIndex, .raftAppliedIndex, .raftLogSize, .raftLogBytes,

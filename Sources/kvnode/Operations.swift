@@ -16,7 +16,7 @@ final class Operations: OperationsService {
 
     private struct State {
         var loaded: LoadedConfiguration
-        /// Each is called with the old and the new configuration.
+        /// Callbacks for configuration changes, which receive the old and the new configuration.
         var followers: [@Sendable (NodeConfiguration, NodeConfiguration) -> Void] = []
     }
 

@@ -43,9 +43,12 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
         }
     }
 
-    /// The Authorization value for the `name:password` or token on the file's first line; nil if there is none.
+    /// Builds an Authorization header value from the file's first line, which holds `name:password` or a token.
+    ///
+    /// Returns nil if the file is unreadable or that line is empty.
     static func authorization(inFile path: String) -> String? {
-        // If the file is unreadable, the probe goes without credentials, and the node's error explains the need.
+        // If the file is unreadable, send the probe without credentials. The node's error will say if they are
+        // required.
         guard let bytes = try? PosixFileSystem().readAll(path) else { return nil }
         let line = String(decoding: SavedText.firstLine(bytes), as: UTF8.self)
         guard !line.isEmpty else { return nil }
@@ -60,7 +63,7 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
         }
     }
 
-    /// One request over a connection of its own; at most two seconds for each step.
+    /// Sends one request on a new connection, with a two-second timeout for each step.
     private static func exchange(
         _ method: String,
         _ path: String,

@@ -112,7 +112,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     operations.follow(\.limits.connections) { grpc.limitConnections(to: $0) }
     log.info("started", metadata: ["version": "\(ProductVersion.text)", "data": "\(configuration.node.dataDirectory)"])
 
-    // Stopped in the opposite order: clients first, then the node.
+    // Services stop in reverse order: the client listeners first, then the node.
     var services = ServiceGroupConfiguration(
         services: (([security, consensus] as [any Service]) + resp + http + [grpc]).map {
             .init(service: $0, failureTerminationBehavior: .gracefullyShutdownGroup)

@@ -71,7 +71,9 @@ struct Security: Service {
         if let fault = Self.credentialFaults(configuration.authentication).first { throw StartError(fault) }
     }
 
-    /// Checks the files that a configuration names; a fault would keep the node from starting on this host.
+    /// Checks the credential and certificate files named in the configuration.
+    ///
+    /// `faults` lists the problems that would keep the node from starting on this host.
     static func checkFiles(_ configuration: NodeConfiguration) -> (faults: [String], defects: [CertificateDefect]) {
         let faults = credentialFaults(configuration.authentication)
         do {

@@ -103,7 +103,8 @@ extension NodeConfiguration {
         group.retainedLogEntries = UInt64(log.retainEntries)
         group.retainedLogNanoseconds = log.retainTime.wholeNanoseconds
         group.snapshotLogBytesMax = UInt64(log.retainedMax)
-        // At a low rate, a window of full-size chunks would take so long that the sender would consider them lost.
+        // Use smaller chunks if the rate limit is low. Full-size chunks would take so long to send that the sender
+        // would consider them lost.
         group.snapshotChunkBytes = min(group.snapshotChunkBytes, peerLinks.bulkBytesPerSecond / 16)
     }
 
@@ -199,7 +200,7 @@ extension NodeConfiguration {
 }
 
 extension NodeSettings {
-    /// The initial peers, from the join answer or the configuration; group 0 supplies the current ones later.
+    /// The initial peer addresses, from the join answer or the configuration; group 0 updates them later.
     var peerAddresses: [NodeID: PeerAddress] {
         let named = join.map { $0.members.map { ($0.node, $0.address) } } ?? members.map { ($0.id, $0.peerAddress) }
         return Dictionary(named.compactMap { id, text in PeerAddress(text).map { (id, $0) } }) { one, _ in one }

@@ -8,7 +8,7 @@ struct StartError: Error, CustomStringConvertible {
 
     init(_ description: String) { self.description = description }
 
-    /// A listener cannot be opened.
+    /// Creates the error for a listener that cannot bind its address.
     init(_ listener: String, _ address: HostPort, _ error: any Error) {
         let system = error as? IOError
         let advice =

@@ -1,4 +1,4 @@
-/// The setting of the change stream, and the extent of its history.
+/// The change stream's retention settings, and how much history it currently holds.
 public struct ChangeStatus: Sendable, Equatable, Codable {
     /// The limits of the history; a change is dropped when it is beyond either limit.
     public struct Retention: Sendable, Equatable, Codable {

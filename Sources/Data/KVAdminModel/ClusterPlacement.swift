@@ -1,14 +1,14 @@
 package import KVBase
 
-/// The nodes of each group, and the work of the placement driver.
+/// Describes which nodes hold each group, and what the placement driver is doing.
 public struct ClusterPlacement: Sendable, Equatable, Codable {
-    /// A node and its part of the data; group 0 is not counted.
+    /// A node and the data that it holds; the figures exclude group 0.
     public struct Node: Sendable, Equatable, Codable {
         /// The node's id.
         public var id: String
-        /// Its `node.zone`; empty if it has none.
+        /// The node's `node.zone`; empty if it has none.
         public var zone: String = ""
-        /// Whether it answers the driver.
+        /// Whether the placement driver can reach the node.
         public var isReachable: Bool = true
         /// Whether the node must hold no data, because it is drained or being removed.
         public var isDraining: Bool = false
@@ -37,7 +37,7 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
     public struct Group: Sendable, Equatable, Codable {
         /// The group's number.
         public var id: String
-        /// Its leader, if known.
+        /// The group's leader, if known.
         public var leader: String?
         /// The nodes with a replica, including arriving and leaving replicas.
         public var nodes: [String] = []
@@ -45,7 +45,7 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var shards: [String] = []
         /// The size of one replica.
         public var bytes: UInt64 = 0
-        /// Whether balancing leaves it alone.
+        /// Whether the balancer is prevented from moving this group.
         public var isPinned: Bool = false
 
         private enum CodingKeys: String, CodingKey {
@@ -60,9 +60,9 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
     public struct Goal: Sendable, Equatable, Codable {
         /// The goal's name: `replicas`, `drain`, `zones`, `disks`, `bytes` or `leaders`.
         public var goal: String
-        /// Whether nothing remains to be done for it.
+        /// Whether the goal is met.
         public var isMet: Bool
-        /// Its state in a few words.
+        /// The goal's state in a few words.
         public var text: String
 
         private enum CodingKeys: String, CodingKey {
@@ -82,7 +82,7 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
     public struct Step: Sendable, Equatable, Codable {
         /// The kind of step, such as `move`, `add`, `drop`, `divide` or `lead`.
         public var kind: String
-        /// The goal that it serves, if known.
+        /// The goal that this step serves, if known.
         public var goal: String?
         /// The group that changes.
         public var group: String
@@ -90,7 +90,7 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var from: String?
         /// The node that gains a replica, a vote or the leadership.
         public var to: String?
-        /// About how many bytes it sends.
+        /// The approximate number of bytes that the step copies.
         public var bytes: UInt64 = 0
         /// How many of the bytes have arrived.
         public var arrivedBytes: UInt64 = 0
@@ -129,9 +129,9 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
 
     /// Whether placement is on; otherwise every node holds every group.
     public var isEnabled: Bool = false
-    /// Whether the driver begins no new steps.
+    /// Whether the driver is paused, and so starts no new steps.
     public var isPaused: Bool = false
-    /// Whether no step is under way or due; goals may still be blocked.
+    /// Whether the driver has nothing left that it can do; some goals may still be blocked.
     public var isAtRest: Bool = false
     /// The desired number of replicas of each group; the number of voters if placement is off.
     public var replicas: Int = 0
@@ -149,7 +149,7 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
     public var goals: [Goal] = []
     /// The steps that are under way.
     public var steps: [Step] = []
-    /// The reasons for steps that are not taken.
+    /// Why the driver is holding back further steps.
     public var waiting: [Wait] = []
 
     private enum CodingKeys: String, CodingKey {
@@ -162,21 +162,21 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
     package init() {}
 }
 
-/// The steps that the placement driver expects to take until it is at rest.
+/// The remaining steps that the placement driver expects to take.
 public struct PlacementPlan: Sendable, Equatable, Codable {
-    /// Whether the request changed anything, or would have without the dry run.
+    /// Whether the request changed anything; for a dry run, whether it would have.
     public var isChanged: Bool = false
     /// The new group, if the request added one.
     public var group: String?
     /// The steps in their order.
     public var steps: [ClusterPlacement.Step] = []
-    /// About how many bytes all steps send.
+    /// The approximate number of bytes that all steps copy.
     public var bytes: UInt64 = 0
     /// How many node failures every group can survive now.
     public var lossesSurvivedBefore: Int = 0
     /// How many node failures every group can survive after all steps.
     public var lossesSurvivedAfter: Int = 0
-    /// Sentences that the operator should read.
+    /// Notes and warnings for the operator.
     public var notes: [String] = []
     /// The cluster after all steps.
     public var result: ClusterPlacement = ClusterPlacement()

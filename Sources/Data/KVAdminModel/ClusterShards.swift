@@ -1,14 +1,14 @@
 package import KVBase
 
-/// The shards and the groups that own them, as one node knows it.
+/// The shards and the groups that own them, as one node sees them.
 public struct ClusterShards: Sendable, Equatable, Codable {
     /// A shard.
     public struct Shard: Sendable, Equatable, Codable {
-        /// Its number.
+        /// The shard's number.
         public var shard: String
-        /// Its first slot.
+        /// The shard's first slot.
         public var firstSlot: Int
-        /// Its last slot.
+        /// The shard's last slot.
         public var lastSlot: Int
         /// The group that owns it.
         public var group: String

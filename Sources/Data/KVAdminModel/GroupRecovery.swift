@@ -1,6 +1,6 @@
 package import KVBase
 
-/// The replica from which a group continues after losing its majority.
+/// The result of recovering a group that lost its majority: which replica survives, and what is lost.
 public struct GroupRecovery: Sendable, Equatable, Codable {
     /// Whether the recovery was ordered, not just previewed.
     public var accepted: Bool
@@ -8,7 +8,7 @@ public struct GroupRecovery: Sendable, Equatable, Codable {
     public var survivor: String
     /// The end of the survivor's log; later entries are lost.
     public var lastIndex: UInt64
-    /// The time of that entry in milliseconds since 1970; 0 if it is unknown.
+    /// The time of the entry at `lastIndex`, in milliseconds since 1970; 0 if unknown.
     public var lastTimeMs: UInt64
     /// The nodes that will delete their replicas.
     public var discarded: [String]

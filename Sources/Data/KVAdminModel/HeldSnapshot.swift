@@ -4,9 +4,9 @@ package import KVBase
 public struct HeldSnapshot: Codable, Equatable, Sendable {
     /// A file of a tablet.
     public struct File: Codable, Equatable, Sendable {
-        /// Its name.
+        /// The file's name.
         public let name: String
-        /// Its size in bytes.
+        /// The file's size in bytes.
         public let size: UInt64
 
         package init(name: String, size: UInt64) {
@@ -19,7 +19,7 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
     public struct Tablet: Codable, Equatable, Sendable {
         /// The shard.
         public let shard: UInt32
-        /// Its ownership epoch.
+        /// The shard's ownership epoch.
         public let epoch: UInt64
         /// The tablet's directory on the node.
         ///
@@ -27,13 +27,13 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         public let directory: String
         /// The index of the last log entry that affected the shard.
         public let appliedIndex: UInt64
-        /// Its revision counter.
+        /// The shard's revision counter.
         public let revision: UInt64
         /// The latest timestamp that a leader logged, in milliseconds since 1970.
         public let loggedTimeMs: UInt64
-        /// The hash over all its mutations.
+        /// A running hash of all mutations that were applied to the shard.
         public let chainedHash: String
-        /// Its files.
+        /// The shard's files.
         public let files: [File]
 
         package init(
@@ -57,7 +57,7 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         }
     }
 
-    /// A group's shards, all at one index.
+    /// A group's shards, all captured at the same log index.
     public struct Group: Codable, Equatable, Sendable {
         /// The group.
         public let group: UInt32

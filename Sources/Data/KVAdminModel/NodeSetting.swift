@@ -2,7 +2,7 @@
 public struct NodeSetting: Codable, Sendable, Equatable {
     /// The setting's dotted path, such as `logging.level`.
     public let name: String
-    /// The value in the syntax of a flag; nil if the setting is unset and has no default.
+    /// The value as written on a command line; nil if the setting is unset and has no default.
     public let value: String?
     /// Where the value comes from.
     public let origin: String

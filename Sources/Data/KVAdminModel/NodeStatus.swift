@@ -12,7 +12,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         public var replica: String
         /// `leader`, `follower` or `candidate`.
         public var role: String
-        /// Its term.
+        /// The replica's term.
         public var term: UInt64
         /// The group's leader, if known.
         public var leader: String?
@@ -220,7 +220,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
 
     /// The node.
     public var node: String
-    /// Its cluster.
+    /// The node's cluster.
     public var cluster: String
     /// The random id of the node's data directory.
     public var incarnation: String

@@ -6,7 +6,7 @@ public struct ShardDigest: Sendable, Equatable, Codable {
     public var group: String
     /// The shard.
     public var shard: String
-    /// The applied index at which it was read.
+    /// The replica's applied index when the digest was computed.
     public var appliedIndex: UInt64
     /// How many keys it holds.
     public var keys: UInt64

@@ -16,9 +16,9 @@ public struct SlowRequest: Codable, Sendable {
     public let user: String?
     /// The key, truncated if it is long, with unprintable bytes escaped.
     public let key: String
-    /// Its group; empty if unknown.
+    /// The request's group; empty if unknown.
     public let group: String
-    /// Its shard; empty if unknown.
+    /// The request's shard; empty if unknown.
     public let shard: String
     /// How many requests were batched into the same log entry or read round.
     public let requests: UInt64

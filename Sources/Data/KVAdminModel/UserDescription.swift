@@ -18,7 +18,7 @@ public struct UserDescription: Codable, Sendable, Equatable {
         }
     }
 
-    /// Its name.
+    /// The user's name.
     public let name: String
     /// Whether the user is an administrator, with all permissions.
     public let admin: Bool

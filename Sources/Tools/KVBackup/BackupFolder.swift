@@ -67,14 +67,16 @@ package struct BackupFolder: Sendable {
         newest { $0.cluster == cluster && $0.node == node && $0.incarnation == incarnation }
     }
 
-    /// The newest complete backup of a cluster with placement on, whichever nodes supplied it.
+    /// Finds the cluster's newest complete backup that was taken with placement on, from any nodes.
     ///
-    /// Tables from another node are never reused by mistake, because the tablet directories name their replica.
+    /// Reusing its tables is safe: directory names include the replica's number, so tables of different replicas never
+    /// match.
     package func newestPlaced(cluster: String) -> (name: String, BackupManifest)? {
         newest { $0.cluster == cluster && $0.replicas != nil }
     }
 
-    /// The complete backup in the repository here that was saved last, whatever its name.
+    /// Finds the repository's newest complete backup, by creation time rather than by name.
+    ///
     /// - Throws: if there is none, or if a manifest cannot be read, because that backup may be the newest.
     package func latest() throws(BackupError) -> BackupFolder {
         var saved: [(timeMs: UInt64, name: String)] = []

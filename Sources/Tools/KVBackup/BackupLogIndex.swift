@@ -37,7 +37,7 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     package var manifest: UInt32
     /// Each group's files are in log order.
     package var files: [File] = []
-    /// If nil, each group's log is complete only up to its last entry.
+    /// The time up to which each group's saved log is complete; if nil, the time of its last entry applies.
     package var reached: [Reach]?
 
     init(manifest: UInt32) { self.manifest = manifest }

@@ -34,7 +34,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         package var revision: UInt64
         /// The latest logged time, in milliseconds since 1970.
         package var loggedTimeMs: UInt64
-        /// The hash over all its mutations, in hexadecimal.
+        /// A running hash of all mutations that were applied to the shard, in hexadecimal.
         package var chainedHash: String
         package var files: [File]
 
@@ -87,7 +87,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     package var cluster: String
     /// The node that supplied the backup, or the first of several.
     package var node: String
-    /// The incarnation of that node; empty if several nodes supplied the backup.
+    /// The incarnation of `node`; empty if several nodes supplied the backup.
     package var incarnation: String
     /// How many shards the cluster has.
     package var shardCount: Int

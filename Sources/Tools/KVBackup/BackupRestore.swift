@@ -61,7 +61,7 @@ package struct BackupRestore {
         }
         let (manifest, layout, all) = try prepare(plan, until: end)
         let shards = all.filter { layout.holds(node, shard: $0.tablet.shard) }
-        // Treats all shards as one group, at the highest index among them.
+        // All restored shards start at the same log position: the highest index and term among them.
         let target = TruncationPoint(
             index: all.map(\.lastEntry.index).max() ?? 1,
             term: all.map(\.lastEntry.term).max() ?? 1
@@ -90,7 +90,7 @@ package struct BackupRestore {
         }
     }
 
-    /// Refuses a plan or a point in time as a restore would, without writing anything.
+    /// Validates a plan and a restore point, without writing anything.
     package func check(_ plan: RestorePlan, until end: WALReplay.ReplayEnd?) throws(BackupError) {
         _ = try prepare(plan, until: end)
     }
@@ -111,7 +111,8 @@ package struct BackupRestore {
         return (manifest, layout, all)
     }
 
-    /// The folders of the backup that a member's restore reads, and their sizes.
+    /// Lists the backup folders needed to restore one member, with their sizes.
+    ///
     /// - Throws: if the manifest cannot be read, or the plan has no such member.
     package func folders(for node: NodeID, of plan: RestorePlan) throws(BackupError) -> [(path: String, bytes: UInt64)]
     {
@@ -130,9 +131,9 @@ package struct BackupRestore {
         let tablet: BackupManifest.Tablet
         let group: BackupManifest.Group
         let lastEntry: TruncationPoint
-        /// Its group in the new cluster.
+        /// The group that owns the shard in the new cluster.
         let owner: GroupID
-        /// Its directory in the new group.
+        /// The name of the shard's directory in the new group.
         let name: GroupManifestState.TabletName
     }
 
@@ -173,7 +174,9 @@ package struct BackupRestore {
 
     // MARK: The directory
 
-    /// Takes the data directory's lock, to keep out nodes and other restores; a refused directory stays untouched.
+    /// Locks the data directory against nodes and other restores.
+    ///
+    /// If the directory holds other data, this throws before creating the lock file.
     private func lock(_ directory: String) throws(BackupError) -> any FileLock {
         do {
             if fileSystem.exists(directory) {
@@ -378,7 +381,7 @@ package struct BackupRestore {
         }
     }
 
-    /// Writes a group's manifest, which also syncs the names of the group and its tablets.
+    /// Writes a group's manifest, which also makes the directory entries of the group and its tablets durable.
     private func writeGroup(
         _ group: GroupID,
         _ tablets: [GroupManifestState.TabletName],

@@ -27,7 +27,7 @@ package struct BackupSources {
         case followers
         /// A fenced backup needs the node that leads all groups.
         case leaders
-        /// For a stale backup, which uses a replica as it is and so wants the most advanced one.
+        /// A stale backup does not wait for a replica to catch up, so it needs the most up-to-date replica.
         case newest
     }
 
@@ -68,7 +68,8 @@ package struct BackupSources {
     }
 
     private func eligible(_ replicas: [Replica]) -> [Replica] {
-        // Replicas that a recovery left behind hold a history that the cluster has abandoned.
+        // Skip replicas that predate the group's latest forced recovery, because they may hold writes that it
+        // discarded.
         let recoveries = replicas.map { RecoveryTerms.recoveries(before: $0.term) }.max()
         let current = replicas.filter { RecoveryTerms.recoveries(before: $0.term) == recoveries }
         if let replica = current.first(where: { $0.node == wanted }) { return [replica] }

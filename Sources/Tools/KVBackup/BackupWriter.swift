@@ -3,15 +3,15 @@ package import KVEnvironment
 
 /// Writes a backup into a temporary folder, and renames the folder once everything is durable.
 ///
-/// Tables never change, so those in the previous backup of the same node incarnation are verified and linked instead of
-/// fetched. Each backup is still self-contained, and can be deleted on its own.
+/// Tables are immutable. If the previous backup from the same node incarnation has a table, the writer verifies and
+/// links that copy instead of fetching it. Each backup is still self-contained, and can be deleted on its own.
 package struct BackupWriter: Sendable {
     private let repository: BackupFolder
     private let folder: BackupFolder
     private let name: String
     private let baseName: String?
     private let known: [String: BackupManifest.File]
-    /// Held while writing, so a partial folder with a free lock is known to be abandoned.
+    /// Held while the backup is written; if a partial folder is not locked, its writer is gone.
     private let lock: any FileLock
     private var fileSystem: any FileSystem { repository.fileSystem }
 
@@ -49,7 +49,8 @@ package struct BackupWriter: Sendable {
         do throws(FileError) {
             try fileSystem.createDurableDirectory(repository.path)
             for name in try fileSystem.list(repository.path) where name.hasSuffix(BackupFolder.partialSuffix) {
-                // A leftover matters only if it has this backup's name, which causes an error below.
+                // Ignore a failed cleanup. It matters only if the folder has this backup's name, and then the code
+                // below fails.
                 try? Self.removeAbandoned(fileSystem, repository.path + "/" + name)
             }
             try fileSystem.createDirectory(folder.path)
@@ -143,7 +144,7 @@ package struct BackupWriter: Sendable {
         } catch { throw BackupError(.file, "\(error)") }
     }
 
-    /// Writes the manifest and gives the backup its name; returns its path.
+    /// Writes the manifest, renames the folder to its final name, and returns the new path.
     package func finish(_ manifest: BackupManifest) throws(BackupError) -> String {
         if let fault = manifest.fault { throw BackupError(.damage, "the node sent an invalid backup: \(fault)") }
         let bytes = try manifest.encoded()

@@ -12,7 +12,7 @@ struct RestoreLayout {
     private(set) var nodes: [GroupID: [NodeID]]
     /// The group of each shard, by the shard's number.
     private(set) var owners: [GroupID]
-    /// Nil if every member gets every shard.
+    /// The number of replicas per group; nil if every member gets every shard.
     private let replicas: Int?
 
     init(_ manifest: BackupManifest, members: [NodeID]) {
@@ -20,9 +20,9 @@ struct RestoreLayout {
         owners = Array(repeating: GroupID(1), count: manifest.shardCount)
         replicas = manifest.replicas.flatMap { $0 < members.count ? $0 : nil }
         guard let replicas else { return }
-        // The fewest groups that give each member equally many replicas.
+        // Find the smallest number of groups whose replicas divide evenly among the members.
         let even = (1...members.count).first { ($0 * replicas).isMultiple(of: members.count) } ?? 1
-        // A single group stays whole, because clients may rely on transactions over several slots.
+        // If the backup has a single group, do not split it: clients may rely on transactions over several slots.
         let count = manifest.groups.count == 1 ? 1 : min(even, manifest.shardCount)
         for group in 0..<count {
             nodes[GroupID(UInt32(group + 1))] = (0..<replicas).map { members[(group * replicas + $0) % members.count] }

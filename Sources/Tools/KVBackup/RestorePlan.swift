@@ -25,7 +25,7 @@ package struct RestorePlan: Equatable, Sendable {
     /// The new cluster.
     package var cluster: ClusterID
     package var members: [NodeID: Member]
-    /// New versions of keys are higher than this; 0 in a plan that an earlier release made.
+    /// A lower bound for the key versions that the new cluster issues; 0 in plans from older releases.
     package var versionsFrom: UInt64
 
     /// Versions stay far below 2^53, above which JSON readers lose precision.

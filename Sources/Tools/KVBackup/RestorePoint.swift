@@ -8,7 +8,7 @@ import KVShard
 ///
 /// A time applies to all groups. An index refers to one group's log, so it is allowed only if one group had all shards.
 struct RestorePoint {
-    /// A shard move in a group's log, past which nothing can be restored.
+    /// A shard move found in a group's log; a restore cannot replay the log past a move.
     private typealias Move = (timeMs: UInt64, text: String)
 
     private let backup: BackupFolder
@@ -19,7 +19,7 @@ struct RestorePoint {
         groups = manifest.groups
     }
 
-    /// The latest time that the backup itself holds.
+    /// The latest logged time in the backup's tablets, ignoring the saved log.
     private var time: UInt64 { groups.flatMap(\.tablets).map(\.loggedTimeMs).max() ?? 0 }
 
     /// The last entry to apply for each group.
@@ -95,7 +95,7 @@ struct RestorePoint {
             case .time(let time): guard entry.time <= time else { return false }
             case .committed: break
             }
-            // Only moves of the shards that are restored from this log matter.
+            // A move matters only if the backup has that shard in this group.
             if entry.kind == .commands, let order = ShardOrderEntry(entry.payload),
                 group.tablets.contains(where: { $0.shard == order.shard.rawValue })
             {

@@ -118,7 +118,7 @@ package struct RetainedLog {
         }
     }
 
-    /// The last index and latest time in the log after `index`; returns `index` if nothing was saved.
+    /// Returns the last index and latest timestamp of the saved entries after `index`; `(index, 0)` if there are none.
     package func extent(after index: LogIndex) throws(BackupError) -> (last: LogIndex, time: UInt64) {
         var (last, time): (LogIndex, UInt64) = (index, 0)
         try forEachEntry(after: index) { entry throws(BackupError) in
@@ -171,7 +171,7 @@ package struct RetainedLog {
         }
     }
 
-    /// Refuses a file that is not the one that was saved.
+    /// Checks that a log file exists, and has the size and checksum that `log.json` records.
     private func check(_ file: BackupLogIndex.File, _ path: String) throws(BackupError) {
         guard folder.fileSystem.exists(path) else {
             throw BackupError(

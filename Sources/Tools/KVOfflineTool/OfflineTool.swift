@@ -46,11 +46,11 @@ extension OfflineTool {
     /// Moves the command in front of the paths: `sstdump TABLET verify` becomes `sstdump verify TABLET`.
     private static func commandFirst(_ arguments: [String]) throws -> [String] {
         guard let first = arguments.first, !first.hasPrefix("-"), first != "help" else { return arguments }
-        // A word after an option may be that option's value.
+        // Search only before the first option, because a later word may be an option's value.
         if let index = arguments.prefix(while: { !$0.hasPrefix("-") }).firstIndex(where: commands.contains) {
             return [arguments[index]] + arguments[..<index] + arguments[(index + 1)...]
         }
-        // The command is optional, so a misspelt one would be taken for a path.
+        // Reject a misspelt command. Commands are optional, so it would otherwise be treated as a path.
         guard arguments.count == 1 || first.contains("/") || first.contains(".") || PosixFileSystem().exists(first)
         else {
             throw ValidationError(

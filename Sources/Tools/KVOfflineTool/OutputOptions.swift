@@ -12,7 +12,7 @@ package struct OutputOptions: ParsableArguments {
 
     package init() {}
 
-    /// Standard output in the chosen format, unless the command requires `format`.
+    /// Creates a writer for standard output; `format` overrides the `--output` option.
     package func makeOutput(as format: Output.Format? = nil, showsRawKeys: Bool = false) -> Output {
         Output(format ?? output, keyFormat: keyFormat, showsRawKeys: showsRawKeys) { writeOut($0) }
     }

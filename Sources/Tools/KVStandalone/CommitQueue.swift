@@ -20,12 +20,12 @@ package import KVStorage
 package final class CommitQueue: @unchecked Sendable {
     /// How many batches share one sync at most.
     package static let groupCountMax = 256
-    /// The size limit for a group, which its first batch may exceed.
+    /// The maximum total size of the batches in one group commit; a larger batch is committed alone.
     package static let groupBytesMax = 1 << 20
 
     private let tablet: Tablet
     private let journal: TabletJournal?
-    /// Whether a write returns after a sync.
+    /// Whether each write waits for a sync.
     private let sharesSyncs: Bool
     private let gate = BlockingGate()
     private let room = BlockingCondition()
@@ -51,7 +51,7 @@ package final class CommitQueue: @unchecked Sendable {
         }
     }
 
-    /// How long writers waited for flushes and compactions, all together.
+    /// The total time that writers have waited for flushes and compactions.
     package var stalledNanoseconds: UInt64 {
         gate.lock()
         defer { gate.unlock() }
@@ -68,7 +68,8 @@ package final class CommitQueue: @unchecked Sendable {
         let (count, payloadBytes) = (batch.count, batch.payloadBytes)
         return try batch.bytes.withUnsafeBufferPointer { (bytes) throws(StorageError) -> LogIndex in
             let staged = StagedBatch(UnsafeRawBufferPointer(bytes), count: count, payloadBytes: payloadBytes)
-            // Unsynced writes skip an idle queue: they have no sync to share.
+            // Queueing only helps writes to share a sync. If syncing is off and no other thread is writing, write
+            // directly.
             if !sharesSyncs, leadsAlone() { return try writeAlone(staged) }
             let request = enter(staged)
             if request.phase == .leading { lead() }
@@ -76,7 +77,7 @@ package final class CommitQueue: @unchecked Sendable {
         }
     }
 
-    /// Runs `body` as the only writer, for calls such as flushes that need the tablet's home scheduler.
+    /// Runs `body` with exclusive write access to the tablet, for calls such as flushes.
     ///
     /// Thread-safe, and may block.
     package func asWriter<R>(_ body: (Tablet) throws(StorageError) -> R) throws(StorageError) -> R {
@@ -101,7 +102,7 @@ package final class CommitQueue: @unchecked Sendable {
 
     // MARK: Entering and leaving the queue
 
-    /// Puts a request into the queue; returns when it leads or is done.
+    /// Queues a request, and blocks until this thread becomes the leader or another leader has written the request.
     private func enter(_ batch: StagedBatch?) -> CommitRequest {
         gate.lock()
         let request = idle.popLast() ?? CommitRequest()
@@ -133,7 +134,7 @@ package final class CommitQueue: @unchecked Sendable {
         gate.unlock()
     }
 
-    /// Takes the leader off the queue and lets the next one lead.
+    /// Removes the leader from the queue, and wakes the next waiting thread as the new leader.
     private func endLeading() {
         gate.lock()
         waiting.removeFirst()
@@ -219,13 +220,15 @@ package final class CommitQueue: @unchecked Sendable {
 
     // MARK: Groups
 
-    /// Takes the next group: the waiting batches, after a short wait for the writers of the last group.
+    /// Collects the waiting batches for the next group commit.
+    ///
+    /// It first waits briefly for the previous group's writers to submit their next batches.
     private func gather() -> [CommitRequest] {
         gate.lock()
         defer { gate.unlock() }
         if sharesSyncs, lastGroupCount > waiting.count {
-            // Yield briefly to enlarge the group: the last group's writers return in a few µs, while a sync takes about
-            // 100 µs.
+            // Yield briefly to get a larger group. The previous group's writers come back within a few µs, whereas a
+            // sync takes about 100 µs.
             for _ in 0..<8 where waiting.count < lastGroupCount {
                 gate.unlock()
                 BlockingGate.yield()
@@ -292,19 +295,19 @@ package final class CommitQueue: @unchecked Sendable {
 
     // MARK: Room
 
-    /// Sleeps while the workers are too far behind.
+    /// Blocks while flushes or compactions are too far behind.
     private func awaitRoom() throws(StorageError) {
         while tablet.isBehind {
             guard try sleepForRoom() else { return }
         }
     }
 
-    /// Sleeps until something changed; false if waiting would not help.
+    /// Blocks until background work may have freed space; returns false if waiting would not help.
     private func sleepForRoom() throws(StorageError) -> Bool {
         tablet.maintain()
         gate.lock()
         defer { gate.unlock() }
-        // Checked under the gate, which the observer also takes, so no wake-up is lost.
+        // Check while holding `gate`. The `observeRoom` callback takes the same lock, so no wake-up is lost.
         switch tablet.roomOutlook {
         case .soon:
             let start = tablet.options.clock.monotonicNanoseconds

@@ -28,7 +28,7 @@ package enum JournalInspection {
         return report
     }
 
-    /// Reports segment `logNumber`, the oldest that the manifest needs, if it is missing.
+    /// Returns a finding if segment `logNumber` is missing; the manifest needs the log from that segment on.
     private static func missingStart(
         _ fileSystem: any FileSystem,
         tablet directory: String,

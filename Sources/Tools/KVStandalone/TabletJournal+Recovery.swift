@@ -51,7 +51,7 @@ extension TabletJournal {
         var gathered = GatheredBatches(after: tablet.mark)
         let contents = try read(options, identity: tablet.identity, durableSequence: tablet.lastSequence) {
             (batch, mark) throws(StorageError) in
-            // An empty batch may be older than the last flush. Its mark is then in the manifest.
+            // Skip an empty batch from before the last flush, because the manifest already covers its applied index.
             if batch.isEmpty, mark.appliedIndex <= gathered.mark.appliedIndex { return }
             guard mark.appliedIndex >= gathered.mark.appliedIndex else {
                 throw .corruption(
@@ -68,7 +68,7 @@ extension TabletJournal {
         return contents
     }
 
-    /// Reads the log and gives `body` each batch that `durableSequence` does not cover, in order.
+    /// Reads the log, and passes each batch that is newer than `durableSequence` to `body`, in order.
     ///
     /// - Throws: `corruption` if durable bytes are damaged or records are missing; any error of `body`.
     private static func read(

@@ -23,7 +23,7 @@ final class TabletJournal: TabletLog {
     let synchronizes: Bool
     private var scratch: [UInt8] = []
 
-    /// Continues after `contents` in a new segment.
+    /// Opens the journal for appending, in a new segment after the recovered `contents`.
     init(
         _ options: TabletOptions,
         _ journal: JournalOptions,
@@ -117,7 +117,7 @@ final class TabletJournal: TabletLog {
         } catch { throw StorageError(error, directory) }
     }
 
-    /// Continues in a new segment and returns its number: everything appended so far lies before it.
+    /// Starts a new segment and returns its number; all earlier records are in lower-numbered segments.
     func roll() throws(StorageError) -> UInt64 {
         do throws(LogError) { try writer.roll() } catch { throw StorageError(error, directory) }
         return UInt64(writer.number)
@@ -143,7 +143,7 @@ final class TabletJournal: TabletLog {
 
     /// Removes the segments below `number`.
     ///
-    /// Errors are ignored, because the next call tries again. Any thread.
+    /// Errors are ignored, because the next call tries again. Safe to call on any thread.
     static func removeSegments(_ fileSystem: any FileSystem, in directory: String, before number: UInt64) {
         guard let names = try? fileSystem.list(directory) else { return }
         for name in names {

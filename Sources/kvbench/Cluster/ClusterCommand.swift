@@ -1,7 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 
-/// `kvbench cluster`: load on a cluster over the Redis protocol.
+/// `kvbench cluster` generates load on a cluster over the Redis protocol.
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
@@ -13,7 +13,7 @@ struct ClusterCommand: ParsableCommand {
             """
     )
 
-    /// The defaults of the options that a YCSB workload replaces.
+    /// Default values for the options that do not apply to a YCSB workload.
     private static let defaults = (mix: "put=50,get=50", keySize: 16, distribution: "uniform", valueSize: "256")
 
     @Option(help: "Spread the connections over these nodes: HOST:PORT,HOST:PORT,...")

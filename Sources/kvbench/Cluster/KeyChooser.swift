@@ -1,13 +1,13 @@
 import Glibc
 
-/// Draws the numbers of keys.
+/// Chooses the key for each request; keys are identified by number.
 struct KeyChooser {
     enum Order: String, CaseIterable, Sendable {
         /// All keys are equally likely.
         case uniform
-        /// Few keys take most requests (Zipf's law with exponent 0.99, as YCSB has it), spread over the whole range.
+        /// A few hot keys, scattered over the key range, get most requests (Zipf exponent 0.99, as in YCSB).
         case zipfian
-        /// One after the other.
+        /// Keys are used in ascending order.
         case sequential
     }
 
@@ -32,7 +32,7 @@ struct KeyChooser {
         zipf = settings.order == .zipfian ? Zipf(count: settings.count) : nil
     }
 
-    /// The number of the next key, below the count.
+    /// Returns the number of the next key, in `0..<settings.count`.
     @inline(__always)
     mutating func draw(_ random: UInt64) -> UInt64 {
         switch settings.order {
@@ -90,7 +90,7 @@ struct Zipf {
         updateEta()
     }
 
-    /// Adds ranks, in time proportional to their number.
+    /// Extends the distribution to `newCount` ranks; the cost is linear in the number of ranks added.
     mutating func grow(to newCount: UInt64) {
         guard newCount > count else { return }
         for rank in (count + 1)...newCount { zeta += 1 / pow(Double(rank), Self.theta) }

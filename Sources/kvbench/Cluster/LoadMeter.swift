@@ -1,4 +1,4 @@
-/// Says when the operations of one thread are due, and counts their outcomes.
+/// Schedules one thread's operations, and counts their outcomes.
 struct LoadMeter {
     private(set) var tally: LoadTally
     private let begin: UInt64
@@ -9,9 +9,7 @@ struct LoadMeter {
     private var issued: UInt64 = 0
     private let issuedMax: UInt64
 
-    /// The meter of the thread with this number.
-    ///
-    /// All threads start at `begin`.
+    /// Creates the meter for one thread; `begin` is the start time that all threads share.
     init(_ settings: LoadSettings, thread: Int, begin: UInt64) {
         tally = LoadTally(kindCount: settings.kindNames.count)
         let (own, count) = (UInt64(thread), UInt64(settings.threads))
@@ -31,7 +29,7 @@ struct LoadMeter {
         // In a closed loop, nothing is due before `begin`, because earlier operations would not be counted.
         guard let interval else { return now < end ? max(now, begin) : nil }
         let due = begin + UInt64(Double(issued) * interval)
-        // An operation that was due before the end is sent even if it is late, up to the timeout.
+        // Keep sending overdue operations after the run has ended, but for no longer than the request timeout.
         guard due < end, now < giveUpAt else {
             if due < end { tally.unsent = UInt64(max(0, Double(end - due) / interval)) }
             return nil
@@ -69,7 +67,7 @@ struct LoadMeter {
     }
 }
 
-/// A source whose outcomes make up the report of `kvbench cluster`.
+/// A request source that records its results for the report of `kvbench cluster`.
 protocol MeteredSource: RequestSource {
     var meter: LoadMeter { get }
 }

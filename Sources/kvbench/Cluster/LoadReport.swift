@@ -62,9 +62,7 @@ struct LoadReport: Codable {
     var clientBusy: Double
     /// The letter of the YCSB workload, if one ran.
     var workload: String?
-    /// The number of YCSB records after the run.
-    ///
-    /// A further run takes it as `--keys`.
+    /// The number of YCSB records after the run; pass it as `--keys` to the next run.
     var records: UInt64?
 
     init(_ settings: LoadSettings, _ tally: LoadTally, cpuSeconds: Double, wallSeconds: Double) {
@@ -104,7 +102,7 @@ struct LoadReport: Codable {
         clientBusy = wallSeconds > 0 ? cpuSeconds / wallSeconds / Double(settings.threads) : 0
     }
 
-    /// A few lines for people.
+    /// The report as human-readable text.
     var text: String {
         var lines: [String] = []
         if let workload, let records {

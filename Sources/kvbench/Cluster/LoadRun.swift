@@ -1,7 +1,7 @@
 import Histogram
 import KVPosix
 
-/// Puts a load on a cluster and waits for its end.
+/// Runs a load test against a cluster, and waits until it finishes.
 enum LoadRun {
     typealias Outcome = (tally: LoadTally, cpuSeconds: Double, wallSeconds: Double)
 
@@ -22,7 +22,7 @@ enum LoadRun {
         _ settings: LoadSettings,
         makeSource: (_ thread: Int, _ begin: UInt64) -> Source
     ) throws -> Outcome {
-        // Connections are made and threads started before the first request is due.
+        // Start 20 ms from now, which leaves time to connect and to start the threads.
         let begin = nowNanoseconds() + 20_000_000
         let before = (ProcessUsage(), nowNanoseconds())
         let sources = (0..<settings.threads).map { makeSource($0, begin) }
@@ -43,8 +43,8 @@ enum LoadRun {
                 )
             )
         }
-        // Only a run with a request count fails without a server. A timed run ends anyway, and may span an outage on
-        // purpose.
+        // With a fixed request count, fail if no server is reachable, because the run would never end. A timed run
+        // always ends, and may be meant to span an outage.
         let needsServer = settings.requests != nil
         runThreads(loops.map { running in { running.loop.run(needsServer: needsServer) } })
         if let failure = loops.compactMap(\.loop.failure).first { throw failure }

@@ -1,4 +1,4 @@
-/// The puts, gets and deletes of one thread of a load.
+/// Generates the puts, gets and deletes for one load thread.
 final class LoadSource: MeteredSource {
     private(set) var meter: LoadMeter
     private let settings: LoadSettings
@@ -6,9 +6,7 @@ final class LoadSource: MeteredSource {
     private var keys: KeyChooser
     private let values: ValuePool
 
-    /// The source of the thread with this number.
-    ///
-    /// All threads start at `begin`.
+    /// Creates the source for one thread; `begin` is the start time that all threads share.
     init(_ settings: LoadSettings, thread: Int, begin: UInt64) {
         self.settings = settings
         meter = LoadMeter(settings, thread: thread, begin: begin)

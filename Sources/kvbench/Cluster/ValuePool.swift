@@ -1,6 +1,6 @@
-/// Random printable characters from which values are cut, because generating each value would slow the generator down.
+/// A buffer of random printable characters; each value is a slice of it.
 ///
-/// Values from a small pool overlap, so a block of them compresses.
+/// Generating every value separately would be too slow. If the pool is small, values overlap and so compress well.
 struct ValuePool {
     private let bytes: [UInt8]
     private let offsetCount: UInt64
@@ -11,9 +11,9 @@ struct ValuePool {
         self.offsetCount = UInt64(offsetCount)
     }
 
-    /// Writes a value as a word of a command.
+    /// Appends a value as a bulk string.
     ///
-    /// The upper 24 bits of `random` choose its offset.
+    /// The upper 24 bits of `random` choose its offset in the pool.
     @inline(__always)
     func append(count: Int, random: UInt64, to queue: ByteQueue) {
         let offset = Int((random >> 40) % offsetCount)

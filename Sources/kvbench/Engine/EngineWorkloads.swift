@@ -148,7 +148,7 @@ extension EngineSession {
         for _ in 0..<settings.reads {
             key.set(draw.next())
             do throws(StorageError) {
-                // As db_bench: each seek has a cursor of its own.
+                // Like db_bench, create a new iterator for each seek.
                 let iterator = try tablet.makeIterator()
                 try iterator.seek(key.bytes)
                 if iterator.isValid, iterator.key.elementsEqual(key.bytes) {

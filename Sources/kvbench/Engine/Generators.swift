@@ -38,7 +38,9 @@ struct MersenneTwister64 {
     }
 }
 
-/// Draws the same keys as a db_bench thread, whose puts and gets first use a random number to pick a database.
+/// Draws the same keys as a db_bench thread.
+///
+/// Before each put or get, db_bench uses a random number to pick a database, so this type skips a number too.
 struct KeyDraw {
     private var random: MersenneTwister64
     private let range: UInt64
@@ -60,9 +62,11 @@ struct KeyDraw {
     }
 }
 
-/// A key of db_bench: the number as eight big-endian bytes, then ASCII zeros; a shorter key has the low bytes only.
+/// A key in db_bench's format: a number as eight big-endian bytes, padded with ASCII zeros.
 ///
-/// SAFETY: `memory` is of `count` bytes and lives as long as the object.
+/// A key shorter than eight bytes holds only the number's low bytes.
+///
+/// SAFETY: `memory` has `count` bytes and lives as long as the object.
 final class KeyBuffer {
     let bytes: UnsafeRawBufferPointer
     private let memory: UnsafeMutableRawPointer

@@ -73,7 +73,7 @@ enum MemtableFigures {
         return sum
     }
 
-    /// How long `body` takes, and by how many bytes the heap grows in it.
+    /// Measures the run time of `body`, and the heap growth that it causes.
     private static func measure(_ body: () -> Void) -> (seconds: Double, allocated: Int) {
         let heap = MemtableProbe.heapBytes
         let start = nowNanoseconds()
@@ -98,7 +98,9 @@ private final class Keys {
         for number in 0..<count { set(number, at: number) }
     }
 
-    /// Shuffles the keys in place, so that random keys can be read sequentially without CPU cache misses.
+    /// Shuffles the keys in place.
+    ///
+    /// The benchmark then gets a random order by reading the buffer sequentially, which avoids CPU cache misses.
     func shuffled() -> Keys {
         var random = MersenneTwister64(seed: seed)
         var order = (0..<count).map { $0 }
@@ -111,7 +113,7 @@ private final class Keys {
 
     private func set(_ number: Int, at index: Int) {
         let key = KeyBuffer(count: keyBytes)
-        // Adding the seed interleaves the new keys with the resident ones.
+        // Offset each key by the seed, so that new keys fall between the keys already in the memtable.
         key.set(UInt64(number) &* 1000 &+ seed)
         UnsafeMutableRawBufferPointer(rebasing: memory[(index * keyBytes)..<((index + 1) * keyBytes)])
             .copyMemory(from: key.bytes)

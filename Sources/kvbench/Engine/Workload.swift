@@ -1,24 +1,24 @@
 import ArgumentParser
 
-/// The workloads of `kvbench engine`; those that db_bench also has keep its names.
+/// The workloads of `kvbench engine`, named like their db_bench equivalents if they have any.
 enum Workload: String, CaseIterable, ExpressibleByArgument {
-    /// Keys in order into an empty tablet.
+    /// Writes keys in ascending order into an empty tablet.
     case fillseq
-    /// Keys drawn at random, with replacement, into an empty tablet.
+    /// Writes random keys, which may repeat, into an empty tablet.
     case fillrandom
     /// Like `fillrandom`, but into the existing tablet.
     case overwrite
-    /// As `fillrandom` with a sync for each put, over a thousandth of the keys.
+    /// Like `fillrandom`, but syncs after each put and uses only a thousandth of the key range.
     case fillsync
     /// Reads of keys drawn at random.
     case readrandom
     /// Reads of absent keys, which are one byte longer than the stored ones.
     case readmissing
-    /// One cursor from the first key on.
+    /// Scans forwards from the first key.
     case readseq
-    /// One cursor from the last key back.
+    /// Scans backwards from the last key.
     case readreverse
-    /// A new cursor and a seek for each key drawn at random.
+    /// Seeks to random keys, with a new iterator each time.
     case seekrandom
     /// `readrandom` while one more thread writes.
     case readwhilewriting
@@ -38,9 +38,9 @@ enum Workload: String, CaseIterable, ExpressibleByArgument {
     case reclaim
     /// Measures the filters' false-positive rate, and the table lookups that they save.
     case filters
-    /// Inserts into a memtable in the order of the keys: appends to its arena.
+    /// Inserts keys into a memtable in ascending order, which only appends to its arena.
     case memtableappend
-    /// Inserts of random keys into a memtable that holds 200,000.
+    /// Inserts random keys into a memtable that already holds 200,000 keys.
     case memtableinsert
     /// The baseline for `memtableappend`: inserts into a Swift dictionary.
     case dictionaryinsert
@@ -61,7 +61,7 @@ enum Workload: String, CaseIterable, ExpressibleByArgument {
         }
     }
 
-    /// Whether db_bench uses up thread numbers for this workload, which affects the later seeds.
+    /// Whether this workload advances db_bench's thread counter, from which later workloads derive their seeds.
     var takesThreadNumbers: Bool {
         switch self {
         case .fillseq, .fillrandom, .overwrite, .fillsync, .readrandom, .readmissing, .readseq, .readreverse,

@@ -22,10 +22,10 @@ struct WorkloadReport: Codable, BenchmarkReport {
     var maxMicroseconds: Double
     /// How long writers waited because flushing did not keep up, all threads together.
     var stallSeconds: Double
-    /// Figures of this workload only.
+    /// Additional measurements that are specific to this workload.
     var more: [String: Double] = [:]
 
-    /// One line in db_bench's format, and one with the additional figures.
+    /// The report as two lines: the first in db_bench's format, the second with additional measurements.
     var text: String {
         var first = "\(filled(workload, 18)): "
         first += "\(fixed(microsecondsPerOp, 3, 11)) micros/op \(fixed(opsPerSecond, 0, 9)) ops/sec "

@@ -83,7 +83,7 @@ struct FailoverRun {
         events.count >= GapMeasurement.rowLength && events.suffix(GapMeasurement.rowLength).allSatisfy(\.succeeded)
     }
 
-    /// Waits for a settling time without failures, and returns the index of its first event.
+    /// Waits until no write has failed for `settleSeconds`, and returns the index of the first event in that period.
     private func settle(_ probes: ProbeSource, _ number: Int) throws -> Int {
         var start = probes.eventCount
         var since = nowNanoseconds()

@@ -11,8 +11,8 @@ enum GapMeasurement {
 
     /// The longest outage in nanoseconds; nil if the cluster was never available.
     ///
-    /// Only runs of at least `rowLength` successes count as available. An outage is the time between two consecutive
-    /// successes in those runs.
+    /// A success counts only if it is part of a streak of at least `rowLength` successes. The result is the longest
+    /// time between two successes that count.
     static func longest(_ events: [ProbeEvent]) -> UInt64? {
         var longest: UInt64?
         var lastOfRow: UInt64?
@@ -27,7 +27,9 @@ enum GapMeasurement {
         return longest
     }
 
-    /// The index after the first `rowLength` consecutive successes from `start` on; nil if there are none yet.
+    /// Finds the first streak of `rowLength` successes at or after `start`.
+    ///
+    /// Returns the index after the streak, or nil if there is no streak yet.
     static func recovered(_ events: [ProbeEvent], from start: Int) -> Int? {
         var inRow = 0
         for index in start..<max(start, events.count) {

@@ -15,7 +15,7 @@ final class ProbeSource: RequestSource {
         var events: [ProbeEvent] = []
         var outcomes: [Outcome] = []
         var failures: [String: UInt64] = [:]
-        /// The number of keys whose only increment returned more than 1.
+        /// The number of increments that returned more than 1, which means that they were applied twice.
         var answeredTwice: UInt64 = 0
         var isStopped = false
     }

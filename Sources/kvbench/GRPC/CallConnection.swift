@@ -3,8 +3,8 @@ import Glibc
 
 /// A minimal HTTP/2 and gRPC client connection for generating load.
 ///
-/// Like real clients, it indexes its headers after the first call. It never decodes response headers: a call succeeded
-/// if a message arrived, because a refusal has only headers.
+/// Like real clients, it sends its headers as HPACK indexes after the first call. It never decodes response headers. A
+/// call counts as successful if a message arrives, because an error response has only headers.
 final class CallConnection {
     private enum Frame {
         static let data: UInt8 = 0
@@ -29,7 +29,7 @@ final class CallConnection {
     private let input = ByteQueue()
     private var nextStream: UInt32 = 1
     private var hasIndexed = false
-    /// When each call was sent, by stream, or by id in a pipeline.
+    /// The send time of each call, keyed by stream id, or by call id for a pipeline.
     private var sent: [UInt32: UInt64] = [:]
     private var answered: Set<UInt32> = []
     private var window = 65_535

@@ -1,8 +1,8 @@
-/// The gRPC call to benchmark, on kv or on etcd, whose messages have the same layout.
+/// The gRPC call to benchmark; kv's and etcd's request messages have the same layout.
 enum CallKind: String, CaseIterable, Sendable {
     case put
     case get
-    /// Puts over one stream for each connection.
+    /// Sends puts over one long-lived stream per connection.
     case pipeline
     /// The health service: a call that does next to nothing.
     case health
@@ -36,7 +36,7 @@ enum CallKind: String, CaseIterable, Sendable {
         }
     }
 
-    /// Appends a call of a pipeline to its message: the id is field 1, the put field 4.
+    /// Appends one put to a `Pipeline` message; the call's id is field 1, and the put is field 4.
     static func append(call id: UInt64, put: [UInt8], to bytes: inout [UInt8]) {
         var call: [UInt8] = [0x08]
         append(varint: id, to: &call)
@@ -73,7 +73,7 @@ enum CallKind: String, CaseIterable, Sendable {
     }
 }
 
-/// Reads the answers of a pipeline's messages, as far as the load needs them.
+/// Parses `Pipeline` responses, extracting only each answer's id and whether it is an error.
 struct AnswerScanner {
     private var bytes: [UInt8] = []
 

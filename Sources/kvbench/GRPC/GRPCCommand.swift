@@ -1,7 +1,7 @@
 import ArgumentParser
 import Histogram
 
-/// `kvbench grpc`: load by gRPC calls, on this store or on etcd.
+/// `kvbench grpc` generates gRPC load on kv or etcd.
 struct GRPCCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "grpc",

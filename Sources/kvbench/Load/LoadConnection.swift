@@ -1,7 +1,7 @@
 import CEpoll
 import Glibc
 
-/// A connection of the load generator: requests that wait for their replies, in order.
+/// One connection of the load generator, with its queue of requests in flight.
 final class LoadConnection {
     enum State {
         /// The next attempt to connect waits until `retryAt`.

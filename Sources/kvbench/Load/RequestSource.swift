@@ -16,7 +16,7 @@ enum RequestFailure {
     /// The server sent an invalid reply.
     case malformed
 
-    /// The name under which reports count it.
+    /// The name of this failure in reports.
     var code: String {
         switch self {
         case .connectionLost: "connection lost"

@@ -46,7 +46,7 @@ struct RaftTrio {
     /// How many commands the leader has applied.
     var committed: UInt64 { hosts[0].appliedCommands }
 
-    /// Proposes entries, each with a payload of its own.
+    /// Proposes `count` entries with distinct payloads.
     mutating func propose(_ count: Int, bytes: Int, from first: UInt64) throws {
         let entries = (0..<count).map { index in
             var payload = [UInt8](repeating: UInt8(truncatingIfNeeded: index), count: bytes)

@@ -1,4 +1,4 @@
-/// Draws the numbers of records with YCSB's distributions.
+/// Chooses which record to access next, using YCSB's distributions.
 struct RecordChooser {
     private var zipf: Zipf
     private let prefersLatest: Bool
@@ -21,7 +21,7 @@ struct RecordChooser {
     }
 }
 
-/// YCSB's hash of a number: the magnitude of the 64-bit FNV-1a hash of its bytes, lowest first.
+/// YCSB's hash function: 64-bit FNV-1a over the number's little-endian bytes, returned as an absolute value.
 @inline(__always)
 func ycsbHash(_ number: UInt64) -> UInt64 {
     var hash: UInt64 = 0xcbf2_9ce4_8422_2325

@@ -9,7 +9,8 @@ struct RecordCommands {
     private var random: SplitMix
 
     init(seed: UInt64) {
-        // YCSB's values are random. In a pool of this size, the fields of one block hardly ever overlap.
+        // YCSB's values are random. Use a large pool, so that values in one storage block rarely overlap and compress
+        // no better than YCSB's.
         values = ValuePool(offsetCount: 1 << 20, valueBytesMax: Self.fieldBytes, seed: seed)
         random = SplitMix(seed: seed)
     }

@@ -1,16 +1,16 @@
 import Synchronization
 
-/// Numbers the inserts of all threads, and knows which records can be read.
+/// Assigns record numbers to inserts across threads, and tracks which records are ready to be read.
 final class RecordCounter: Sendable {
     private let next: Atomic<UInt64>
     /// Changed only while `finishedEarly` is locked.
     private let firstUnfinished: Atomic<UInt64>
-    /// Inserts that finished before an earlier one.
+    /// Inserts that finished while an earlier insert was still pending.
     ///
-    /// The timeout of that earlier insert bounds their number.
+    /// The set stays bounded, because the earlier insert eventually times out.
     private let finishedEarly = Mutex<Set<UInt64>>([])
 
-    /// A counter for a store that holds the records below `count`.
+    /// Creates a counter for a store that already holds the records `0..<count`.
     init(count: UInt64) {
         next = Atomic(count)
         firstUnfinished = Atomic(count)

@@ -9,7 +9,7 @@ final class YCSBSource: MeteredSource {
         let operation: YCSBWorkload.Operation
         let record: UInt64
         var repliesLeft: Int
-        /// Whether further commands depend on the awaited reply.
+        /// Whether the operation sends more commands after the next reply.
         var hasNextStep: Bool
         var isAbsent = false
         var errorCode: String?
@@ -24,9 +24,9 @@ final class YCSBSource: MeteredSource {
     private var slots: [Slot] = []
     private var freeSlots: [Int] = []
 
-    /// The source of the thread with this number.
+    /// Creates the source for one thread.
     ///
-    /// Without a workload it only inserts, as YCSB's load phase does.
+    /// Without a workload it only inserts, like YCSB's load phase.
     init(_ settings: LoadSettings, workload: YCSBWorkload?, records: RecordCounter, thread: Int, begin: UInt64) {
         self.workload = workload
         self.records = records
@@ -96,7 +96,7 @@ final class YCSBSource: MeteredSource {
         meter.failed(request, code: failure.code, now: now)
     }
 
-    /// Reads each key among the elements of an array reply, and returns the number of reads.
+    /// Queues a read for each key in an array reply, and returns the number of reads.
     private func appendReads(ofKeys elements: UnsafeRawBufferPointer, to queue: ByteQueue) -> Int {
         var (offset, count) = (0, 0)
         while case .reply(let key, let size) = ReplyScanner.scan(UnsafeRawBufferPointer(rebasing: elements[offset...]))

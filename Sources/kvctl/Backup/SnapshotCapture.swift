@@ -29,10 +29,12 @@ struct SnapshotCapture: Sendable {
 
     private typealias Nodes = [String: (endpoint: Endpoint, status: NodeStatus)]
 
-    /// The pauses between this many attempts add up to about half a minute, which outlasts the division of a group.
+    /// With backoff, these attempts span about 30 seconds, which is long enough for a group to finish dividing.
     private static let attemptsMax = 25
 
-    /// Returns at least one part; tries again if a shard is moving, and tries other nodes if a node fails.
+    /// Takes the snapshots, one per source node.
+    ///
+    /// It retries if a shard is moving, and switches to other nodes if a node fails.
     func begin() async throws -> [SnapshotPart] {
         var sources = BackupSources(preferring: fence ? .leaders : stale ? .newest : .followers, node: from)
         var failure: any Error = ClientError.closed
@@ -54,7 +56,7 @@ struct SnapshotCapture: Sendable {
         throw failure
     }
 
-    /// Releases the snapshots; a node that cannot be reached releases its own after ten minutes.
+    /// Releases the snapshots; an unreachable node deletes its snapshot automatically after ten minutes.
     func end(_ parts: [SnapshotPart]) async {
         for part in parts { try? await client.endSnapshot(part.held.id, on: part.endpoint, within: .seconds(5)) }
     }
@@ -78,7 +80,8 @@ struct SnapshotCapture: Sendable {
         guard !first.status.isRemoved else {
             throw ClientError.unavailable("node \(first.status.node) was removed from the cluster; use another node")
         }
-        // A backup must never mix two clusters, such as those on both sides of a recovery.
+        // Ignore nodes with a different cluster id, such as nodes left over from before a recovery. A backup must never
+        // mix two clusters.
         let others = answers.filter { $0.status.cluster == first.status.cluster && !$0.status.isRemoved }
         return Dictionary(([first] + others).map { ($0.status.node, $0) }) { one, _ in one }
     }

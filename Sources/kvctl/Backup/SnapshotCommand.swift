@@ -8,7 +8,7 @@ import KVInspection
 import KVPosix
 import SystemPackage
 
-/// Backups of a cluster and restoring them. docs/operations/backup.md
+/// Saves, checks and restores backups; see docs/operations/backup.md.
 struct SnapshotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot",

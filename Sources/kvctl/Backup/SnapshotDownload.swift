@@ -106,7 +106,7 @@ final class SnapshotDownload: Sendable {
         return try incoming.end(name)
     }
 
-    /// Shows the progress, and waits if the downloads together are faster than allowed.
+    /// Updates the progress line, and sleeps if the combined download rate exceeds the limit.
     private func pace(_ count: UInt64) async throws {
         let fetched = progress.withLock {
             $0.doneBytes += count

@@ -32,7 +32,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
             for group in manifest.groups {
                 let log = RetainedLog(folder, group.group)
                 let before = try log.extent(after: group.index).last
-                // One unavailable group must not cause gaps in the saved logs of the other groups.
+                // If one group fails, continue with the other groups, so that their saved logs get no gaps.
                 do {
                     let last = try await extend(log, group, before, session.client, try sources(of: group, nodes))
                     rows.append(Row(group: group.group, from: before, last: last))
@@ -76,7 +76,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         return nodes
     }
 
-    /// The nodes that have a group, the most advanced first.
+    /// The endpoints of the nodes that hold the group, highest applied index first.
     private func sources(of group: BackupManifest.Group, _ nodes: Nodes) throws -> [Endpoint] {
         let remedy = "make a new backup with 'kvctl snapshot save'"
         let replicas = nodes.compactMap { node in

@@ -100,8 +100,8 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
             var manifest = BackupManifest(
                 cluster: first.cluster,
                 node: first.node,
-                // A multi-node backup has no incarnation, so that later backups do not reuse its tables as if they came
-                // from one node.
+                // Leave the incarnation empty if several nodes supplied the backup. Otherwise a later backup could
+                // reuse its tables as if they all came from the first node.
                 incarnation: parts.count == 1 ? first.incarnation : "",
                 shardCount: first.shardCount,
                 fenced: first.fenced,

@@ -3,8 +3,8 @@ import KVClient
 
 /// Imports another cluster by copying its keys and then applying its change stream.
 ///
-/// Each write stores a value that the key had in the source, and each later change causes another write. Replaying
-/// changes after a restart is therefore harmless, and the target converges when the stream is drained.
+/// The import only writes values that a key has had in the source, and writes the key again after every later change.
+/// So replaying changes after a restart is harmless, and the target matches the source once the stream is drained.
 actor ClusterMirror {
     struct Options {
         /// The path of the state file; nil without `--follow`.
@@ -26,7 +26,7 @@ actor ClusterMirror {
     private var line = ProgressLine(unit: "keys")
     /// Whether the initial copy is complete.
     ///
-    /// From then on, the first signal finishes the import after the pending changes instead of aborting it.
+    /// After that, the first Ctrl-C no longer aborts the import, but lets it apply the pending changes and finish.
     private(set) var isFollowing = false
     private(set) var isComplete = false
 
@@ -53,7 +53,7 @@ actor ClusterMirror {
         isComplete = true
     }
 
-    /// Refuses an import that would destroy data; returns whether it continues an earlier one.
+    /// Checks that the import will not destroy data, and returns whether it resumes an earlier run.
     private func prepare() async throws -> Bool {
         async let ids = [Self.clusterID(source), Self.clusterID(target)]
         state = await MirrorState(source: ids[0], target: ids[1])
@@ -108,8 +108,8 @@ actor ClusterMirror {
             }
             let last = page.cursor == nil ? nil : page.rows.last?.key ?? sweptThrough
             if deletesOthers, last != sweptThrough {
-                // Delete the target's keys in this page's range that the source lacks. `sweptThrough` was copied with
-                // the previous page.
+                // Within this page's key range, delete the keys that exist only in the target. Keep the key
+                // `sweptThrough`, which belongs to the previous page.
                 try await writer.sweep(ScanQuery(start: sweptThrough, end: last)) { [actions, sweptThrough] key in
                     actions[key] == nil && (key != sweptThrough || key.isEmpty)
                 }
@@ -126,7 +126,9 @@ actor ClusterMirror {
         try await ClusterSource.reading { [source] in try await source.scan(ScanQuery(), cursor: cursor) }
     }
 
-    /// Carries changes over until a signal asks to finish; returns false if the stream was compacted.
+    /// Applies the source's changes until a signal arrives.
+    ///
+    /// Returns false if the source has already dropped changes that the import needs.
     private func follow() async throws -> Bool {
         var query = ChangeQuery()
         query.database = nil
@@ -140,7 +142,7 @@ actor ClusterMirror {
                 tell("carrying over the last changes; press Ctrl-C again to give up")
             }
             let step: ChangeReader.Step
-            // A request that does not wait sees every acknowledged write.
+            // When finishing, read without long polling, because such a read sees every acknowledged write.
             do { step = try await reader.next(waits: !isFinishing) } catch { throw ClusterSource.failure(error) }
             switch step {
             case .failed(let error): throw ClusterSource.failure(error)

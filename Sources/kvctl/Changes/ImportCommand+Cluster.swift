@@ -1,7 +1,7 @@
 import ArgumentParser
 import KVClient
 
-/// The options of `kvctl import` for another cluster as the source.
+/// The options of `kvctl import` for importing from another cluster.
 struct ClusterSource: ParsableArguments {
     static let scheme = "kv://"
 
@@ -35,7 +35,7 @@ struct ClusterSource: ParsableArguments {
         return try Session.parse(String(address.dropFirst(scheme.count))).map { Session.impliedHTTP(of: $0) ?? $0 }
     }
 
-    /// A client of the source with the timeouts of `base`; it never gets the target's credentials.
+    /// Creates a client for the source cluster, with the timeouts of `base` but never its credentials.
     func client(_ address: String, like base: KVClient.Configuration) throws -> KVClient {
         var security = try SecurityOptions.parse([])
         (security.user, security.passwordFile, security.tls, security.ca) = (
@@ -49,7 +49,7 @@ struct ClusterSource: ParsableArguments {
         return KVClient(configuration)
     }
 
-    /// Runs a request to the source, so that its errors name the source.
+    /// Runs a request, and rewrites any `ClientError` to say that it came from the source cluster.
     static func reading<Value: Sendable>(_ request: @Sendable () async throws -> Value) async throws -> Value {
         do { return try await request() } catch let error as ClientError { throw failure(error) }
     }
@@ -71,7 +71,7 @@ struct ClusterSource: ParsableArguments {
 }
 
 extension ImportCommand {
-    /// Imports the cluster of `--from`.
+    /// Imports from the cluster given with `--from`.
     func importFromCluster(_ session: Session, at address: String) async throws -> CtlExit {
         guard !hasOptionsForRecords, server.follow || (!resume && stateFile == nil) else {
             throw ValidationError("an import from a cluster has no columns or lines, and only --follow can resume")

@@ -1,9 +1,9 @@
 import KVBase
 import KVClient
 
-/// The writes that carry one page of changes over to another cluster.
+/// The writes needed to apply one page of changes to the target cluster.
 ///
-/// The flushes come first. After them, each stored key is written at most once, so these writes need no order.
+/// Flushes are applied first. After that, each key is written at most once, so the writes can run in any order.
 struct MirrorPlan: Equatable {
     enum Action: Equatable, Sendable {
         case put([UInt8], expiresAt: UInt64)
@@ -30,8 +30,8 @@ struct MirrorPlan: Equatable {
     }
 
     private static func action(for event: ChangeEvent, hasMore: Bool) -> Action? {
-        // A later event will cover this key. Without a backlog, copy it anyway, so that a busy key is not skipped
-        // forever.
+        // The key has changed again, so a later event will cover it. Skip it only while there is a backlog. Otherwise a
+        // constantly changing key would never be copied.
         if event.isSuperseded { return hasMore ? nil : .copy }
         if event.isRemoval { return .delete }
         return event.value.map { .put($0, expiresAt: event.expiresAt) } ?? .copy

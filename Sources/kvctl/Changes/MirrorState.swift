@@ -7,7 +7,7 @@ struct MirrorState: Codable, Equatable {
     /// The ids of the two clusters; nil if the user may not read them.
     var source: String?
     var target: String?
-    /// The target has all changes up to this position of the source; nil until a listing is complete.
+    /// The position in the source's change stream that the target has reached; nil until the initial copy is complete.
     var position: String?
 
     /// Reads a state file; nil if there is none.

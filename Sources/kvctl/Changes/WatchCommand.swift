@@ -67,7 +67,8 @@ struct WatchCommand: AsyncParsableCommand {
         @Sendable func isOver() -> Bool { signals.count > 0 || end.map { .now >= $0 } == true }
         try await signals.run(cancellingIf: isOver) {
             for try await update in stream {
-                // Still accept the position after the last change, so that resuming repeats nothing.
+                // After `--count` changes, still print a directly following position, so that a resumed watch repeats
+                // nothing.
                 let isFull = await tally.changes == count
                 if isFull, case .change = update { break }
                 try printer.print(update)
@@ -88,7 +89,7 @@ struct WatchCommand: AsyncParsableCommand {
     }
 }
 
-/// Writes the updates of a change stream for people or for programs.
+/// Prints the updates of a change stream, as text or as structured output.
 private struct ChangePrinter {
     let format: OutputFormat
     let keyFormat: KeyFormat

@@ -39,7 +39,7 @@ struct WaitOptions: ParsableArguments {
 
 /// Shared code of the commands that change members.
 enum MemberChanges {
-    /// The work that a change of members leaves to the placement driver.
+    /// Whether a membership change makes the placement driver move data onto a node or off it.
     enum Consequence {
         case filling
         case emptying
@@ -84,7 +84,7 @@ enum MemberChanges {
                     )
                     isChanged = isChanged || hasWaited
                 }
-                // Even a repeated command counts as a change if it had to wait for completion.
+                // If the command had to wait, report a change, even if an earlier command had already requested it.
                 let hasWaited = try await wait(
                     session.client,
                     options.limit(global),
@@ -159,9 +159,11 @@ enum MemberChanges {
                 hasWaited = true
                 let progress = MemberProgress(members, await snapshots(for: members, client))
                 last = progress.line
-                // Print a new state immediately, but changing numbers only every two seconds.
+                // Print immediately if the state has changed. If only the numbers have changed, print every two
+                // seconds.
                 let now = ContinuousClock.now
-                // A new host needs a moment to connect. Advice on starting it would mislead until then.
+                // A new node needs a moment to connect. Stay quiet for three seconds, instead of telling the operator
+                // to start a node that is already running.
                 let isEarly = now < begun + .seconds(3) && members.members.contains { !$0.isSteady && !$0.isReachable }
                 if !isQuiet, !isEarly, last != told, progress.kind != toldKind || now > toldAt + .seconds(2) {
                     write("\(what): \(last)\n", to: .standardError)
@@ -203,7 +205,7 @@ struct MemberListCommand: AsyncParsableCommand {
         }
     }
 
-    /// A member's replicas; the short form names each role once, with the greatest lag.
+    /// Formats a member's replicas; with `isShort`, they are grouped by role, and only the largest lag is shown.
     static func groups(_ replicas: [ClusterMembers.Replica], isShort: Bool) -> String {
         let roles = Set(replicas.map(\.role)).ordered(by: >)
         let parts = isShort ? roles.map { role in replicas.filter { $0.role == role } } : replicas.map { [$0] }
@@ -257,7 +259,7 @@ struct MemberAddCommand: AsyncParsableCommand {
             else {
                 return false
             }
-            // A node becomes a voter only after it has caught up.
+            // Only learners need this check, because a node becomes a voter only after it has caught up.
             return learner ? await client.hasCaughtUp(member) : true
         }
     }
@@ -409,7 +411,8 @@ struct MemberStopCommand: AsyncParsableCommand {
             let node = try await session.client.memberID(like: node)
             let isAlone = try await session.client.members().members.count == 1
             try await session.client.stopNode(node, force: force)
-            // Wait until the node is down, so that the majority check of the next stop does not count it.
+            // Wait until the node is down. Otherwise a following stop command could still count it towards the
+            // majority.
             var hasEnded = isAlone
             let deadline = ContinuousClock.now + Self.endsWithin
             while !hasEnded, ContinuousClock.now < deadline {

@@ -37,8 +37,8 @@ private enum ShardMoves {
 
     /// Waits until all shards have arrived, or a move is aborted.
     ///
-    /// `before` has the epochs from before the change. A move uses the next epoch, and an abort leaves a still higher
-    /// one. A lower epoch means that the responding node has not seen the change yet.
+    /// `before` holds each shard's epoch from before the change. A move raises the epoch by one, and an abort raises it
+    /// further. An unchanged epoch means that the responding node has not seen the move yet.
     private static func wait(
         _ client: KVClient,
         _ moves: [ShardMove],

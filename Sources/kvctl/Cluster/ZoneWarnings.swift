@@ -1,9 +1,9 @@
 import KVBase
 import KVClient
 
-/// Warns about zones whose loss the cluster would not survive after a removal or replacement.
+/// Warns if removing or replacing a node would leave the cluster unable to survive a zone outage.
 enum ZoneWarnings {
-    /// The warnings for a removal; empty if no forecast is available.
+    /// The warnings for removing a node; empty if the placement plan cannot be fetched.
     static func ask(_ client: KVClient) async -> [String] {
         guard let plan = try? await client.placementPlan() else { return [] }
         guard hasSeveralZones(plan.result), let known = try? await client.members() else { return [] }
@@ -38,7 +38,7 @@ enum ZoneWarnings {
         ]
     }
 
-    /// One warning for each zone without which a group has no majority.
+    /// Returns a warning for each zone whose outage would cost a group its majority.
     static func texts(
         _ placement: ClusterPlacement,
         learners: Set<String>,

@@ -40,7 +40,7 @@ struct ExportCommand: AsyncParsableCommand {
         guard global.output == .table || file != "-" else {
             throw ValidationError("-o json and -o yaml print a summary on standard output; name a file for the records")
         }
-        // An import would parse the file as CSV because of its name.
+        // Refuse a `.csv` name unless `--format` is given, because a later import would parse the file as CSV.
         guard format != nil || fileExtension != "csv" else {
             throw ValidationError("cannot export CSV, because it cannot hold binary data; name the file .jsonl or .tsv")
         }

@@ -29,7 +29,7 @@ struct ExportRun {
 
     /// How many collections are prefetched concurrently.
     private static let readsAheadMax = 16
-    /// Lines are written once they have this many bytes.
+    /// The output buffer is flushed when it reaches this size.
     private static let bufferBytesMax = 1 << 20
 
     private let client: KVClient
@@ -112,7 +112,7 @@ struct ExportRun {
 
     private mutating func flush() throws {
         try output(lines)
-        // Both formats escape line feeds within a record.
+        // Each line feed ends one record, because both formats escape line feeds within records.
         summary.records += UInt64(lines.count { $0 == UInt8(ascii: "\n") })
         summary.bytes += UInt64(lines.count)
         lines.removeAll(keepingCapacity: true)

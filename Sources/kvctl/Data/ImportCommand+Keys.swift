@@ -41,7 +41,7 @@ struct KeyImportSummary: Encodable {
     let keysDeleted: Int
     let seconds: Double
     let leftOut: [LeftOut.Entry]
-    /// A key of which only the first elements are stored, because the import stopped.
+    /// The key that was only partly written when the import stopped, if any.
     let incompleteKey: String?
 }
 
@@ -54,7 +54,8 @@ extension ImportCommand {
     /// The session's configuration, changed so that requests are retried until `--give-up-after`.
     func patientConfiguration(_ session: Session) -> KVClient.Configuration {
         var configuration = session.client.configuration
-        // Sessions keep a retry from appending to a list twice, and a frozen node from applying a write late.
+        // Use write sessions, so that each write applies only once. Otherwise a retry could append to a list twice, or
+        // a frozen node could apply an old write later.
         configuration.repeatsWrites = true
         configuration.findsLeaders = true
         configuration.attemptTimeout = global.timeout.duration
@@ -94,6 +95,6 @@ extension CtlFailure {
 }
 
 extension KeyExpiry {
-    /// The expiry at a time in milliseconds since 1970, or none for 0.
+    /// Converts a time in milliseconds since 1970; 0 means no expiry.
     init(_ expiresAt: UInt64) { self = expiresAt == 0 ? .keep : .at(milliseconds: expiresAt) }
 }

@@ -23,7 +23,7 @@ struct ScanCommand: AsyncParsableCommand {
     private struct Payload: Encodable {
         struct Row: Encodable {
             let key: JSONBytes
-            /// Only for a collection.
+            /// The collection's type; nil for a string.
             let type: String?
             let value: JSONBytes?
             let version: String

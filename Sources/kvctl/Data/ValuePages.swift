@@ -10,7 +10,7 @@ struct ValuePages {
     }
 
     static let pageElements = 5_000
-    /// The most times that reading starts over.
+    /// The maximum number of times to restart from the first page.
     static let restartsMax = 3
 
     private let read: (_ cursor: String?) async throws -> ValuePage?
@@ -33,7 +33,7 @@ struct ValuePages {
         }
     }
 
-    /// The next step; nil after the last.
+    /// Reads the next page; returns nil after the last page.
     mutating func next() async throws -> Step? {
         while !isAtEnd {
             let found = if let page = given.take() { page } else { try await read(previous?.cursor) }

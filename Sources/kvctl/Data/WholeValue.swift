@@ -2,7 +2,7 @@ import KVClient
 
 /// All elements of a key's value, for `kvctl get`.
 struct WholeValue {
-    /// Larger collections are left to `kvctl export`, which does not hold them in memory.
+    /// The most elements that `kvctl get` loads; use `kvctl export` for larger collections, since it streams them.
     static let elementsMax = 1_000_000
     static let bytesMax = 256 << 20
 

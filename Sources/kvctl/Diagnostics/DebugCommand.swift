@@ -71,7 +71,7 @@ private struct DebugBundle: AsyncParsableCommand {
                     case .success(let bytes):
                         let isSlow = name == "slow-requests.json"
                         add("\(String(folder))/\(name)", isSlow && !withKeys ? Self.withoutKeys(bytes) : bytes)
-                    // An earlier version has no placement.
+                    // Older nodes have no placement route, so a 404 is expected.
                     case .failure(.httpStatus(404, _)) where name == "placement.json": break
                     case .failure(let error): missing.append("\(answer.endpoint)\(path): \(error)")
                     }
@@ -131,7 +131,7 @@ private struct DebugBundle: AsyncParsableCommand {
     }
 }
 
-/// A tar file of plain files (POSIX ustar), put together in memory.
+/// Builds a tar archive (POSIX ustar) of regular files in memory.
 struct TarWriter {
     private var bytes: [UInt8] = []
 
@@ -166,6 +166,6 @@ struct TarWriter {
         bytes += [UInt8](repeating: 0, count: (512 - content.count % 512) % 512)
     }
 
-    /// The file, with the two empty blocks that end it.
+    /// Returns the archive, terminated by two empty blocks.
     func finished() -> [UInt8] { bytes + [UInt8](repeating: 0, count: 1_024) }
 }

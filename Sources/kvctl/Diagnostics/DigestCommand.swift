@@ -31,7 +31,7 @@ struct DigestCommand: AsyncParsableCommand {
     func run() async throws {
         try await global.perform { session in
             try session.requireHTTP()
-            // A digest reads everything, which may take longer than any request.
+            // Allow at least two minutes, because computing a digest reads all of a node's data.
             let answers = await session.client.digests(within: max(global.timeout.duration, .seconds(120)))
             for case .failure(.httpStatus(let status, let text)) in answers.map(\.result)
             where [401, 403].contains(status) {

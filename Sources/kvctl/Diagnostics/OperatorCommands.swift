@@ -18,9 +18,9 @@ private struct PerNode<Value: Encodable>: Encodable {
     }
 }
 
-/// One error for a request that failed on all nodes: any login failure, or else an error common to all.
+/// Returns a single error if the request failed on every node, so that the command can report a total failure.
 ///
-/// The command then fails fully instead of partially.
+/// A login failure takes precedence. Otherwise the errors must all be of the same kind, or the result is nil.
 func commonFailure<Value>(_ answers: [NodeAnswer<Value>]) -> ClientError? {
     let failures = answers.compactMap { answer -> ClientError? in
         if case .failure(let error) = answer.result { error } else { nil }

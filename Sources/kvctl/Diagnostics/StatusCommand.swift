@@ -13,7 +13,7 @@ struct StatusCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
     @Flag(name: .long, help: "Show a line for every replica, even if the cluster has many groups.") var replicas = false
 
-    /// With more groups than this, the table has one line for each node.
+    /// With more groups than this, the table shows one line per node instead of one per replica.
     private static let listedGroupsMax = 3
 
     private struct Payload: Encodable {
@@ -44,7 +44,7 @@ struct StatusCommand: AsyncParsableCommand {
         var log = ""
         var shards = ""
 
-        /// In the order of the titles.
+        /// The cells in column order.
         var cells: [String] {
             [node, endpoint, state, group, role, term, leader, commit, applied, lag, log, shards]
         }

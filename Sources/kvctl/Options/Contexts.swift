@@ -6,8 +6,8 @@ import SystemPackage
 
 /// The named clusters in kvctl's configuration file.
 ///
-/// The file holds no secrets, only the names of files or variables that do. It must still be private, because anyone
-/// who can change an address in it would receive the password.
+/// The file holds no secrets; it only names the files or variables that contain them. It must still be private, because
+/// anyone who can change an address in it could capture the password.
 struct Contexts: Codable, Equatable {
     /// How one cluster is reached.
     struct Context: Codable, Equatable {
@@ -39,7 +39,7 @@ struct Contexts: Codable, Equatable {
         return "\(folder)/kvctl/config.json"
     }
 
-    /// The contexts of the file; none if it does not exist.
+    /// Reads the configuration file; the result is empty if the file does not exist.
     static func read(_ path: String = path) throws -> Contexts {
         guard FileManager.default.fileExists(atPath: path) else { return Contexts() }
         try requirePrivate(path)

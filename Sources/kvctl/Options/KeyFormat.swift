@@ -3,7 +3,7 @@ import FoundationEssentials
 import KVBase
 public import KVClient
 
-/// How keys are typed and shown.
+/// The encoding of keys in arguments and output.
 enum KeyFormat: String, ExpressibleByArgument, CaseIterable {
     case utf8
     case hex
@@ -39,7 +39,7 @@ enum KeyFormat: String, ExpressibleByArgument, CaseIterable {
         }
     }
 
-    /// A stored key for messages: the start of its name, and its database.
+    /// Formats a stored key for messages, shortening a long name and adding the database unless it is 0.
     func show(stored key: [UInt8]) -> String {
         let (name, database) = (Database.name(of: key), Database(of: key))
         let text = show(Array(name.prefix(100))) + (name.count > 100 ? "…" : "")

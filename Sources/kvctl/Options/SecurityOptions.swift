@@ -33,13 +33,13 @@ struct SecurityOptions: ParsableArguments {
 
     /// Takes the credentials from flags, the environment or the context, in that order.
     ///
-    /// A secret is used only for the user that its source names.
+    /// The context's password is never used for a different user.
     func credentials(_ context: Contexts.Context?, _ environment: [String: String]) throws -> Credentials? {
         let name = user ?? environment["KVCTL_USER"]
         if let passwordFile {
             let line = try firstLine(of: passwordFile)
             if let name = name ?? context?.user { return .password(user: name, password: line) }
-            // Accept `user:password`, the format of the first administrator's file.
+            // Also accept `user:password`, the format of the node's `auth.bootstrap_file`.
             guard let colon = line.firstIndex(of: ":") else { return Self.token(line) }
             return .password(user: String(line[..<colon]), password: String(line[line.index(after: colon)...]))
         }
@@ -58,7 +58,7 @@ struct SecurityOptions: ParsableArguments {
         return nil
     }
 
-    /// A token contains no whitespace, so any that was copied with it is dropped.
+    /// Strips whitespace, which is never part of a token but is easily pasted along with it.
     private static func token(_ text: String) -> Credentials { .token(text.filter { !$0.isWhitespace }) }
 
     /// Reads the secret from the file or variable that a context names.
@@ -84,7 +84,7 @@ struct SecurityOptions: ParsableArguments {
 /// The first line of a file, without the line ending.
 func firstLine(of path: String) throws -> String {
     let line = secretLine(try givenText(path), source: path)
-    // The server would report an empty secret as a wrong one, which hides the cause.
+    // Reject an empty secret here. The server would only report wrong credentials, which hides the cause.
     guard !line.isEmpty else {
         throw ValidationError("the first line of \(path) is empty; put the password or token on that line")
     }

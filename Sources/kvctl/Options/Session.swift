@@ -4,7 +4,7 @@ import Glibc
 import KVClient
 import SystemPackage
 
-/// The part of a cluster that a command changes, which decides the addresses that it uses.
+/// Whether a command changes keys or cluster settings, which determines the endpoints that it uses.
 enum ClusterPart {
     /// Over the Redis protocol.
     case keys
@@ -56,7 +56,8 @@ struct Session {
             credentials: try options.security.credentials(context, variables),
             tls: try options.security.clientTLS(context, variables)
         )
-        // Skip write sessions, which would cost more than the command's single write. A lost reply gives exit code 4.
+        // Skip write sessions, because opening one would cost more than the command's single write. If the reply is
+        // lost, kvctl exits with 4 (outcome unknown).
         configuration.repeatsWrites = false
         configuration.findsLeaders = false
         client = KVClient(configuration)
@@ -69,9 +70,10 @@ struct Session {
         return contextName.map { "cluster '\($0)' (\(addresses))" } ?? "the cluster at \(addresses)"
     }
 
-    /// Names the cluster that is about to change, since users forget which context is current.
+    /// Prints which cluster the command is about to change, since users forget which context is current.
     ///
-    /// Stays silent for scripts that pass addresses, because they may treat any output on standard error as a failure.
+    /// It prints nothing if a script passed explicit addresses, because scripts may treat standard error output as a
+    /// failure.
     func tellChange(of part: ClusterPart) {
         guard contextName != nil || isatty(STDERR_FILENO) == 1 else { return }
         guard !Self.isNamed || endpoints != Self.inherited?.endpoints else { return }
@@ -107,7 +109,7 @@ struct Session {
         return endpoints
     }
 
-    /// The local cluster, or the local single node if no port of the cluster is open; never a mix of both.
+    /// The default endpoints: the local three-node cluster, or the local single node if only that is running.
     private static func local() async -> [Endpoint] {
         let cluster = [6401, 6402, 6403].map { Endpoint(host: "127.0.0.1", port: $0) }
         let single = Endpoint(host: "127.0.0.1", port: 6400)

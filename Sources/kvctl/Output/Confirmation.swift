@@ -1,6 +1,6 @@
 import Glibc
 
-/// Asks a person before something that cannot be undone.
+/// Asks the user to confirm an irreversible action.
 enum Confirmation {
     /// Asks for confirmation on the terminal.
     ///

@@ -54,7 +54,7 @@ struct Envelope<Payload: Encodable>: Encodable {
 /// For answers without data.
 struct Nothing: Encodable {}
 
-/// Why a command failed, with the exit code it means.
+/// A command's failure, with its exit code.
 struct CtlFailure: Error {
     let exit: CtlExit
     let code: String
@@ -157,7 +157,7 @@ func tableText(_ titles: [String], _ rows: [[String]], right: Set<String>) -> St
 /// A number with its noun, as in "1 node" and "2 nodes".
 func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
 
-/// A share of a whole in percent, at most 100.
+/// Formats a fraction as a percentage, capped at 100%.
 func percentText(_ share: Double) -> String { "\(Int(min(1, share) * 100))%" }
 
 var isTerminal: Bool { isatty(STDOUT_FILENO) == 1 }

@@ -29,7 +29,7 @@ struct ProgressLine {
         draw(Self.bar(Double(position) / Double(total)) + text)
     }
 
-    /// Shows a bar for a share between 0 and 1, followed by a text.
+    /// Draws a progress bar for `share`, from 0 to 1, followed by `text`.
     mutating func show(share: Double, _ text: String) {
         if elapsedIfDue() != nil { draw(Self.bar(share) + text) }
     }

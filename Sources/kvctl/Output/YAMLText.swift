@@ -84,7 +84,7 @@ enum YAMLText {
             ? name : quoted(name)
     }
 
-    /// Double quotes with JSON's escapes, which YAML shares.
+    /// Quotes a string with JSON's escapes, which are also valid in YAML.
     private static func quoted(_ text: String) -> String {
         var out = "\""
         for scalar in text.unicodeScalars {

@@ -1,7 +1,7 @@
 import ArgumentParser
 import KVClient
 
-// The subcommands of `group` and `member` with which an operator overrules the placement driver.
+// The `group` and `member` subcommands for overriding the placement driver manually.
 
 struct GroupMoveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -10,7 +10,7 @@ enum PlacementTarget: Equatable {
     enum Verdict: Equatable {
         case reached
         case pending
-        /// Waiting does not help, for this reason.
+        /// The target cannot be reached by waiting; the text says why.
         case blocked(String)
     }
 
@@ -51,11 +51,13 @@ enum PlacementTarget: Equatable {
 
 /// Estimates the progress towards a target from the steps that remain.
 ///
-/// The driver plans again after every step, so the total can change. The share that is done never falls.
+/// The driver plans again after every step, so the total can change. The reported progress never decreases.
 struct PlacementProgress {
     /// A fixed cost per step, so that steps without data also advance the bar.
     private static let stepCostBytes = Double(1 << 20)
-    /// A reason for waiting is printed only after this many polls without a step, because elections cause brief waits.
+    /// How many polls must find the driver idle before kvctl prints why it is waiting.
+    ///
+    /// This hides the brief waits that elections cause.
     static let idlePollsMin = 5
 
     private let target: PlacementTarget
@@ -75,7 +77,7 @@ struct PlacementProgress {
         let steps = (running + planned.filter { !begun.contains(Self.identity($0)) }).filter(target.needs)
         let bytes = steps.reduce(0) { $0 + $1.bytes - min($1.bytes, $1.arrivedBytes) }
         let work = Double(bytes) + Double(steps.count) * Self.stepCostBytes
-        // The last percent is kept for the end, because an empty plan may be followed by more steps.
+        // Cap the progress at 99%, because the driver may add more steps even after the plan is empty.
         if work < workBefore { share = min(0.99, 1 - (1 - share) * work / workBefore) }
         workBefore = work
         text =
@@ -83,11 +85,12 @@ struct PlacementProgress {
             ? "waiting" : counted(steps.count, "step") + (bytes > 0 ? " and \(sizeText(bytes))" : "") + " left"
     }
 
-    /// One line for each step and each reason for waiting that is new since the previous call.
+    /// Describes the steps and waits that have appeared since the previous call, one per line.
     mutating func news(_ placement: ClusterPlacement) -> String {
         let steps = placement.steps.filter(target.needs).map { (key: Self.identity($0), line: $0.text + "\n") }
         idlePolls = placement.steps.isEmpty ? idlePolls + 1 : 0
-        // Waiting is normal while other steps run. Digits are ignored, so that a countdown is announced only once.
+        // Report a wait only if it is blocked or the driver is idle, since waiting for other steps is normal. Compare
+        // the texts without their digits, so that a countdown is printed only once.
         let waits = placement.waiting.filter { $0.isBlocked || idlePolls >= Self.idlePollsMin }.map { wait in
             (key: wait.text.filter { !$0.isNumber }, line: PlacementText.waits([wait]))
         }

@@ -1,6 +1,6 @@
 import KVClient
 
-/// The tables and sentences in which kvctl shows placement.
+/// Formats placement status and plans as text.
 enum PlacementText {
     private static let barWidth = 16
 
@@ -29,7 +29,7 @@ enum PlacementText {
         counted(plan.steps.count, "step") + ", " + (plan.bytes > 0 ? sizeText(plan.bytes) : "no data") + " to send"
     }
 
-    /// How many lost nodes the cluster survives before and after a plan.
+    /// Describes how many node failures the cluster can survive, before and after the plan.
     static func tolerance(_ plan: PlacementPlan) -> String {
         let (before, after) = (plan.lossesSurvivedBefore, plan.lossesSurvivedAfter)
         return (after < before ? "warning: " : "")
@@ -41,12 +41,12 @@ enum PlacementText {
         plan.notes.map { "note: \($0)\n" }.joined() + waits(plan.result.waiting)
     }
 
-    /// One line for each reason why a step is not taken.
+    /// Lists the placement driver's reasons for waiting, one per line.
     static func waits(_ waits: [ClusterPlacement.Wait]) -> String {
         waits.map { "\($0.isBlocked ? "BLOCKED" : "waiting"): \($0.text)\n" }.joined()
     }
 
-    /// Ascending numbers with their runs shortened, as in `0-3,8,9`.
+    /// Formats ascending numbers, collapsing consecutive numbers into ranges, as in `0-3,8,9`.
     static func ranges(_ numbers: [String]) -> String {
         var runs: [[UInt32]] = []
         for number in numbers.compactMap({ UInt32($0) }) {

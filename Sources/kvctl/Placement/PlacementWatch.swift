@@ -3,7 +3,9 @@ import KVClient
 /// Follows the placement driver, and shows its steps and a progress bar on standard error.
 enum PlacementWatch {
     private static let pollInterval = Duration.milliseconds(200)
-    /// A new leader of group 0 knows little at first, so an obstacle must last this long to end the wait.
+    /// How long the target must stay blocked before kvctl gives up.
+    ///
+    /// A newly elected leader of group 0 has incomplete information, and may briefly report a false block.
     private static let blockedPatience = Duration.seconds(5)
 
     /// Waits until the target is reached; `hasWaited` is false if it was reached from the start.
@@ -37,7 +39,8 @@ enum PlacementWatch {
                 let asked = ContinuousClock.now
                 if asked >= nextPlan, placement.driver != nil, let plan = try? await client.placementPlan() {
                     progress.update(running: placement.steps, planned: plan.steps)
-                    // The plan of a large cluster is costly, and must take only a small part of the leader's time.
+                    // Planning is expensive for the leader of a large cluster. Before asking again, wait ten times as
+                    // long as this request took, up to `pauseMax`.
                     let pauseMax = Duration.milliseconds(min(placement.groups.count * 20, 10_000))
                     nextPlan = .now + min((.now - asked) * 10, pauseMax)
                 }

@@ -4,7 +4,7 @@ import KVClient
 import KVRedisFormat
 
 extension ImportCommand {
-    /// Imports the server of `--from`, or else the RDB file.
+    /// Imports from the Redis server given with `--from`, or else from the RDB file.
     func importFromRedis(_ session: Session, file: FileSource? = nil) async throws -> CtlExit {
         guard !hasOptionsForRecords, stateFile == nil, !resume else {
             throw ValidationError(

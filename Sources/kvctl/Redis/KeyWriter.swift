@@ -3,7 +3,7 @@ import KVClient
 import KVRedisFormat
 import Synchronization
 
-/// Writes keys to the cluster concurrently, for one caller that may block.
+/// Writes keys to the cluster concurrently, on behalf of a single blocking thread.
 ///
 /// Writes are not ordered, so the caller waits for `isIdle` between two writes of the same key.
 final class KeyWriter: Sendable {
@@ -41,14 +41,14 @@ final class KeyWriter: Sendable {
 
     var counts: (written: Int, deleted: Int) { state.withLock { ($0.keysWritten, $0.keysDeleted) } }
 
-    /// The first error that concerns more than one key.
+    /// The first error that was not caused by an individual key or value.
     var failure: ClientError? { state.withLock { $0.failure } }
 
     var isIdle: Bool { state.withLock { $0.inFlight == 0 } }
 
-    /// How many writes may be in flight after a number of writes.
+    /// The number of concurrent writes allowed once `writes` writes have completed.
     ///
-    /// The window opens gradually, because each write that finds the client's sessions full opens another one.
+    /// The limit ramps up slowly. In a sudden burst, every write that found no free session would open a new session.
     static func window(atMost limit: Int, after writes: Int) -> Int { min(limit, 1 + writes / 8) }
 
     /// The node's message if it refused a write because of its key or value.

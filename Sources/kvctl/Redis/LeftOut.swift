@@ -1,4 +1,4 @@
-/// Counts and names everything that an import of keys does not carry over, with bounded memory.
+/// Counts the items that an import skips, and keeps a few examples for each reason.
 struct LeftOut {
     struct Entry: Encodable, Equatable {
         let reason: String

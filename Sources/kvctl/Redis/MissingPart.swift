@@ -19,18 +19,20 @@ struct MissingPart: Equatable {
         return MissingPart(name: name, reason: "the source is only one node of a Redis Cluster (\(remedy))")
     }
 
-    /// Asks a Redis server which parts of its cluster it lacks; nil if it does not say.
+    /// Asks a Redis server which other masters hold data of its Redis Cluster; nil if it refuses to answer.
     static func ask(_ link: RedisLink) throws -> [MissingPart]? {
         if case .bulk(let nodes) = try link.ask("CLUSTER NODES") {
             return otherMasters(nodes: String(decoding: nodes, as: UTF8.self))
         }
-        // HELLO needs no permission.
+        // Fall back to HELLO, which needs no ACL permission.
         guard case .array(let fields) = try link.ask("HELLO 2") else { return nil }
         let mode = fields.drop { $0.bytes != Array("mode".utf8) }.dropFirst().first
         return mode?.bytes == Array("cluster".utf8) ? [unknownMasters] : []
     }
 
-    /// The masters with slots in a reply to CLUSTER NODES, except the server itself and its own master.
+    /// Parses a CLUSTER NODES reply, and returns the other masters that own slots.
+    ///
+    /// If the server is a replica, its own master is left out too.
     static func otherMasters(nodes: String) -> [MissingPart] {
         // A line has: id, address, flags, the master's id, four more words, ranges of slots.
         let lines = nodes.split(whereSeparator: \.isNewline).map { $0.split(separator: " ") }.filter { $0.count >= 8 }

@@ -2,7 +2,7 @@ import Glibc
 import KVRedisFormat
 import SystemPackage
 
-/// Imports an RDB file in two passes, so that nothing is stored from a file that cannot be read to its end.
+/// Imports an RDB file in two passes: it verifies the whole file first, so that a damaged file imports nothing.
 struct RDBFileImport {
     private static let hexDigits = Array("0123456789abcdef".utf8)
 
@@ -45,7 +45,7 @@ struct RDBFileImport {
     }
 
     private func readFirstTime() throws -> [UInt8] {
-        // A pipe that pauses must not keep the import from stopping.
+        // Poll instead of blocking in `read`, so that Ctrl-C works even if the input pipe stalls.
         repeat { try job.tick() } while !file.isReadable()
         let piece = try file.read()
         try spool?.append(piece[...])
@@ -53,7 +53,9 @@ struct RDBFileImport {
         return piece
     }
 
-    /// Whether an append-only folder has more data than this base file; nil if no manifest next to it lists the file.
+    /// Whether this RDB file is the base of an append-only directory whose other files hold later changes.
+    ///
+    /// Returns nil if no manifest in the same directory lists the file.
     static func hasLaterChanges(after path: String) -> Bool? {
         guard let name = FilePath(path).lastComponent?.string else { return nil }
         let folder = FilePath(path).removingLastComponent()

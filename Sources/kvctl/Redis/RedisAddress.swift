@@ -10,7 +10,7 @@ struct RedisAddress: Equatable {
     /// The only database to import; nil for all.
     let database: Database?
 
-    /// Errors do not repeat the text, because it may contain a password.
+    /// Parses the address; errors never quote it, because it may contain a password.
     init(_ text: String) throws(ValidationError) {
         let malformed = ValidationError("--from takes redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE] or kv://HOST:PORT")
         guard !text.hasPrefix("rediss://") else {

@@ -11,20 +11,20 @@ final class RedisImport {
     let signals: StopSignals
     private var line: ProgressLine
     private(set) var leftOut = LeftOut()
-    /// A key of which only the first parts are stored.
+    /// The key whose value is only partly written so far, if any.
     private(set) var incompleteKey: [UInt8]?
-    /// A key whose remaining parts are dropped, because the cluster refused one.
+    /// The key whose remaining parts are skipped, because the cluster refused an earlier part.
     private var refusedKey: [UInt8]?
 
     /// If set, the other databases are skipped without a report.
     var onlyDatabase: Database?
-    /// Whether the operator knows that the source has only a part of the data.
+    /// Whether `--partial-source` was given, to confirm that the source holds only part of the data.
     var expectsPartialSource = false
     /// Whether the snapshot has been imported.
     ///
-    /// From then on, the first signal finishes the import after the pending changes instead of aborting it.
+    /// After that, the first Ctrl-C no longer aborts the import, but lets it apply the pending changes and finish.
     var isFollowing = false
-    /// The position in the file and the text that the progress line shows.
+    /// The position in the file, which the progress line shows together with `note`.
     var position: UInt64 = 0
     var note = ""
     /// Runs whenever the import makes progress or waits.
@@ -46,7 +46,7 @@ final class RedisImport {
 
     func tell(_ text: String) { line.insert("kvctl: \(text)\n") }
 
-    /// A stored key for messages.
+    /// Formats a stored key for messages.
     func shown(_ key: [UInt8]) -> String { keyFormat.show(stored: key) }
 
     /// Whether the keys of one of Redis's databases are imported.
@@ -136,7 +136,8 @@ final class RedisImport {
 
     private func wait(until isDone: () -> Bool) throws {
         while true {
-            // Evaluate the condition first, so that the checks below see the write that satisfied it.
+            // Call `isDone` before checking for errors. Otherwise the last write could fail in between and go
+            // unnoticed.
             let isDone = isDone()
             recordRefusals()
             if let failure = writer.failure { throw failure }
@@ -153,7 +154,7 @@ final class RedisImport {
         }
     }
 
-    /// Lets the writes in flight end, also after an error, so that the counts are final.
+    /// Waits for the writes in flight, even after an error, so that the counts are final.
     func end() {
         keepAlive = {}
         while !writer.isIdle, signals.count < 2 { writer.waitForProgress() }
@@ -172,7 +173,7 @@ extension RDBReader {
         return found
     }
 
-    /// The next item; `outcome` tells the operator what a failure means for the cluster.
+    /// Reads the next item; on failure, `outcome` is added to the message to say what was imported.
     mutating func next(outcome: String) throws -> RDBItem? {
         do { return try next() } catch {
             if case .unreadable(let cause) = error { throw cause }

@@ -19,7 +19,7 @@ final class RedisKeyReader {
                 case .integer(let last) = fields[4], case .integer(let step) = fields[5]
             else { return nil }
             (self.first, self.last, self.step) = (Int(first), Int(last), Int(step))
-            // A command with subcommands has no keys of its own.
+            // Commands with subcommands report no key positions, so they need COMMAND GETKEYS too.
             areMovable = first <= 0 || step <= 0 || flags.contains(.simple("movablekeys"))
         }
 
@@ -29,7 +29,7 @@ final class RedisKeyReader {
         }
     }
 
-    /// The most keys requested together, which limits the values that Redis buffers for this connection.
+    /// The most keys to DUMP in one pipeline, which limits how much reply data Redis must buffer.
     private static let pipelineKeysMax = 128
 
     private let link: RedisLink
@@ -46,7 +46,7 @@ final class RedisKeyReader {
 
     private var expiryCommand: String { hasAbsoluteExpiry ? "PEXPIRETIME" : "PTTL" }
 
-    /// Throws if the server would refuse the commands that following needs.
+    /// Throws if the server refuses any command that `--follow` needs.
     func checkPermissions() throws {
         _ = try replicationOffset()
         let key = Array("kvctl-import-probe".utf8)
@@ -80,7 +80,7 @@ final class RedisKeyReader {
 
     /// Reads the keys' current values from Redis, and starts writing them to the cluster.
     func copy(_ keys: [[UInt8]], in database: UInt64, with job: RedisImport) throws {
-        // SELECT is sent only if needed, so a user for database 0 needs no permission for it.
+        // Send SELECT only if the database changes, so that importing database 0 needs no permission for SELECT.
         if exchange(&self.database, with: database) != database { try link.require("SELECT \(database)") }
         let (multi, exec) = (RedisLink.encoded("MULTI"), RedisLink.encoded("EXEC"))
         for start in stride(from: 0, to: keys.count, by: Self.pipelineKeysMax) {

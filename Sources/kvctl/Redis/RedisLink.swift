@@ -3,13 +3,14 @@ import KVClient
 import KVRESPReader
 import NIOCore
 
-/// Commands and replies (RESP2) on a connection to the Redis server that is imported.
+/// A RESP2 connection to the source Redis server.
 final class RedisLink {
-    /// Longer strings are truncated to this length, which still reveals an oversized key.
+    /// Strings in replies are truncated to this length.
     ///
-    /// Values are streamed instead.
+    /// It is one byte above the key limit, so that oversized keys can still be detected. Values are streamed, not
+    /// truncated.
     private static let stringBytesMax = Limits.keyBytesMax + 1
-    /// The depth suffices for COMMAND INFO, whose reply is nested most deeply.
+    /// The depth limit is chosen for COMMAND INFO, which has the most deeply nested reply.
     private static let limits = RESPReader.Limits(
         lineBytesMax: stringBytesMax,
         stringBytesMax: stringBytesMax,
@@ -121,7 +122,7 @@ final class RedisLink {
         throw unexpected("a line of more than 64 KiB")
     }
 
-    /// The bytes that have arrived, at least one unless `count` is 0.
+    /// Reads up to `count` bytes, blocking until at least one is available unless `count` is 0.
     func readPiece(atMost count: UInt64) throws -> ArraySlice<UInt8> {
         if count > 0 { try fill() }
         return ArraySlice(buffer.readBytes(length: min(Int(clamping: count), buffer.readableBytes)) ?? [])
@@ -138,7 +139,7 @@ final class RedisLink {
         while left > 0 { left -= UInt64(try readPiece(atMost: left).count) }
     }
 
-    /// Returns bytes that were just read to the front of the input.
+    /// Pushes bytes back onto the input, so that they are read again.
     func putBack(_ bytes: ArraySlice<UInt8>) { buffer = ByteBuffer(bytes: Array(bytes) + buffer.readableBytesView) }
 
     private func fill() throws {

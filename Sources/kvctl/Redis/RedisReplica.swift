@@ -3,13 +3,13 @@ import KVRedisFormat
 
 /// Imports a running Redis server by connecting as its replica.
 ///
-/// After the snapshot, the replication stream only says which keys changed. Each round reads those keys again and
-/// writes them whole. A read sees at least the change that caused it, and any later change causes another read. So once
-/// a round has ended, the cluster has every change up to `carriedOffset`, or a newer value of its key.
+/// After the snapshot, the import uses the replication stream only to learn which keys changed. In each round, it reads
+/// the current values of those keys and writes them to the cluster. If a key changes again, a later round copies it
+/// again. So after each round, every key is at least as new as it was at `carriedOffset`.
 final class RedisReplica {
     /// The length of the random text that ends a snapshot of unknown size.
     static let endMarkBytes = 40
-    /// A round ends after this many bytes of the stream, which bounds the memory for its keys.
+    /// The most bytes of the replication stream to process in one round, which bounds the size of `changedKeys`.
     private static let roundBytesMax: UInt64 = 1 << 20
     private static let heartbeat = Duration.seconds(1)
 
@@ -29,7 +29,8 @@ final class RedisReplica {
     }
 
     func run(follows: Bool) throws {
-        // Fail now instead of after a long snapshot. The connection is not kept, because Redis may close idle ones.
+        // Check permissions now, rather than failing after a long snapshot. Use a temporary connection, because Redis
+        // may close a connection that stays idle.
         if follows { try RedisKeyReader(connect()).checkPermissions() }
         let missing = try MissingPart.ask(stream)
         job.report(missing ?? [])
@@ -50,7 +51,8 @@ final class RedisReplica {
             throw stream.unexpected("an unexpected reply to PSYNC")
         }
         carriedOffset = offset
-        // Without --follow the server closes after the snapshot, and a write would reset the connection too early.
+        // Send heartbeats only with --follow. Otherwise the server closes the connection after sending the snapshot,
+        // and writing to it would cause a reset before everything is read.
         guard follows else { return }
         var sentAt = ContinuousClock.now
         job.keepAlive = { [socket = stream.socket] in
@@ -69,7 +71,7 @@ final class RedisReplica {
         var reader = RDBReader { try spool.read() }
         try job.load(&reader)
         try job.settle()
-        // A server sends nothing until its snapshot is acknowledged.
+        // Restart the silence timeout, because the server sends nothing until the snapshot is acknowledged.
         stream.socket.expectReply()
     }
 

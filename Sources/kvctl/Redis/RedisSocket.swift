@@ -13,7 +13,7 @@ final class RedisSocket {
 
     private let endpoint: Endpoint
     private let descriptor: Int32
-    /// Runs regularly while the socket waits; it ends the wait by throwing.
+    /// Called periodically while waiting for input; it can throw to abort the wait.
     private let whileWaiting: () throws -> Void
     private var lastHeard = ContinuousClock.now
 

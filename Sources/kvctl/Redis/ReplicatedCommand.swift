@@ -1,4 +1,4 @@
-/// The meaning of a command in Redis's replication stream for an import.
+/// Classifies a command from Redis's replication stream.
 ///
 /// The import never runs a command. It only needs to know which keys may have changed.
 enum ReplicatedCommand: Equatable {
@@ -41,6 +41,6 @@ enum ReplicatedCommand: Equatable {
         }
     }
 
-    /// A name or an option in capitals.
+    /// Converts a command name or option to upper case.
     static func text(_ word: [UInt8]) -> String { String(decoding: word.prefix(64), as: UTF8.self).uppercased() }
 }

@@ -1,12 +1,14 @@
 import KVBase
 import KVRedisFormat
 
-/// Recognizes the data of one node of a Redis Cluster by the slots of its keys, because older servers leave no other
-/// sign.
+/// Detects whether data comes from a single Redis Cluster node, by checking which slots its keys use.
+///
+/// Older servers do not record this in their RDB files.
 struct SlotCensus {
-    /// A run of `gap` unused slots indicates a partial data set only if at least `used` slots have keys.
+    /// The data counts as partial if at least `used` slots have keys while `gap` consecutive slots have none.
     ///
-    /// The thresholds are high because the hash is linear, so numbered keys can miss a quarter or half of the slots.
+    /// The thresholds are high because CRC16 is linear: even a full set of numbered keys can leave a quarter or half of
+    /// the slots empty.
     private static let thresholds = [(used: 100, gap: 10_000), (used: 500, gap: Slot.count / 4)]
 
     private var isUsed = [Bool](repeating: false, count: Slot.count)

@@ -3,16 +3,16 @@ import Glibc
 import KVClient
 import SystemPackage
 
-/// Keeps input that arrives only once, so that it can be verified first and decoded afterwards.
+/// Buffers a stream so that it can be read twice: once to verify it, and once to decode it.
 ///
-/// Long input goes to a temporary file without a name, which disappears however the process ends.
+/// Large input spills into an unlinked temporary file, which disappears even if the process crashes.
 final class Spool {
     private static let pieceBytes = 256 << 10
 
     private let memoryBytesMax: Int
     private var file: FileDescriptor?
     private var fileBytes: Int64 = 0
-    /// The bytes that follow those in the file.
+    /// The newest bytes, which have not been spilled to the file.
     private var memory: [UInt8] = []
 
     init(memoryBytesMax: Int = 16 << 20) { self.memoryBytesMax = memoryBytesMax }
@@ -35,7 +35,7 @@ final class Spool {
         memory.removeAll(keepingCapacity: true)
     }
 
-    /// The next piece, or none at the end; nothing may be appended afterwards.
+    /// Returns the next piece, or an empty array at the end; do not append once reading has begun.
     func read() throws -> [UInt8] {
         if let piece = try file?.read(atMost: Self.pieceBytes), !piece.isEmpty { return piece }
         return exchange(&memory, with: [])

@@ -14,7 +14,9 @@ final class StopSignals: Sendable {
         return body()
     }
 
-    /// Counts signals while `body` runs, and cancels it as soon as `shouldStop` holds; its error is then dropped.
+    /// Runs `body` while counting signals.
+    ///
+    /// If `shouldStop` returns true, `body` is cancelled and any error that it throws is ignored.
     func run(
         cancellingIf shouldStop: @escaping @Sendable () async -> Bool,
         _ body: @escaping @Sendable () async throws -> Void

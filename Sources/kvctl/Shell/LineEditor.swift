@@ -8,7 +8,7 @@ struct EditedLine {
     private(set) var characters: [Character] = []
     private(set) var cursor = 0
     private var history: [String]
-    /// Which line of the history is shown; `history.count` is the new one.
+    /// The index of the history line being shown; `history.count` means the line being typed.
     private var historyIndex: Int
     private var draft: [Character] = []
 
@@ -204,7 +204,7 @@ struct LineEditor {
         while true {
             let count = Glibc.read(STDIN_FILENO, &byte, 1)
             if count == 1 { return byte }
-            // A resized window interrupts the wait.
+            // Retry on EINTR, which resizing the terminal can cause.
             guard count < 0, errno == EINTR else { return nil }
         }
     }

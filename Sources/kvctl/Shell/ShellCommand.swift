@@ -172,7 +172,7 @@ struct ShellCompletion {
     private let root: Command?
 
     init() {
-        // Without a description nothing is completed.
+        // If the help dump cannot be decoded, completion is simply off.
         root = try? JSONDecoder().decode(Tool.self, from: Data(KVCtl._dumpHelp().utf8)).command
     }
 
@@ -195,9 +195,9 @@ struct ShellCompletion {
     }
 }
 
-/// The lines of earlier shells, in a file that only its owner may read.
+/// The command history, saved in a file that only its owner may read.
 ///
-/// A line that begins with a blank is not kept, as in other shells.
+/// As in other shells, a line that starts with a space is not saved.
 struct ShellHistory {
     private static let linesMax = 1_000
     private let path: String?

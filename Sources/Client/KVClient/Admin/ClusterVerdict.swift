@@ -97,7 +97,8 @@ public struct ClusterVerdict: Sendable, Equatable {
             }
             let term = replicas.map(\.group.term).max() ?? 0
             let leaders = replicas.filter { $0.group.role == "leader" && $0.group.term == term }
-            // A node that did not respond still counts as leader if a replica names it in the highest term.
+            // The leader may be a node that did not respond. Accept it if a replica in the highest term reports it as
+            // the leader.
             let named = replicas.contains { replica in
                 guard let leader = replica.group.leader, replica.group.term == term else { return false }
                 return !statuses.contains { $0.node == leader }

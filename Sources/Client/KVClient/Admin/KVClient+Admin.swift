@@ -18,7 +18,7 @@ public struct NodeAnswer<Value: Sendable>: Sendable {
 }
 
 extension ClientError {
-    /// The most useful reason why no node gave an answer; nil if one did.
+    /// Picks the most informative error if all nodes failed; returns nil if any node answered.
     package init?<Value>(ofAll answers: [NodeAnswer<Value>]) {
         var best = ClientError.noHTTPEndpoint
         for answer in answers.reversed() {
@@ -30,8 +30,9 @@ extension ClientError {
 }
 
 extension KVClient {
-    /// The nodes that report their status.
-    /// - Throws: the reason, such as a wrong password, if none does.
+    /// Queries the status of all nodes, and returns the nodes that answered.
+    ///
+    /// - Throws: the most informative error, such as a wrong password, if no node answered.
     package func answeringNodes() async throws(ClientError) -> [(endpoint: Endpoint, status: NodeStatus)] {
         let answers = await status()
         if let failure = ClientError(ofAll: answers) { throw failure }
@@ -70,7 +71,8 @@ extension KVClient {
         }
         var answers: [NodeAnswer<Body>] = await ask("/admin/v1/digest", configuration.httpEndpoints, limit)
         if ClientError(ofAll: answers) == nil {
-            // Without replica counts in the answers, query unreachable members too, so that their absence is reported.
+            // If the answers do not say how many replicas a shard has, a missing replica would go unnoticed. In that
+            // case, query unreachable members too, so that they show up as failures.
             let found = answers.compactMap { try? $0.result.get().digests }
             let listsReplicas = found.contains { $0.isEmpty || $0[0].replicas != nil }
             answers += await ask("/admin/v1/digest", unnamedNodes(withSilent: !listsReplicas), limit)

@@ -3,7 +3,8 @@ import FoundationEssentials
 extension KVClient {
     private static let changesPath = "/admin/v1/changes"
 
-    /// Reads the setting of the change stream, and the extent of its history.
+    /// Reads the change stream's retention settings, and how much history it currently holds.
+    ///
     /// - Throws: `ClientError`.
     public func changeStatus() async throws(ClientError) -> ChangeStatus {
         try Self.changeStatus(in: try await http.read(Self.changesPath))

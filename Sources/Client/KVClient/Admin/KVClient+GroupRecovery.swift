@@ -1,7 +1,10 @@
 import FoundationEssentials
 
 extension KVClient {
-    /// Continues a group from its best surviving replica; without `acceptsDataLoss`, only reports that replica.
+    /// Recovers a group that has lost its majority, using its best surviving replica.
+    ///
+    /// Without `acceptsDataLoss`, the call only reports which replica it would use.
+    ///
     /// - Throws: `ClientError`; `.httpStatus(409, …)` if the group has a majority, or no usable replica.
     public func recoverGroup(_ group: String, acceptsDataLoss: Bool) async throws(ClientError) -> GroupRecovery {
         let body = ["group": group, "acceptDataLoss": "\(acceptsDataLoss)"]

@@ -9,9 +9,11 @@ extension KVClient {
     /// Nodes promote learners at the same threshold.
     private static let lagMax: UInt64 = 256
 
-    /// Lists the members as the leader of group 0 sees them, or as any node does if there is no leader.
+    /// Lists the members as the leader of group 0 sees them; without a leader, any node's list is used.
     ///
-    /// A partitioned node's list may be stale, so the client follows the reported leaders until a node names itself.
+    /// A partitioned node's list may be stale. The client therefore asks each reported leader in turn, until a node
+    /// says that it is the leader itself.
+    ///
     /// - Throws: `ClientError` if no node responds before the request timeout.
     public func members() async throws(ClientError) -> ClusterMembers {
         try await members(until: ContinuousClock.now + configuration.requestTimeout)
@@ -68,12 +70,13 @@ extension KVClient {
         let leaders = await groupLeaders()
         return member.replicas.allSatisfy { replica in
             guard let leader = leaders[replica.group], let lag = leader.lag[member.id] else { return false }
-            // With a short log, even an empty replica has a small lag.
+            // If the log is short, even an empty replica has a small lag. So also require at least one replicated
+            // entry.
             return lag <= Self.lagMax && lag < leader.lastIndex
         }
     }
 
-    /// Each group's status on its leader; groups whose leader does not respond are left out.
+    /// The status of each group as reported by its leader; a group is left out if its leader does not respond.
     func groupLeaders() async -> [String: NodeStatus.Group] {
         let answers = await status(within: min(configuration.requestTimeout, configuration.connectTimeout * 2))
         let groups = answers.compactMap { try? $0.result.get() }.filter { !$0.isRemoved }.flatMap(\.groups)
@@ -295,9 +298,10 @@ extension KVClient {
         private var weight = 0
         private var isNoted = false
 
-        /// Whether there is time for another attempt.
+        /// Whether enough time is left for another attempt.
         ///
-        /// A timeout in the last attempt would turn a clear refusal into an unknown outcome.
+        /// If a late attempt timed out, the caller would get "outcome unknown" instead of the earlier, definite
+        /// refusal.
         func leavesTime(_ left: Duration, of whole: Duration) -> Bool {
             !isNoted || left >= min(whole / 10, .milliseconds(250))
         }

@@ -48,7 +48,7 @@ extension KVClient {
         return answers.map { NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.settings), elapsed: $0.elapsed) }
     }
 
-    /// Changes a live setting on all endpoints in parallel, until they restart.
+    /// Changes a live setting on all endpoints in parallel; the change lasts until a node restarts.
     ///
     /// The placement driver can run on any member, so its settings also go to members that are not among the endpoints.
     public func changeSetting(

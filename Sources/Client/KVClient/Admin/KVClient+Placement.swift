@@ -12,9 +12,9 @@ public enum PlacementChange: Sendable, Equatable {
     case agreeToDivide
     /// Moves one replica of a group to another node, and pins the group.
     case move(group: String, from: String, to: String)
-    /// Keeps balancing from moving a group.
+    /// Prevents the balancer from moving a group.
     case pin(group: String)
-    /// Lets balancing move a group again.
+    /// Allows the balancer to move a pinned group again.
     case unpin(group: String)
     /// Adds an empty group on the same nodes as another group.
     case addGroup(like: String)
@@ -46,10 +46,11 @@ public enum PlacementChange: Sendable, Equatable {
 extension KVClient {
     private static let placementPath = "/admin/v1/placement"
 
-    /// Reports the nodes of each group, and the work of the placement driver.
+    /// Reports which nodes hold each group, and what the placement driver is doing.
     ///
     /// If no endpoint can reach the driver, the result is one node's own view, and its `driver` is nil.
-    /// - Throws: `ClientError` if no node answers; `.httpStatus(404, …)` if the nodes' version has no placement.
+    ///
+    /// - Throws: `ClientError` if no node answers; `.httpStatus(404, …)` if the nodes are too old to support placement.
     public func placement() async throws(ClientError) -> ClusterPlacement {
         let deadline = ContinuousClock.now + configuration.requestTimeout
         var failure: ClientError = .noHTTPEndpoint
@@ -57,14 +58,15 @@ extension KVClient {
         for endpoint in http.knownEndpoints where ContinuousClock.now < deadline {
             guard ownView == nil || configuration.httpEndpoints.contains(endpoint) else { break }
             do throws(ClientError) {
-                // The node may itself wait for the driver, but a frozen node must leave time for the next endpoint.
+                // Allow extra time, because the node may have to ask the placement driver. Still cap the wait, so that
+                // a frozen node cannot use up the whole deadline.
                 let limit = min(left(deadline), configuration.connectTimeout * 3)
                 let answer = try await http.fetch(Self.placementPath, from: endpoint, within: limit)
                 let placement: ClusterPlacement = try Self.decode(answer, endpoint)
                 if placement.driver != nil || !placement.isEnabled { return placement }
                 ownView = ownView ?? placement
             } catch {
-                // A node's refusal says more than a later connection error.
+                // A node's refusal is more informative than a later connection error.
                 if case .httpStatus = failure { continue }
                 failure = error
             }
@@ -73,7 +75,8 @@ extension KVClient {
         return ownView
     }
 
-    /// Computes the steps that the placement driver would take until it is at rest.
+    /// Computes all steps that the placement driver would take from the current state.
+    ///
     /// - Throws: `ClientError` if the leader of group 0 does not answer.
     public func placementPlan() async throws(ClientError) -> PlacementPlan {
         try await plan("GET", Self.placementPath + "/plan", nil, isReadOnly: true)

@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-/// A change of which groups own which shards.
+/// A request to move shards between groups.
 public enum ShardChange: Sendable, Equatable {
     /// Moves a shard to a group.
     ///
@@ -24,7 +24,8 @@ public enum ShardChange: Sendable, Equatable {
 }
 
 extension KVClient {
-    /// Lists the shards as the leader of group 0 sees them, or as any node does if there is no leader.
+    /// Lists the shards as the leader of group 0 sees them; without a leader, any node's list is used.
+    ///
     /// - Throws: `ClientError` if no node responds.
     public func shards() async throws(ClientError) -> ClusterShards {
         let known = try await members()

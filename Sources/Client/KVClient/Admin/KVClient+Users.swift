@@ -1,6 +1,7 @@
 import FoundationEssentials
 
-// Any node forwards a change to the leader of group 0. If an older node refuses instead, the client finds the leader.
+// Nodes forward changes to the leader of group 0. Older nodes refuse them instead, so the client then looks up the
+// leader itself.
 
 extension KVClient {
     /// Lists all users.
@@ -101,7 +102,8 @@ extension KVClient {
             let endpoints =
                 needsLeader ? await adminEndpoints(until: deadline) : http.ordered(configuration.httpEndpoints)
             for endpoint in endpoints where ContinuousClock.now < deadline {
-                // Stop early: a timeout in the last attempt would turn a clear refusal into an unknown outcome.
+                // Do not start an attempt just before the deadline. If it timed out, the caller would get "outcome
+                // unknown" instead of the earlier, definite refusal.
                 if refusal != nil, method != "GET",
                     left(deadline) < min(configuration.requestTimeout / 10, .milliseconds(250))
                 {

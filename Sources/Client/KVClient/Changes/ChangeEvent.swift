@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-/// One change to one key, or the removal of a database's keys in some hash slots.
+/// A change to one key, or a flush, which removes all of a database's keys in a range of hash slots.
 public struct ChangeEvent: Sendable, Equatable {
     /// The kind of change: `set`, `expire`, `persist`, `del`, `expired` or `flush`.
     ///
@@ -44,7 +44,7 @@ public struct ChangeEvent: Sendable, Equatable {
 /// The JSON of `GET /v1/changes/page`.
 package struct ChangePage: Sendable, Decodable {
     package let events: [ChangeEvent]
-    /// The position after all events.
+    /// The position at which the next page starts.
     package let position: ChangePosition
     package let hasMore: Bool
 

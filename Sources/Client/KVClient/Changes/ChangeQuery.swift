@@ -1,14 +1,14 @@
 /// A place in a cluster's history, from which a change stream can start at any node.
 public struct ChangePosition: Sendable, Hashable, CustomStringConvertible {
-    /// The end of the history at the time when the stream is first read.
+    /// The newest position, determined when the stream is first read.
     public static let now = ChangePosition("now")
-    /// At the oldest change that the cluster keeps.
+    /// The position of the oldest change that the cluster still keeps.
     public static let oldest = ChangePosition("oldest")
 
     /// The opaque text of the position, which you can store and use with any protocol.
     public let description: String
 
-    /// The position with this text; a node checks it when a stream starts there.
+    /// Creates a position from its text, which is not validated until a stream starts from it.
     public init(_ text: String) { description = text }
 }
 
@@ -22,7 +22,7 @@ public struct ChangeQuery: Sendable, Equatable {
     public var database: Int? = 0
     /// Whether events leave out `value`, `expiresAt` and `isSuperseded`.
     public var keysOnly = false
-    /// About how many events the client fetches together, 1 to 10,000.
+    /// The approximate number of events to fetch per request, from 1 to 10,000.
     public var pageSize = 1000
     /// How often an idle stream reports its position, from a millisecond to a minute.
     ///

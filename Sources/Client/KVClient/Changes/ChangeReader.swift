@@ -5,7 +5,7 @@ package struct ChangeReader: Sendable {
     package enum Step: Sendable {
         case page(ChangePage)
         case compacted(oldest: ChangePosition)
-        /// No node served the stream for the client's request timeout; the next call continues from the same position.
+        /// No node served the stream within the request timeout; the next call retries from the same position.
         case failed(ClientError)
     }
 
@@ -18,13 +18,13 @@ package struct ChangeReader: Sendable {
     private let client: KVClient
     private let query: ChangeQuery
     private var position: ChangePosition
-    /// Selects the current HTTP endpoint, round robin.
+    /// The index of the current HTTP endpoint, which advances round robin.
     private var node = 0
     /// Whether the last request succeeded.
     ///
     /// If not, the next request skips long polling, to get a position immediately.
     private var isConnected = false
-    /// The number of timeouts since a page last arrived quickly; it lengthens `patience`.
+    /// Counts timeouts, which increase `patience`; the count is reset by an empty page or a quick response.
     private var timeouts = 0
 
     package init(_ client: KVClient, _ query: ChangeQuery, from position: ChangePosition) {
@@ -33,8 +33,11 @@ package struct ChangeReader: Sendable {
         self.position = position
     }
 
-    /// Reads the next page; if `waits`, an empty page arrives only after the query's progress interval.
-    /// - Throws: an error that no other node and no later attempt would avoid.
+    /// Reads the next page.
+    ///
+    /// If `waits` is set and there are no changes, the node waits for up to the query's progress interval.
+    ///
+    /// - Throws: only errors that retrying, on any node, would not fix.
     package mutating func next(waits: Bool = true) async throws(ClientError) -> Step {
         try query.check()
         let configuration = client.configuration

@@ -2,10 +2,13 @@
 public enum ChangeUpdate: Sendable, Equatable {
     /// A watched key has changed.
     case change(ChangeEvent)
-    /// The position after all earlier changes; store it to resume later. `hasMore` says whether more changes are
-    /// already waiting.
+    /// Reports how far the stream has got; store the position to resume later.
+    ///
+    /// `hasMore` says whether more changes are already waiting.
     case progress(ChangePosition, hasMore: Bool)
-    /// No node has served the stream for the client's request timeout. If you keep reading, it resumes without a gap.
+    /// No node served the stream within the request timeout.
+    ///
+    /// If you keep reading, the stream resumes without a gap.
     case interrupted(ClientError)
     /// The next changes are no longer kept, and the stream ends. List the keys again, and watch from the listing's
     /// position.
@@ -27,7 +30,7 @@ public struct ChangeStream: AsyncSequence, Sendable {
 
     /// Reads a ``ChangeStream``.
     public struct Iterator: AsyncIteratorProtocol {
-        /// Nil after the end.
+        /// Nil once the stream has ended.
         private var reader: ChangeReader?
         private var unread: ArraySlice<ChangeUpdate> = []
         private var hasStarted = false
@@ -62,7 +65,7 @@ public struct ChangeStream: AsyncSequence, Sendable {
 }
 
 extension KVClient {
-    /// The changes that a query selects, after a position; nothing is sent until you read the stream.
+    /// Streams the changes after `position` that match a query; nothing is sent until you read the stream.
     ///
     /// The stream goes over HTTP, so the client needs HTTP endpoints. Each stream that is being read uses one
     /// connection.
@@ -70,12 +73,12 @@ extension KVClient {
         ChangeStream(reader: ChangeReader(self, query, from: position))
     }
 
-    /// The changes to the keys with a prefix, after a position.
+    /// Streams the changes after `position` to all keys that start with `prefix`.
     public func changes(prefix: some BytesConvertible, from position: ChangePosition = .now) -> ChangeStream {
         changes(ChangeQuery(prefix: prefix.storedBytes), from: position)
     }
 
-    /// The changes to one key, after a position.
+    /// Streams the changes to one key, starting after `position`.
     public func changes(key: some BytesConvertible, from position: ChangePosition = .now) -> ChangeStream {
         changes(ChangeQuery(key: key.storedBytes), from: position)
     }

@@ -24,7 +24,7 @@ public enum ClientError: Error, Equatable, Sendable {
     case httpStatus(Int, message: String)
     /// An argument is invalid; nothing was sent.
     case invalidArgument(String)
-    /// More requests are in flight than the connection's bound; nothing was sent.
+    /// The connection already has the maximum number of requests in flight; nothing was sent.
     case tooManyInFlight(Int)
     /// The client was shut down, or the task cancelled, before anything was sent.
     case closed
@@ -45,7 +45,7 @@ extension ClientError {
         if case .httpStatus(let status, _) = self { status == 401 || status == 403 } else { false }
     }
 
-    /// The more useful of this error and a later one: a node's own reason says more than a failed connection.
+    /// Picks the more informative of two errors, preferring a node's response to a connection failure.
     func orBetter(_ later: ClientError) -> ClientError {
         switch (self, later) {
         case (.httpStatus, .cannotConnect): self

@@ -6,11 +6,13 @@ enum ClientLimits {
     static let replyLineBytesMax = 64 * 1024
     /// The longest bulk string in a reply: the largest key and value, plus headroom for future formats.
     static let replyBulkBytesMax = Limits.valueBytesMax + Limits.keyBytesMax + 64 * 1024
-    /// The most elements in one aggregate: a scan page of 10,000 rows, a map counting twice, and room to spare.
+    /// The most elements in one array or map of a reply; each map entry counts as two.
+    ///
+    /// This leaves ample room for a scan page of 10,000 rows.
     static let replyElementsMax = 1 << 20
     /// The deepest nesting of aggregates; Redis itself needs 5 (CLUSTER SHARDS).
     static let replyDepthMax = 16
-    /// The longest complete reply, which fits four of the largest values.
+    /// The size limit of a whole reply, enough for four values of the maximum size.
     static let replyBytesMax = 4 * replyBulkBytesMax
     /// The longest HTTP body.
     ///
@@ -21,9 +23,9 @@ enum ClientLimits {
     static let watchesMax = 10_000
     /// The longest import record: the largest key and value in base64, plus field names.
     static let recordBytesMax = (Limits.valueBytesMax + Limits.keyBytesMax) / 3 * 4 + 64 * 1024
-    /// The most records between the oldest unacknowledged record and the newest sent one.
+    /// How many records an import may send ahead of its oldest unacknowledged record.
     ///
-    /// This bounds an import's memory.
+    /// This bounds the import's memory.
     static let importSpanMax = 1 << 18
     /// An import aborts once this many records have been refused.
     static let importRejectedMax = 10_000

@@ -7,7 +7,7 @@ import NIOSSL
 public enum Credentials: Sendable, Equatable {
     /// A user with its password.
     case password(user: String, password: String)
-    /// A token of a user, as `kvctl user token` gave it.
+    /// A token issued by `kvctl user token`.
     case token(String)
 
     /// The AUTH command for the Redis protocol.

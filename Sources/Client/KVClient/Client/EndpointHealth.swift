@@ -5,7 +5,7 @@
 struct EndpointHealth {
     /// How long a response counts as proof that an endpoint is alive.
     static let proofLifetime = Duration.seconds(1)
-    /// How long an unresponsive endpoint is tried last.
+    /// How long an unresponsive endpoint stays at the end of the list of endpoints to try.
     static let silenceLifetime = Duration.seconds(10)
 
     private var answeredAt: [Endpoint: ContinuousClock.Instant] = [:]
@@ -22,7 +22,7 @@ struct EndpointHealth {
         answeredAt[endpoint] = nil
     }
 
-    /// Whether an endpoint answered a moment ago.
+    /// Whether the endpoint has responded within `proofLifetime`.
     func isProven(_ endpoint: Endpoint, at now: ContinuousClock.Instant) -> Bool {
         answeredAt[endpoint].map { now - $0 < Self.proofLifetime } ?? false
     }

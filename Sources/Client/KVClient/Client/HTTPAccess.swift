@@ -52,7 +52,7 @@ final class HTTPAccess: Sendable {
         try? await client.shutdown()
     }
 
-    /// One request to one node, with the whole answer read before the deadline.
+    /// Sends a GET to one node, and reads the whole response within `limit`.
     func fetch(_ path: String, from endpoint: Endpoint, within limit: Duration) async throws(ClientError) -> Answer {
         try await send("GET", path, nil, to: endpoint, within: limit)
     }
@@ -107,7 +107,7 @@ final class HTTPAccess: Sendable {
             let gateway = ordered(endpoints).first
         else { return direct }
         let prefix = "/admin/v1/members/\(Self.percentEncoded(Array(member.utf8)))/relay"
-        // The member's silence must not count against the gateway's health.
+        // Bypass health tracking: a timeout here may be the member's fault rather than the gateway's.
         let answer = try? await request("GET", prefix + "/livez", nil, [], gateway, limit)
         return answer?.status == 200 ? MemberRoutes.Route(endpoint: gateway, prefix: prefix) : direct
     }
@@ -216,7 +216,7 @@ final class HTTPAccess: Sendable {
         }
     }
 
-    /// Whether an error says that there was no connection yet, and so nothing was sent.
+    /// Whether the error occurred while connecting, which means that nothing was sent.
     private static func isOfConnecting(_ error: any Error) -> Bool {
         switch error {
         case is NIOConnectionError, is NIOSSLExtraError: true

@@ -2,9 +2,9 @@ import FoundationEssentials
 
 /// Which keys a scan reads.
 public struct ScanQuery: Sendable, Equatable {
-    /// Only keys that start with this.
+    /// Restricts the scan to keys with this prefix.
     public var prefix: [UInt8]
-    /// The first key, inclusive; empty for the start.
+    /// The first key, inclusive; empty to scan from the beginning.
     public var start: [UInt8]
     /// The end, exclusive; nil for no end.
     public var end: [UInt8]?
@@ -17,7 +17,7 @@ public struct ScanQuery: Sendable, Equatable {
     /// How fresh a page must be.
     public var consistency: KVClient.Consistency
 
-    /// A scan of these keys.
+    /// Creates a query.
     public init(
         prefix: [UInt8] = [],
         start: [UInt8] = [],
@@ -47,7 +47,7 @@ public struct ScanPage: Sendable, Equatable {
         public var value: [UInt8]
         /// The key's version; 0 if the node does not report it.
         public var version: UInt64
-        /// When it expires, in milliseconds since 1970; 0 for never.
+        /// When the key expires, in milliseconds since 1970; 0 for never.
         public var expiresAt: UInt64
         /// The type of the value; read a collection with `KVClient.page`.
         public var type = KeyType.string
@@ -63,9 +63,9 @@ public struct ScanPage: Sendable, Equatable {
 
     /// The rows.
     public var rows: [Row]
-    /// Where the next page starts; nil after the last.
+    /// Where the next page starts; nil on the last page.
     public var cursor: String?
-    /// The position from which a change stream reports every change after this scan.
+    /// Start a change stream at this position to see every change made after this scan.
     ///
     /// Only the first page has a position, and only if the stream is on and the consistency is not `stale`.
     public var position: ChangePosition?

@@ -28,8 +28,8 @@ public final class KVClient: Sendable {
         public var requestTimeout: Duration
         /// How long to wait for one node before trying the next.
         ///
-        /// The default is a share of `requestTimeout` that leaves time to skip an unresponsive minority. A write sent
-        /// with `execute` cannot be retried, so it fails after this time with an unknown outcome.
+        /// The default is a fraction of `requestTimeout`, so that a request can succeed even if a minority of the nodes
+        /// hangs. A write sent with `execute` cannot be retried, so it fails after this time with an unknown outcome.
         public var attemptTimeout: Duration?
         /// How long one connection may take to come up.
         public var connectTimeout: Duration
@@ -37,7 +37,7 @@ public final class KVClient: Sendable {
         public var inFlightMax: Int
         /// The delay after all endpoints have failed once; it doubles up to `backOffMax`.
         public var backOffMin: Duration
-        /// The longest wait between two rounds.
+        /// The longest delay before all endpoints are tried again.
         public var backOffMax: Duration
         /// Whether writes carry sequence numbers, so that they can be retried and still take effect only once.
         public var repeatsWrites = true
@@ -72,7 +72,7 @@ public final class KVClient: Sendable {
         }
     }
 
-    /// How long to wait for one of `count` nodes.
+    /// The timeout for a single attempt, given `count` nodes to try.
     static func attemptTimeout(_ configuration: Configuration, nodes count: Int) -> Duration {
         guard count > 1 else { return configuration.requestTimeout }
         let share = configuration.requestTimeout / (1 + max(1, (count - 1) / 2))
@@ -95,7 +95,7 @@ public final class KVClient: Sendable {
     private let preferred = Atomic<Int>(0)
     private let leaders: LeaderCache
     let http: HTTPAccess
-    /// A separate connection pool for change streams, whose long polls would block the requests of `http`.
+    /// A separate connection pool for change streams, so that their long polls do not block other HTTP requests.
     let watching: HTTPAccess
     let sessions = WriteSessions()
 
@@ -223,7 +223,7 @@ public final class KVClient: Sendable {
         var connected = false
         var mayHaveBeenDone = false
         while true {
-            // One round over all endpoints, then a wait.
+            // Try every endpoint once before backing off.
             for _ in slots.indices {
                 let slot = slots[index % slots.count]
                 let attempt = await attempt(request, on: slot, index % slots.count, mayRepeat: kind != .write)
@@ -312,7 +312,7 @@ extension KVClient {
         try await get(Array(key.utf8), consistency: consistency)
     }
 
-    /// Sets a key to a text.
+    /// Sets a key to a string value.
     public func put(_ key: String, _ value: String, timeToLive: Duration? = nil) async throws(ClientError) {
         try await put(Array(key.utf8), Array(value.utf8), timeToLive: timeToLive)
     }

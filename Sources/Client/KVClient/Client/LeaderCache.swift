@@ -11,7 +11,7 @@ import Synchronization
 final class LeaderCache: Sendable {
     /// How long the cached leaders are used without a refresh.
     static let lifetime = Duration.seconds(5)
-    /// The minimum time between the early refreshes that failures trigger.
+    /// The minimum interval between refreshes after a request has failed.
     static let questionInterval = Duration.milliseconds(200)
 
     private struct Range {
@@ -48,7 +48,7 @@ final class LeaderCache: Sendable {
         )
     }
 
-    /// The endpoint to send a request for this slot to first; nil if that does not matter or is not known.
+    /// The index of the best endpoint for this slot; nil if the cache is off or knows no usable leader.
     func endpoint(for slot: Slot, now: ContinuousClock.Instant = .now) -> Int? {
         guard isUseful else { return nil }
         return state.withLock { state in
@@ -61,7 +61,7 @@ final class LeaderCache: Sendable {
         }
     }
 
-    /// Whether the caller should send `questions` to this endpoint now.
+    /// Whether the caller should refresh the cache now, by sending `questions` to this endpoint.
     func shouldAsk(_ index: Int, now: ContinuousClock.Instant = .now) -> Bool {
         guard isUseful else { return false }
         return state.withLock { state in
@@ -71,7 +71,7 @@ final class LeaderCache: Sendable {
             guard isDue || (state.nodes[index] == nil && !state.isAside(index, now)) else { return false }
             state.askedAt = now
             state.isDoubtful = false
-            // The placeholder keeps a burst of requests from asking more than once.
+            // Store an empty id until the reply arrives, so that concurrent requests do not all ask for the node's id.
             state.nodes[index] = state.nodes[index] ?? ""
             return true
         }

@@ -15,7 +15,7 @@ struct MemberRoutes {
     /// The announced addresses, in a stable order.
     var announced: [Endpoint] { endpoints.sorted { $0.key < $1.key }.map(\.value) }
 
-    /// Notes a member's address, which it may have taken over from an earlier member.
+    /// Records a member's address, and forgets any other member that had the same address.
     mutating func note(_ member: String, at endpoint: Endpoint) {
         guard endpoints[member] != endpoint else { return }
         if let earlier = self.member(at: endpoint) { (endpoints[earlier], routes[earlier]) = (nil, nil) }

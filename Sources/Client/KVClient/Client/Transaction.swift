@@ -20,7 +20,7 @@ public struct Transaction: Sendable, Encodable {
         case version(UInt64)
     }
 
-    /// A condition or an operation as `POST /v1/batch` takes it.
+    /// A condition or an operation, in the JSON form of `POST /v1/batch`.
     private struct Member: Sendable, Encodable {
         var op: String?
         var key: Data
@@ -176,8 +176,11 @@ extension KVClient {
         }
     }
 
-    /// The value of a key with its version, for a condition of a later write; nil if it has none.
-    /// - Throws: `ClientError`, as `commit`.
+    /// Reads a key's value and version; returns nil if the key does not exist.
+    ///
+    /// Use the version to make a later write conditional.
+    ///
+    /// - Throws: `ClientError`, like `commit`.
     public func getVersioned(_ key: [UInt8]) async throws(ClientError) -> (value: [UInt8], version: UInt64)? {
         var read = Transaction()
         read.get(key)

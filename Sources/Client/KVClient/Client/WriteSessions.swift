@@ -15,24 +15,28 @@ final class WriteSessions: Sendable {
         let sequence: UInt64
         /// The lowest sequence number that still awaits its result.
         let lowest: UInt64
-        /// Nil in a general session.
+        /// The slot that the session is limited to; nil for a general session, which serves all keys.
         var slot: Slot?
     }
 
     /// How long a shard keeps an idle session.
     static let lifeMilliseconds = 600_000
-    /// The age at which a session stops taking new writes, even if it is busy.
+    /// The age at which the client stops using a session for new writes.
     ///
-    /// Use in one shard does not keep a session alive in other shards. The other half of its lifetime is left for
-    /// retries.
+    /// Each shard expires sessions independently, so even a busy session may expire in a shard that it has not used.
+    /// Stopping at half of the lifetime leaves time for retries.
     static let ageMax = Duration.milliseconds(lifeMilliseconds / 2)
-    /// The most unanswered writes in one session: half of the 256 results that a shard keeps for it.
+    /// The most unanswered writes in one session.
+    ///
+    /// A shard keeps 256 results per session, which is twice as many.
     static let outstandingMax = 128
-    /// How far sequence numbers may run ahead of the oldest outstanding write before nodes would drop its result.
+    /// How far a session's sequence numbers may run ahead of its oldest unanswered write.
+    ///
+    /// With a much larger gap, nodes would discard that write's result.
     static let spanMax: UInt64 = 250
     /// How long the client retries opening a general session.
     static let generalPatience = Duration.milliseconds(500)
-    /// How long the client opens only slot sessions after a general session could not be opened.
+    /// How long to use per-slot sessions before trying again to open a general session.
     static let generalPause = Duration.seconds(30)
 
     private struct Session {
@@ -65,7 +69,9 @@ final class WriteSessions: Sendable {
         }
     }
 
-    /// Adds a session that was opened no earlier than `openedAt`; a general session makes all slot sessions needless.
+    /// Adds a session that was opened no earlier than `openedAt`.
+    ///
+    /// Adding a general session, which serves all keys, drops the per-slot sessions.
     func add(_ number: Int64, in slot: Slot? = nil, openedAt: ContinuousClock.Instant) {
         withSessions(of: slot) { $0.append(Session(number: number, openedAt: openedAt)) }
         guard slot == nil else { return }
@@ -89,7 +95,9 @@ final class WriteSessions: Sendable {
         generalPausedUntil.withLock { $0 = now + Self.generalPause }
     }
 
-    /// Whether the caller should try to open a general session; after a pause, only one caller should.
+    /// Whether the caller should try to open a general session.
+    ///
+    /// After a failed attempt, this returns true only once per `generalPause`.
     func shouldOpenGeneral(at now: ContinuousClock.Instant = .now) -> Bool {
         generalPausedUntil.withLock { until in
             guard let end = until else { return true }
@@ -125,7 +133,9 @@ extension KVClient {
         guard reply == .simple("OK") else { throw Self.unexpected("EXEC", reply) }
     }
 
-    /// `request` receives the command prefix that names the session, which is empty if `repeatsWrites` is off.
+    /// Sends a write that `request` builds.
+    ///
+    /// The closure gets the `KV.SESSION DO` prefix for its command, or an empty prefix if `repeatsWrites` is off.
     private func write(
         key: [UInt8],
         request: (_ session: [[UInt8]]) -> RESPCommands
@@ -154,7 +164,7 @@ extension KVClient {
         }
     }
 
-    /// Opens a general session or, if that takes long, a session for the key's slot.
+    /// Opens a session for all keys, and falls back to a session for this key's slot if that takes too long.
     private func openAnySession(for key: [UInt8]) async throws(ClientError) {
         let deadline = ContinuousClock.now + configuration.requestTimeout
         if sessions.shouldOpenGeneral() {
@@ -172,7 +182,7 @@ extension KVClient {
         do throws(ClientError) {
             try await openSession(for: key, retryingUntil: deadline)
         } catch {
-            // Nodes of earlier releases have only general sessions.
+            // Older nodes reject per-slot sessions, so fall back to a general session.
             guard case .rejected(code: "ERR", message: _) = error else { throw error }
             try await openSession(for: nil, retryingUntil: deadline)
         }

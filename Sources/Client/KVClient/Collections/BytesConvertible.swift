@@ -1,4 +1,4 @@
-/// A key, field, member or value as a caller gives it: a `String` or `[UInt8]`.
+/// A `String` or `[UInt8]` that can be passed as a key, field, member or value.
 public protocol BytesConvertible: Sendable {
     /// The bytes that the cluster stores.
     var storedBytes: [UInt8] { get }

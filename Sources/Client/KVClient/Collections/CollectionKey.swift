@@ -11,13 +11,13 @@ struct CollectionKey: Sendable {
         CollectionReply(name, try await client.write([name.storedBytes, key] + arguments, key: key))
     }
 
-    /// Sends a write that answers with a count; without elements, nothing is sent and the count is 0.
+    /// Sends a write and returns the count in its reply; returns 0 without sending if `elements` is empty.
     func write(_ name: String, elements: [[UInt8]]) async throws(ClientError) -> Int {
         elements.isEmpty ? 0 : try await write(name, elements).count()
     }
 }
 
-/// A reply, read as the type that its command promises.
+/// A reply, with accessors that throw if it does not have the expected type.
 struct CollectionReply {
     private let command: String
     private let value: RESPValue
@@ -48,7 +48,7 @@ struct CollectionReply {
         return score
     }
 
-    /// The elements of an array; none for a null.
+    /// The elements of an array reply; empty for a null reply.
     func elements() throws(ClientError) -> [CollectionReply] {
         guard !isNull else { return [] }
         guard case .array(let values) = value else { throw unexpected }

@@ -25,14 +25,14 @@ extension KVClient {
             guard !parts.isEmpty else { return }
         }
         for part in parts { try await write(atomically: commands.adding(part), key: key) }
-        // Set the expiry separately, because inside EXEC it would apply even to a key of the wrong type. This also
-        // removes the remainder of a value that expired between two parts.
+        // Set the expiry in a separate request, because inside EXEC it would apply even to a key of the wrong type. If
+        // the expiry time passed during the load, this also deletes the parts that were written afterwards.
         for command in commands.expiring(expiry) { _ = try await write(command, key: key) }
     }
 }
 
 extension ClientError {
-    /// Whether the key holds another type than the request needs; nothing was changed.
+    /// Whether the request failed because the key holds a different type; nothing was changed.
     public var isWrongType: Bool {
         switch self {
         case .rejected(let code, _): code == "WRONGTYPE"

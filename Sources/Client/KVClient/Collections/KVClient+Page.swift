@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-/// Some elements of a value of any type.
+/// One page of a value's elements.
 public struct ValuePage: Sendable, Equatable {
     /// The type of the value.
     public var type: KeyType
@@ -19,12 +19,13 @@ public struct ValuePage: Sendable, Equatable {
 }
 
 extension KVClient {
-    /// One page of a value of any type: the first, or the one that a page's `cursor` leads to; nil if the key is
-    /// absent.
+    /// Reads one page of a value of any type; returns nil if the key does not exist.
     ///
-    /// A page has about `size` elements (1 to 10,000), and ends after about 1 MiB. The pages together have every field
-    /// or member that exists throughout, exactly once. The pages of a list or a stream fit together only if they have
-    /// the same `version`. The request goes over HTTP, so the client needs HTTP endpoints.
+    /// Pass a page's `cursor` to get the next page. A page has about `size` elements (1 to 10,000), and ends after
+    /// about 1 MiB. A field or member that exists during the whole iteration is returned exactly once. Pages of a list
+    /// or a stream are consistent only if they have the same `version`.
+    ///
+    /// The request goes over HTTP, so the client needs HTTP endpoints.
     /// - Throws: `ClientError`.
     public func page(
         of key: some BytesConvertible,

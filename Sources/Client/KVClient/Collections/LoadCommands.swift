@@ -2,9 +2,9 @@
 struct LoadCommands {
     typealias Command = [[UInt8]]
 
-    /// A part ends at this many elements.
+    /// The maximum number of elements in one request.
     static let partElementsMax = 5_000
-    /// A part ends before it exceeds this many bytes, unless it has only one element.
+    /// The maximum size of the elements in one request; a larger element is sent on its own.
     static let partBytesMax = 1 << 20
 
     let key: [UInt8]

@@ -31,7 +31,7 @@ public struct SortedSetKey: Sendable {
         return try await target.read(isReversed ? "ZREVRANGE" : "ZRANGE", arguments).scoredMembers()
     }
 
-    /// The members whose scores are in a range, without the first `offset`, and at most `limit` of them.
+    /// Returns up to `limit` members with a score in the range, after skipping the first `offset` matches.
     public func range(
         scores: ClosedRange<Double>,
         isReversed: Bool = false,

@@ -18,7 +18,7 @@ public enum KeyType: String, Sendable, CaseIterable {
     /// unchanged.
     case stream
 
-    /// Whether its elements have a value beside their member.
+    /// Whether elements of this type use `value` in addition to `member`.
     package var hasValues: Bool { self == .hash || self == .stream }
     /// Whether the type is paged by index, so that any change can shift elements between pages.
     package var isPagedByIndex: Bool { self == .list || self == .stream }
@@ -43,7 +43,7 @@ public struct ValueElement: Sendable, Equatable {
         self.expiresAt = expiresAt
     }
 
-    /// The shortest text that reads back as the score, without a fraction if the score is whole.
+    /// The score in its shortest form that parses back exactly, without a trailing `.0`.
     package var scoreText: String {
         let text = score.description
         return text.hasSuffix(".0") ? String(text.dropLast(2)) : text
@@ -54,7 +54,7 @@ public struct ValueElement: Sendable, Equatable {
 
 /// The way that ``KVClient/KVClient/load(_:type:elements:mode:expiry:)`` treats an existing key.
 public enum LoadMode: Sendable {
-    /// The old value is dropped with its expiry, whatever its type.
+    /// Any existing value is deleted, together with its expiry.
     case replace
     /// The elements are added to the old value, which must have the same type. A list grows at its end.
     case extend

@@ -175,7 +175,7 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
         pending.removeAll()
         inFlight = 0
         unread = nil
-        // A broken protocol says nothing about whether the requests were executed.
+        // Even after a protocol error, the node may have executed the requests.
         let outcome: ClientError = error.isOutcomeUnknown ? error : .unknownOutcome(error.description)
         for entry in failed { fail(entry.receiver, remaining: entry.remaining, outcome) }
         notifyPaused()

@@ -4,7 +4,7 @@ public import NIOCore
 public struct RESPCommands: Sendable {
     /// The encoded bytes.
     public private(set) var buffer: ByteBuffer
-    /// How many requests, and so how many replies to expect.
+    /// The number of requests, which is also the number of replies to expect.
     public private(set) var count = 0
     /// Maps a transaction's request index to the number of replies that precede its EXEC reply.
     private(set) var queuedReplies: [Int: Int] = [:]

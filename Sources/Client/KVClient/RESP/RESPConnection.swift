@@ -53,7 +53,8 @@ public final class RESPConnection: Sendable {
         self.handler = handler
     }
 
-    /// Connects, and waits for a first answer: a machine that froze still takes connections.
+    /// Connects and waits for a first reply, because even a frozen machine accepts connections.
+    ///
     /// - Throws: `.cannotConnect`.
     public static func connect(
         to endpoint: Endpoint,
@@ -125,7 +126,10 @@ public final class RESPConnection: Sendable {
         return promise.futureResult
     }
 
-    /// Pings the node unless it was checked very recently, so that a request that cannot be retried avoids a hung node.
+    /// Pings the node, unless it was checked very recently.
+    ///
+    /// Call this before a request that cannot be retried, so that the request is not sent to a hung node.
+    ///
     /// - Throws: `.cannotConnect` if the node does not respond.
     func prove() async throws(ClientError) {
         guard ContinuousClock.now - provedAt.withLock({ $0 }) > EndpointHealth.proofLifetime else { return }
@@ -144,8 +148,10 @@ public final class RESPConnection: Sendable {
     /// Completes once the connection is gone.
     public var closeFuture: EventLoopFuture<Void> { channel.closeFuture }
 
-    /// Sends one request and waits for its reply, which may be an error of the node.
-    /// - Throws: `.tooManyInFlight` or `.closed` if nothing was sent, `.unknownOutcome` if it may have been.
+    /// Sends one request and returns its reply, which may be an error reply.
+    ///
+    /// - Throws: `.tooManyInFlight` or `.closed` if nothing was sent; `.unknownOutcome` if the request may have been
+    ///   sent.
     public func send(_ words: [[UInt8]]) async throws(ClientError) -> RESPValue {
         try await send(request: RESPCommands(words))
     }

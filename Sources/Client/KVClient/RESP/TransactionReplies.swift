@@ -1,4 +1,4 @@
-/// Folds the replies from MULTI to EXEC into one, for requests that were submitted together.
+/// Combines the replies of each MULTI/EXEC transaction in a batch into a single reply.
 struct TransactionReplies {
     private let queuedReplies: [Int: Int]
     /// The position of the request that the next reply belongs to.
@@ -8,7 +8,7 @@ struct TransactionReplies {
 
     init(of commands: RESPCommands) { queuedReplies = commands.queuedReplies }
 
-    /// The reply to the current request; nil while more replies belong to it.
+    /// Consumes one reply, and returns the current request's result; nil if the request expects more replies.
     mutating func fold(_ reply: RESPValue) -> RESPValue? {
         guard !queuedReplies.isEmpty else { return reply }
         guard let queued = queuedReplies[position] else {

@@ -7,14 +7,14 @@ package struct CollectionLineWriter {
 
     package init(key: [UInt8]) { self.key = key }
 
-    /// Appends a line for each part of the page; none if the page is empty.
+    /// Splits a page into parts, and appends one line per part.
     package mutating func append(_ page: ValuePage, to out: inout [UInt8]) {
         for part in LoadCommands.parts(of: page.elements) {
             appendLine(page.type, part, expiresAt: page.expiresAt, to: &out)
         }
     }
 
-    /// Appends a line that undoes the lines so far, if there are any.
+    /// If any lines were written, appends an empty first part, which makes an import delete the key.
     package mutating func retract(_ type: KeyType, to out: inout [UInt8]) {
         guard partCount > 0 else { return }
         partCount = 0

@@ -2,11 +2,13 @@ import KVBase
 
 /// The elements on one line of an exported collection.
 ///
-/// Storing a part twice in a row has the effect of storing it once, so an import can resend it without a session.
+/// Storing a part is idempotent, so an import can resend it without a session.
 public struct CollectionPart: Sendable, Equatable {
     /// The type of the collection.
     public var type: KeyType
-    /// 1 for the part that replaces the key's value; each further part adds to the value.
+    /// The part's number, starting at 1.
+    ///
+    /// Part 1 replaces the key's value, and later parts add to it.
     public var number: Int
     /// How many elements the earlier parts have.
     public var offset: Int

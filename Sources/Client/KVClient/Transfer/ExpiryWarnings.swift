@@ -1,6 +1,6 @@
-/// Counts the records of an import whose expiry may be in the wrong unit.
+/// Counts imported records whose expiry time looks as if it were in the wrong unit.
 ///
-/// They are not refused, because an export can contain the same times.
+/// Such records only cause a warning, because a valid export can contain them too.
 struct ExpiryWarnings {
     private struct Tally {
         var count = 0

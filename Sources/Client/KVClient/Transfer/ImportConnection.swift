@@ -3,7 +3,7 @@ import NIOCore
 enum ImportConnectionEvent: Sendable {
     case connected(RESPConnection)
     case connectFailed(String)
-    /// Replies in the order of the requests, and when the last of them came.
+    /// A batch of replies in request order, with the arrival time of the last reply.
     case replies([RESPValue], at: ContinuousClock.Instant)
     case lost(ClientError)
 }

@@ -6,7 +6,7 @@ import SystemPackage
 struct ImportJournal: Codable, Equatable {
     /// The version of the file format.
     var version = 1
-    /// How many leading records are settled: either acknowledged, or listed in `refused`.
+    /// How many records from the start of the input are settled: either acknowledged, or listed in `refused`.
     var records: UInt64
     /// The line of the last settled record.
     var line: UInt64
@@ -45,7 +45,7 @@ struct ImportJournal: Codable, Equatable {
     }
 }
 
-/// Writes a file under another name and renames it, so that a reader sees the old bytes or the new ones, never half.
+/// Replaces a file atomically, by writing a temporary file and renaming it.
 package func replaceFile(_ path: String, with bytes: [UInt8], synced: Bool) throws {
     let temporary = path + ".new"
     let file = try FileDescriptor.create(temporary)

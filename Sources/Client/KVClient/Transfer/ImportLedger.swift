@@ -34,9 +34,9 @@ struct ImportLedger {
         let mark: Mark
     }
 
-    /// A checkpoint: the leading records that a resumed import can skip.
+    /// A checkpoint, which tells a resumed import how many records to skip.
     struct Mark: Equatable {
-        /// How many leading records are acknowledged or refused.
+        /// How many records from the start of the input were acknowledged or refused.
         var records: UInt64 = 0
         /// The line of the last settled record.
         var line: UInt64 = 0
@@ -51,9 +51,10 @@ struct ImportLedger {
     private var entries = CircularBuffer<Entry>()
     private var lastOfKey: [[UInt8]: UInt64] = [:]
     private var ready = CircularBuffer<UInt64>()
-    /// A FIFO suffices, because delays are nearly equal.
+    /// The records that are waiting for a retry.
     ///
-    /// A record that is due before the head just waits a little longer.
+    /// A FIFO suffices, because delays are nearly equal. A record that is due before the head just waits a little
+    /// longer.
     private var delayed = CircularBuffer<(due: ContinuousClock.Instant, sequence: UInt64)>()
     /// The sequence number of the first entry.
     ///
@@ -121,7 +122,7 @@ struct ImportLedger {
         }
     }
 
-    /// The next record to send, now in flight.
+    /// Returns the next record to send, and marks it as in flight.
     mutating func take() -> (sequence: UInt64, record: Record)? {
         guard let sequence = ready.popFirst() else { return nil }
         let index = index(sequence)
@@ -173,7 +174,7 @@ struct ImportLedger {
         precondition(entries[index].state == .inFlight, "record \(sequence) is \(entries[index].state)")
         let record = entries[index].record
         entries[index].state = state
-        // Free the record's data now, because the checkpoint may take long to pass it.
+        // Free the record's data now, because its entry stays until all earlier records are settled too.
         entries[index].record.key = []
         entries[index].record.value = []
         entries[index].record.collection = nil

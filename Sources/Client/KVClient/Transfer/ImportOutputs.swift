@@ -40,7 +40,7 @@ final class ImportOutputs: @unchecked Sendable {
         if buffer.count >= Self.chunkBytesMax { passOnBuffer() }
     }
 
-    /// Notes that a record is not acknowledged; the file is made when the first one comes.
+    /// Appends a line to the file of unacknowledged records, creating the file on first use.
     func unacknowledged(_ line: String) {
         guard let path = options.unacknowledgedFile else { return }
         post(path) { outputs in

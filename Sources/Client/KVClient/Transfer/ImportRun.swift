@@ -24,14 +24,14 @@ struct ImportRun {
 
     private var ledger: ImportLedger
     private var connections: [ImportConnection]
-    /// Records that were read but not yet admitted.
+    /// Records that were read but are not in the ledger yet.
     ///
     /// `batchOffset` indexes the next record in the first batch.
     private var batches = CircularBuffer<[Record]>()
     private var batchOffset = 0
     private var checksum: UInt32 = 0
     private var records: UInt64 = 0
-    /// The line of the last record that was admitted, now or by an earlier run.
+    /// The line number of the last record added to the ledger, in this run or an earlier run.
     private var lastLine: UInt64
     private var bytesRead: UInt64 = 0
     private var acknowledgedEarlier: UInt64 = 0
@@ -182,7 +182,7 @@ struct ImportRun {
             let mailbox = self.mailbox
             let sink = ImportReplySink { mailbox.post(.connection(index, generation: generation, $0)) }
             connections[index].connected(connection, sink)
-            // Closing an idle connection fails no request, so it must be reported here.
+            // Watch for the close explicitly. If the connection is idle, no failing request would reveal it.
             connection.closeFuture.whenComplete { _ in
                 mailbox.post(.connection(index, generation: generation, .lost(.connectionLost("closed by the node"))))
             }
@@ -288,8 +288,8 @@ struct ImportRun {
                     let (sequence, record) = ledger.take()
                 {
                     if let part = record.collection {
-                        // Refuse all parts after a refused part: a resumed import resends that part, which would undo
-                        // the later ones.
+                        // If the previous part of this collection was refused, refuse this part too. A resumed import
+                        // resends the refused part, which would undo any parts stored after it.
                         guard part.number == 1 || !refused.contains(record.ordinal - 1) else {
                             refuse(sequence, "an earlier part of this key was refused")
                             continue
@@ -387,7 +387,7 @@ struct ImportRun {
         return summary
     }
 
-    /// The first line that was never admitted; nil if the whole input was admitted.
+    /// The first input line that never reached the ledger; nil if all lines did.
     private func firstUnsentLine() -> UInt64? {
         // An earlier run may already have settled the first pending record.
         if let batch = batches.first { return max(batch[batchOffset].line, lastLine + 1) }

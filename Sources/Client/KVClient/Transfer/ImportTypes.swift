@@ -6,7 +6,7 @@ public protocol ByteSource: Sendable {
 
 /// How an import behaves.
 public struct ImportOptions: Sendable {
-    /// How the file becomes records.
+    /// How to parse the file into records.
     public var specification: RecordSpecification
     /// The most records sent and not yet acknowledged, over all connections.
     public var inFlightMax: Int
@@ -26,11 +26,11 @@ public struct ImportOptions: Sendable {
     public var stateFile: String?
     /// Whether to resume from the state file, if it exists.
     public var resumes: Bool
-    /// A file that gets the line number and the key of each acknowledged record; appended to on resumption.
+    /// A file that lists the line number and key of each acknowledged record; a resumed import appends to it.
     public var acknowledgedFile: String?
     /// A file that lists the unacknowledged records; it is created only if there are any.
     public var unacknowledgedFile: String?
-    /// A file that is replaced about every 100 ms by the number of acknowledged records in decimal.
+    /// A file that holds the number of acknowledged records, and is rewritten about every 100 ms.
     public var progressFile: String?
 
     /// Creates the default options for a record specification.
@@ -82,12 +82,12 @@ public struct ImportSummary: Sendable, Equatable, Codable {
     public var firstUnsentLine: UInt64?
     /// Up to 20 unacknowledged records; `ImportOptions.unacknowledgedFile` lists them all.
     public var examples: [Unacknowledged]
-    /// Sentences about records that are valid but may be mistakes, such as expired ones; nil if there are none.
+    /// Warnings about valid but suspicious records, such as expired ones; nil if there are none.
     public var warnings: [String]?
 
     /// A record that was not acknowledged.
     public struct Unacknowledged: Sendable, Equatable, Codable {
-        /// Its line.
+        /// The record's line number in the input.
         public var line: UInt64
         /// The key, with bytes outside printable ASCII escaped as `\xNN`.
         public var key: String
@@ -109,7 +109,7 @@ public enum ImportError: Error, Equatable, Sendable {
     case cannotWrite(path: String, what: String)
     /// No endpoint accepted a connection; nothing was sent.
     case cannotConnect(String)
-    /// A record could not be read before anything was sent.
+    /// A record could not be parsed, and nothing has been imported yet.
     case badRecord(RecordError)
     /// The input cannot be read.
     case cannotRead(String)

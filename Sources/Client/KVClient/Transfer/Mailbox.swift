@@ -40,7 +40,8 @@ final class Mailbox<Event: Sendable>: Sendable {
             }
             let left = deadline - ContinuousClock.now
             guard posted.isEmpty, left > .zero else { return posted }
-            // Events taken without waiting leave a stale signal, which only causes an extra iteration.
+            // The semaphore may still be signalled for events that were already taken. That only costs an extra
+            // iteration.
             _ = arrival.wait(timeout: .now() + left / .seconds(1))
         }
     }

@@ -85,7 +85,9 @@ final class RecordFeed: Sendable {
 }
 
 extension DispatchSemaphore {
-    /// Creates a semaphore that can be deallocated while permits are taken, which traps after `init(value:)`.
+    /// Creates a semaphore that is safe to deallocate while permits are taken.
+    ///
+    /// A semaphore that starts with `init(value: permits)` would trap in that case.
     convenience init(permits: Int) {
         self.init(value: 0)
         for _ in 0..<permits { signal() }

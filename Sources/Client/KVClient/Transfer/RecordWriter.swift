@@ -23,12 +23,13 @@ public struct RecordWriter: Sendable {
     public func append(_ row: ScanPage.Row, to out: inout [UInt8]) {
         switch format {
         case .tsv, .csv:
-            // A reader would take these prefixes for quoting or for a separator declaration.
+            // Base64-encode a key that starts with a quote or `sep=`, because a reader would treat that prefix as
+            // syntax.
             let isMark = row.key.first == quotationMark || row.key.starts(with: Array("sep=".utf8))
             Self.appendColumn(row.key, isMark: isMark, to: &out)
             guard row.type == .string else { break }
             out.append(UInt8(ascii: "\t"))
-            // A reader would take a single leading quote for an unclosed quoted column.
+            // Base64-encode a value with an unmatched leading quote, because a reader would report an unclosed column.
             let isOpen = row.value.first == quotationMark && !row.value.dropFirst().contains(quotationMark)
             Self.appendColumn(row.value, isMark: isOpen, to: &out)
         case .jsonl:

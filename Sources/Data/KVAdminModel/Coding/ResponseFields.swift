@@ -2,7 +2,9 @@
 ///
 /// Nodes do not use `JSONEncoder`, because it loses that order and leaves out nil instead of writing `null`.
 package struct ResponseFields {
-    /// A value is a string, Boolean, integer, array, dictionary, struct of the model, or `ResponseFields`.
+    /// The fields in order.
+    ///
+    /// Each value is a string, Boolean, integer, array, dictionary, KVAdminModel struct or nested `ResponseFields`.
     package private(set) var all: [(name: String, value: Any?)]
 
     package init(_ all: [(name: String, value: Any?)]) { self.all = all }
@@ -25,7 +27,7 @@ package struct ResponseFields {
     }
 }
 
-/// A type whose form in a node's response differs from its declared fields.
+/// A type that adjusts its fields before a node sends it as JSON.
 protocol CustomResponse {
     func adjust(_ fields: inout ResponseFields)
 }

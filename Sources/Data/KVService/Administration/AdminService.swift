@@ -39,8 +39,7 @@ package enum MemberChange: Sendable, Equatable {
     case remove(NodeID)
     /// Replaces a node in one step.
     ///
-    /// Both ids are equal if the node lost its data.
-    ///
-    /// Equal ids require `isKnownLost`, or a join request from that node with a new data directory.
+    /// To replace a node that lost its data, pass its id twice. That requires `isKnownLost`, or a join request from the
+    /// node with a new data directory.
     case replace(NodeID, by: NodeID, peerAddress: String, isKnownLost: Bool = true)
 }

@@ -6,9 +6,9 @@ package import KVRequests
 ///
 /// A snapshot is created, read in pieces, and released. An unread snapshot expires. Thread-safe.
 package protocol BackupService: AnyObject, Sendable {
-    /// Captures groups at their applied indexes, all in one turn of the loop; the files stay until `endBackup`.
+    /// Captures all given groups at the same moment, each at its applied index.
     ///
-    /// If `groups` is nil, the node must hold every shard.
+    /// The files are kept until `endBackup`. If `groups` is nil, the node must hold every shard.
     func beginBackup(
         _ consistency: BackupConsistency,
         of groups: [GroupID]?,

@@ -12,9 +12,9 @@ package protocol PlacementAdministration: AnyObject, Sendable {
     /// Any node answers, by asking the leader of group 0. Without a leader, the node gives its own view, and `driver`
     /// is nil.
     func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void)
-    /// Computes all steps that the driver would take until it is at rest; only the leader of group 0 answers.
+    /// Computes the placement driver's remaining steps; only the leader of group 0 answers.
     func placementPlan(completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void)
-    /// Records a change in group 0 and answers with its consequences, without waiting until they are carried out.
+    /// Records a change in group 0 and returns the resulting plan, without waiting for its steps to run.
     func changePlacement(
         _ change: ParsedPlacementChange,
         isDryRun: Bool,
@@ -81,7 +81,9 @@ package struct PlacementStep: Sendable, Equatable {
     }
 
     package var kind: Kind
-    /// The goal that the step serves; nil for an operator's order, or if an earlier leader of group 0 began it.
+    /// The goal that the step serves.
+    ///
+    /// Nil if an operator requested the step, or if a previous leader of group 0 started it.
     package var goal: PlacementGoal?
     /// The group that changes.
     package var group: GroupID

@@ -5,7 +5,7 @@
 package struct PlacementSettings: Sendable, Equatable {
     /// How many replicas the groups of a new cluster get.
     package enum Replicas: String, Sendable, CaseIterable {
-        /// Three, or five if the cluster has five or more founders.
+        /// Three replicas, or five if the cluster starts with at least five nodes.
         case auto
         case three = "3"
         case five = "5"
@@ -36,9 +36,9 @@ package struct PlacementSettings: Sendable, Equatable {
     /// How long a node may be unreachable before its replicas are rebuilt on other nodes.
     package var repairAfterNanoseconds: UInt64 = 600_000_000_000
     package var divide = Divide.ask
-    /// The most shards in one group; 0 makes as few groups as balance needs.
+    /// The maximum number of shards per group; with 0, the driver creates only as many groups as balancing needs.
     package var shardsPerGroup = 0
-    /// How long balancing leaves a group alone after it has moved.
+    /// How long the balancer waits before it moves the same group again.
     package var restAfterMoveNanoseconds: UInt64 = 600_000_000_000
     /// How many bytes of data this node offers to hold; 0 stands for its whole disk.
     package var capacityBytes: UInt64 = 0

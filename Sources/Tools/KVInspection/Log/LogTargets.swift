@@ -22,7 +22,7 @@ extension Paths {
         return nil
     }
 
-    /// Returns the paths, replacing each parent of data directories with those data directories.
+    /// Expands each folder that contains data directories into those directories, and keeps other paths unchanged.
     func nodes(_ names: [String]) throws(ToolFailure) -> [String] {
         var found: [String] = []
         for path in names.map(Self.trimmed) {
@@ -78,7 +78,7 @@ extension Paths {
         return targets
     }
 
-    /// - Throws: `usage` for a file that needs another tool, or that must be named by its directory.
+    /// Throws a usage error with a hint if the path is a table, `CURRENT` or `node.yaml` rather than a log.
     private func refuseOthers(_ path: String) throws(ToolFailure) {
         let name = fileName(of: path)
         if name.hasSuffix(".sst") {

@@ -20,10 +20,12 @@ struct LoggedCommand {
     private var arguments: [[UInt8]]?
     /// The other keys that the command names.
     private var otherKeys: [[UInt8]] = []
-    /// The requests of a transaction, or the request that a session or a token protects.
+    /// The nested requests: a transaction's operations, or the request wrapped in a session or idempotency token.
     private var requests: [LoggedCommand] = []
 
-    /// The entry's commands, up to the first malformed one; empty unless it is a data group's command entry.
+    /// Decodes an entry's commands, stopping at the first malformed command.
+    ///
+    /// The result is empty for group 0, and for entries of other kinds.
     static func commands(of entry: Entry, group: GroupID) -> [LoggedCommand] {
         guard entry.kind == .commands, group != .controller else { return [] }
         return entry.payload.withUnsafeBytes { payload in

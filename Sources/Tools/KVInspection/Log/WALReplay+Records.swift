@@ -218,7 +218,8 @@ extension WALReplay {
 
     // MARK: Export
 
-    /// Prints the commands of all entries that were not overwritten, or a standalone tablet's operations.
+    /// Prints the commands in a node's log, skipping overwritten entries; for a standalone tablet, prints its
+    /// operations.
     ///
     /// - Precondition: the output is JSON.
     package func export(_ names: [String], group: UInt32? = nil) throws(ToolFailure) -> ToolExit {

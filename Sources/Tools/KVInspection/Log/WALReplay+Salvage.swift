@@ -6,10 +6,11 @@ import KVReplication
 import KVStorage
 
 extension WALReplay {
-    /// Copies every readable record, including those after damage, into a new log in `directory`.
+    /// Copies every readable record, including records after damage, into a new log in `directory`.
     ///
-    /// Each file becomes a segment, and the first keeps its number, so a standalone tablet can use the result as its
-    /// log. A node's salvaged log is only for reading, exporting and replaying. The node must not vote with it.
+    /// Each input file becomes one segment, and numbering starts at the first file's number. A standalone tablet can
+    /// therefore use the result as its log. A node's salvaged log is only for reading, exporting and replaying. The
+    /// node must not vote with it.
     package func salvage(_ name: String, into directory: String) throws(ToolFailure) -> ToolExit {
         let path = Paths.trimmed(name)
         let targets = try paths.logs([path])

@@ -91,7 +91,7 @@ extension WALReplay {
         return LogFormat.segmentNumber(name) == nil ? nil : parentDirectory(of: path)
     }
 
-    /// Takes the locks of the data directories that the file may belong to, so that no node opens them meanwhile.
+    /// Locks every data directory above the file, so that no node can start during the truncation.
     private func takeLocks(_ path: String) throws(ToolFailure) -> [any FileLock] {
         var locks: [any FileLock] = []
         for directory in directories(above: path, countMax: 4) where fileSystem.exists(directory + "/LOCK") {

@@ -5,9 +5,9 @@ import KVRaft
 import KVReplication
 import KVStorage
 
-/// The commands of `walreplay`: each reads a log, or a whole node, and writes its verdict first.
+/// The commands of `walreplay`, which read a log or a whole node and print their verdict first.
 ///
-/// `truncate`, `salvage` and `replay` write; nothing else does.
+/// Only `truncate`, `salvage` and `replay` write files.
 package struct WALReplay {
     /// The commands by name.
     package static let commands = [

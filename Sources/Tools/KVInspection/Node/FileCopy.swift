@@ -1,6 +1,6 @@
 import KVEnvironment
 
-/// The ancestors of a path, nearest first, including those above the start of a relative path.
+/// The ancestors of a path, nearest first; for a relative path, the list continues with `..` components.
 func directories(above path: String, countMax: Int) -> [String] {
     var found = [parentDirectory(of: path)]
     while found.count < countMax, let last = found.last, last != "/" {
@@ -12,7 +12,8 @@ func directories(above path: String, countMax: Int) -> [String] {
 
 extension FileSystem {
     /// Creates a tool's output directory.
-    /// - Throws: if it is not empty, or lies in a data directory, where a starting node would delete it.
+    ///
+    /// - Throws: if the directory is not empty, or is inside a data directory. A starting node would delete it there.
     func makeNewDirectory(_ directory: String) throws(ToolFailure) {
         for above in directories(above: directory, countMax: 8) where exists(above + "/node.yaml") {
             throw ToolFailure(

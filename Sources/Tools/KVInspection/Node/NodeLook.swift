@@ -24,11 +24,11 @@ struct NodeLook {
     private var goneGroups: Set<GroupID> = []
     private var isHeld = false
 
-    /// The longest text that a node.yaml may be.
+    /// The size limit for `node.yaml`.
     private static let identityBytesMax: UInt64 = 1 << 20
 
     private let fileSystem: any FileSystem
-    /// Whether a missing log is assumed to be in a separate `log.dir` instead of lost.
+    /// If true, a missing log is not reported as damage, because it may be in a separate `log.dir`.
     private let mayLackLog: Bool
 
     init(_ fileSystem: any FileSystem, _ directory: String, logDirectory: String?, mayLackLog: Bool = false) {
@@ -145,7 +145,7 @@ struct NodeLook {
                 notes.append("\(path)/\(name) belongs to a deleted replica: the node removes it")
                 continue
             }
-            // If the log still names the group, `verify` reports the loss.
+            // Skip an empty directory. If the log still has this group, `verify` reports its data as missing.
             if folder.isEmpty { continue }
             let manifest = GroupManifestInspection.read(fileSystem, path + "/" + name)
             groups.append((GroupID(number), manifest))

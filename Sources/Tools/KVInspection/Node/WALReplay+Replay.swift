@@ -14,7 +14,7 @@ extension WALReplay {
         case committed
         /// Through this index.
         case index(UInt64)
-        /// Through the last entry whose time is not after this, in milliseconds since 1970.
+        /// Through the last entry logged at or before this time, in milliseconds since 1970.
         case time(UInt64)
     }
 
@@ -48,7 +48,8 @@ extension WALReplay {
             let target = options.shard == nil ? directory + "/" + tablet.name.directory : directory
             let result: ReplaySource.Replayed
             do throws(ToolFailure) { result = try source.replay(tablet, into: target, through: index, host) } catch {
-                // A partial result would look complete, and would block the next attempt.
+                // Delete the partial output. It would look complete, and the next attempt would refuse the non-empty
+                // directory.
                 try? fileSystem.removeTree(directory)
                 throw error
             }
@@ -88,7 +89,7 @@ extension WALReplay {
     }
 }
 
-/// A node's files as a replay reads them.
+/// The input of a replay: a node's group manifest, tablets and log.
 private struct ReplaySource {
     struct Tablet {
         let name: GroupManifestState.TabletName
@@ -291,7 +292,8 @@ private struct ReplaySource {
             }
             var entries: UInt64 = 0
             var failure: ApplyError?
-            // Every tablet is complete up to the group's truncation point, even if its mark is older.
+            // A tablet contains every entry up to the group's truncation point, even if its recorded applied index is
+            // lower.
             let held = max(mark.appliedIndex, manifest.state?.truncatedIndex ?? 0)
             if held < index {
                 try log.forEachEntry(group, from: held + 1, through: index) { entry throws(LogReadError) in

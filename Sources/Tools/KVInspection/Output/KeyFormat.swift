@@ -1,6 +1,6 @@
 import KVBase
 
-/// How keys are typed and shown.
+/// The encoding of keys in arguments and output.
 package enum KeyFormat: String, CaseIterable, Sendable {
     case utf8
     case hex
@@ -31,18 +31,18 @@ package enum KeyFormat: String, CaseIterable, Sendable {
     }
 }
 
-/// Bytes as text, and back.
+/// Converts between bytes and printable text.
 package enum ByteText {
     private static let digits = Array("0123456789abcdef".utf8)
 
-    /// Two digits a byte.
+    /// Encodes each byte as two hexadecimal digits.
     package static func hexadecimal(_ bytes: [UInt8]) -> String {
         String(decoding: bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }, as: UTF8.self)
     }
 
-    /// Doubles backslashes.
+    /// Escapes bytes for display.
     ///
-    /// Unless the whole input is printable UTF-8, bytes outside printable ASCII become `\xNN`.
+    /// Backslashes are doubled. Unless the whole input is printable UTF-8, bytes outside printable ASCII become `\xNN`.
     package static func escaped(_ bytes: [UInt8]) -> String {
         if let text = String(validating: bytes, as: UTF8.self), text.unicodeScalars.allSatisfy(isPrintable) {
             return text.contains("\\")

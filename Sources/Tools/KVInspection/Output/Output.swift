@@ -11,7 +11,7 @@ import KVStorage
 package final class Output {
     package enum Format: String, CaseIterable, Sendable {
         case table
-        /// One object a line.
+        /// One JSON object per line.
         case json
     }
 
@@ -185,7 +185,7 @@ package final class Output {
         }
     }
 
-    /// A stored key as a cell.
+    /// Formats a stored key for a table cell.
     package func keyCell(_ stored: [UInt8]?) -> JSONValue {
         guard let stored else { return .null }
         switch StoredKey(stored, isRaw: showsRawKeys) {
@@ -201,9 +201,9 @@ package enum StoredKey: Equatable, Sendable {
     case user([UInt8])
     /// An internal key.
     case system([UInt8])
-    /// The head or a page of a collection that is spread over several rows.
+    /// One row of a large collection: either its head or one of its pages.
     case collection(PageKey)
-    /// A row of the history of changes, with its last revision.
+    /// A row of the change history, identified by the revision of its last change.
     case history(UInt64)
     /// An uninterpreted key, as in a standalone tablet.
     case raw([UInt8])

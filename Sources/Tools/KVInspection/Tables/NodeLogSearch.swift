@@ -32,7 +32,7 @@ struct NodeLogSearch {
 extension SSTDump {
     typealias FoundCommand = NodeLogSearch.Command
 
-    /// The log directories of the nodes to which the named tablets or data directories belong.
+    /// Finds the log directory of each node that the paths belong to, unless `given` overrides it.
     func nodeLogs(_ names: [String], _ targets: [SSTableTarget], _ given: String?) -> [String] {
         if let given { return [Paths.trimmed(given)] }
         var logs: Set<String> = []
@@ -102,7 +102,7 @@ extension NodeLogSearch {
         }
     }
 
-    /// The number of commands on the key that are newer than the tablet's tables.
+    /// Counts the logged commands on the key that the tablet has not yet flushed to its tables.
     func newerCount(_ target: SSTableTarget) -> Int {
         guard let directory = target.directory, let applied = target.manifest?.mark.appliedIndex else { return 0 }
         let group = fileName(of: parentDirectory(of: directory))

@@ -13,7 +13,7 @@ extension SSTDump {
         package var from: String?
         /// The exclusive end key.
         package var to: String?
-        /// How many lines at most.
+        /// The maximum number of entries to print.
         package var limit: UInt64?
         /// Whether values are shown, not only their lengths.
         package var showsValues = false
@@ -23,13 +23,13 @@ extension SSTDump {
         package init() {}
     }
 
-    /// The stored form of a key that was typed.
+    /// Converts a key from the command line to its stored form.
     func storedKey(_ text: String) throws(ToolFailure) -> [UInt8] {
         let key = try output.keyFormat.parse(text)
         return output.showsRawKeys ? key : [1] + key
     }
 
-    /// The entries of tables and tablets, in the order of their keys.
+    /// Prints the entries of the given tables and tablets in key order.
     package func entries(_ names: [String], _ selection: EntrySelection) throws(ToolFailure) -> ToolExit {
         let targets = try paths.targets(names)
         let from = try selection.from.map { text throws(ToolFailure) in try storedKey(text) }
@@ -49,7 +49,7 @@ extension SSTDump {
                 continue
             }
             for (entry, table) in key.entries where left > 0 {
-                // The tables of different tablets have the same names.
+                // Table names are unique only within a tablet, so include the directory if there are several targets.
                 let path = target.inspectors[table].path
                 let name = targets.count == 1 ? fileName(of: path) : lastTwo(path)
                 show(entry, "entry", (path, name), selection.showsValues)

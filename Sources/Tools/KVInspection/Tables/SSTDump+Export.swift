@@ -7,9 +7,11 @@ import KVShard
 import KVStorage
 
 extension SSTDump {
-    /// The verdict names at most this many incomplete keys.
+    /// The summary lists at most this many keys that could not be exported completely.
     private static let namedKeysMax = 20
-    /// A line holds at most this many bytes of elements, or one element, so that an import can send it in one request.
+    /// The size limit for the elements on one line, so that an import can send the line in one request.
+    ///
+    /// A larger element gets a line of its own.
     private static let partBytesMax = 1 << 20
 
     /// Prints the tables' current contents in the format of `kvctl export`.
@@ -91,7 +93,7 @@ extension SSTDump {
         return targets.filter { target in shardAndEpoch(target).map { newest[$0.shard] == $0.epoch } ?? true }
     }
 
-    /// Advice for the user if the logs of the targets' nodes have entries that the tables lack.
+    /// Returns a hint for the user if a node's log has entries that are not yet in the exported tables.
     private func whatLogsHave(beyond targets: [SSTableTarget]) -> String {
         var logs: [String: OfflineNodeLog] = [:]
         var behind: Set<String> = []

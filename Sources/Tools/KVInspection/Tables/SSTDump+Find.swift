@@ -6,7 +6,7 @@ import KVReplication
 import KVStorage
 
 extension SSTDump {
-    /// Traces a key through past tables, live tables and logs, and prints its current value.
+    /// Traces a key through deleted tables, live tables and logs, and prints its current value.
     package func find(
         _ names: [String],
         key text: String,

@@ -3,9 +3,9 @@ package import KVEnvironment
 import KVReplication
 import KVStorage
 
-/// The commands of `sstdump`: each reads tables or tablets and writes its verdict first.
+/// The commands of `sstdump`, which read tables or tablets and print their verdict first.
 ///
-/// Nothing but `salvage` writes, and that only into a new directory.
+/// Only `salvage` writes files, and only into a new directory.
 package struct SSTDump {
     /// The commands by name.
     package static let commands = [

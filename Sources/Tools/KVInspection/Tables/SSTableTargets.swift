@@ -31,9 +31,9 @@ struct SSTableLook {
 
 /// A table or a tablet named on the command line.
 struct SSTableTarget {
-    /// The tablet's directory; nil for a table by itself.
+    /// The tablet's directory; nil if the target is a single table.
     let directory: String?
-    /// The tablet's manifest; nil for a table by itself.
+    /// The tablet's manifest; nil if the target is a single table.
     let manifest: ManifestReport?
     let tables: [SSTableLook]
 
@@ -88,7 +88,9 @@ struct Paths {
         return targets
     }
 
-    /// The tablet directory of a CURRENT or MANIFEST-* file, which a shell wildcard may have matched; otherwise nil.
+    /// If `path` is a CURRENT or MANIFEST-* file, returns its tablet's directory; otherwise nil.
+    ///
+    /// A shell wildcard often matches these files along with the tables.
     ///
     /// - Throws: `usage` for a file that needs another tool.
     private func tablet(ofFile path: String) throws(ToolFailure) -> String? {
@@ -148,7 +150,7 @@ struct Paths {
         return names.flatMap { tablets(in: directory + "/" + $0, depth: depth + 1, &failures) }
     }
 
-    /// The tablets that a node's group manifests list but that do not exist.
+    /// Finds tablets that are listed in a group manifest but are missing on disk.
     private func missingTablets(in data: String) -> [SSTableLook] {
         guard isDataDirectory(data) else { return [] }
         // The search has already reported listing errors.
@@ -169,7 +171,7 @@ struct Paths {
         let manifest = ManifestInspection.read(fileSystem, directory)
         var tables = manifest.tables.map { look($0.path, $0, isLive: true, manifest) }
         if !manifest.findings.isEmpty {
-            // The unreadable part of the manifest may have listed any of the other tables.
+            // The manifest is damaged, so also inspect the tables that its readable part does not list.
             let named = Set(manifest.tables.map(\.name))
             for name in (try? fileSystem.list(directory)) ?? [] where name.hasSuffix(".sst") && !named.contains(name) {
                 tables.append(look(directory + "/" + name, nil, isLive: nil, manifest))

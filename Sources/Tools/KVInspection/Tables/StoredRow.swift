@@ -7,7 +7,7 @@ import KVStorage
 struct StoredRow {
     /// The string, or the encoding of a collection or of a page.
     let bytes: [UInt8]
-    /// Nil unless this is the readable row of a user's key.
+    /// The decoded row; nil if it is malformed or does not belong to a user key.
     let keyRow: KeyRow?
     private let key: StoredKey
 
@@ -23,7 +23,7 @@ struct StoredRow {
         return KeyRow(kind: stored.kind, expiresAt: stored.expiresAt, bytes: bytes, version: stored.version)
     }
 
-    /// A description of the row's value, for programs and for people.
+    /// Describes the row's value, both as JSON fields and as text.
     func description(_ keyFormat: KeyFormat) -> (fields: [(String, JSONValue)], text: String) {
         if case .collection(let page) = key, page.part == .head {
             return ([("owner", .bytes(bytes))], " owner \(keyFormat.show(bytes))")
@@ -59,7 +59,7 @@ struct StoredRow {
         }
         guard !row.kind.isSpread else { return ([], "") }
         var elements: [CollectionElement] = []
-        // At time 0 no field has expired, so all stored ones are shown.
+        // Read as of time 0, so that expired hash fields are shown too.
         let collection = TableCollection(key: name, row: row, tables: TableLookup([]))
         if let problem = collection.forEachPage(at: 0, { elements += $0 }) {
             return ([("encoding", .bytes(bytes))], "  (\(problem)) " + keyFormat.show(bytes))

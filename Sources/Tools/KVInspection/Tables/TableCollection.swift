@@ -4,7 +4,9 @@ import KVRequests
 
 /// A collection in a tablet's tables, read by the node's own engine.
 struct TableCollection: CollectionRows {
-    /// Well below the 5,000 elements that `kvctl import` accepts on a line, because a page can exceed its limit.
+    /// The number of elements to request per page.
+    ///
+    /// A page may return more, so this stays well below the limit of `kvctl import`, which is 5,000 elements per line.
     private static let pageElements = 1_000
 
     let key: [UInt8]
@@ -28,7 +30,7 @@ struct TableCollection: CollectionRows {
             guard let page else { return nil }
             if !page.elements.isEmpty { body(page.elements) }
             count += UInt64(page.elements.count)
-            // A lost bucket looks like an empty one, so only the count reveals it.
+            // After the last page, check the element count: a missing bucket reads as empty and causes no error.
             guard page.cursor == 0 || page.cursor == cursor else {
                 cursor = page.cursor
                 continue

@@ -5,7 +5,7 @@ struct CollectionLineReader {
     typealias Members = [String: JSONLineScanner.Member]
     typealias Failure = JSONLineScanner.Failure
 
-    /// The values that the next record must have to be the next part of the current collection.
+    /// Describes the record that would continue the current collection.
     private struct Continuation {
         let ordinal: UInt64
         let key: [UInt8]
@@ -16,7 +16,7 @@ struct CollectionLineReader {
 
     private var next: Continuation?
 
-    /// The part on the line with these members; nil if the line holds a string.
+    /// Parses a line's JSON members as a part of a collection; returns nil if the line holds a string value.
     mutating func part(_ members: Members, of record: Record) throws(Failure) -> CollectionPart? {
         // A line with a value is a string, whatever other fields it has.
         guard let elements = members["elements"], let name = members["type"],

@@ -37,7 +37,7 @@ struct ColumnNames {
         all.count > 2 && all.count { !$0.allSatisfy(\.isWhitespace) } * 2 <= all.count
     }
 
-    /// The names as a message lists them.
+    /// The names, shortened and joined for an error message.
     var listed: String {
         let shown = all.prefix(20).map { $0.count > 40 ? "\($0.prefix(40))…" : $0 }.joined(separator: ", ")
         return all.count > 20 ? shown + ", …" : shown

@@ -23,7 +23,7 @@ enum ExpiryMember {
         guard let time = date.milliseconds() else {
             throw refusal("is neither milliseconds since 1970 nor a time with its zone, such as 2030-01-31T12:00:00Z")
         }
-        // 0 would mean never, so clamp dates up to 1970 to the earliest expired time.
+        // An expiry of 0 means "never", so a date at or before the epoch becomes 1, which has also passed.
         return UInt64(max(1, time))
     }
 

@@ -57,10 +57,10 @@ public enum InputEncoding: String, Sendable, CaseIterable {
             little.marks > big.marks
             ? (InputEncoding.utf16LittleEndian, little, big) : (.utf16BigEndian, big, little)
         guard own.zeros == 0, own.marks > 0 else { return nil }
-        // Latin letters fill every other byte with zeros.
+        // In UTF-16 text that is mostly Latin, every other byte is zero.
         if own.narrow * 2 >= own.all { return other.narrow * 8 <= own.narrow ? encoding : nil }
-        // Non-Latin scripts have zero bytes only in separators, digits and line endings. Their UTF-16 is invalid as
-        // UTF-8, and seldom all printable ASCII.
+        // In non-Latin UTF-16 text, only separators, digits and line endings contain zero bytes. Such text is not valid
+        // UTF-8, and its bytes are seldom all printable ASCII.
         guard String(validating: sample, as: UTF8.self) == nil else { return nil }
         return own.marks >= 2 && other.marks * 4 <= own.marks && own.printablePairs * 2 < own.all ? encoding : nil
     }
@@ -68,7 +68,7 @@ public enum InputEncoding: String, Sendable, CaseIterable {
     /// Counts the kinds of code unit in a sample, assuming UTF-16 of one byte order.
     private struct UnitCounts {
         var all = 0
-        /// U+0000, which text does not have.
+        /// Occurrences of U+0000, which real text does not contain.
         var zeros = 0
         /// Characters up to U+00FF.
         var narrow = 0

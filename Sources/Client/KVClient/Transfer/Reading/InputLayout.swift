@@ -80,9 +80,9 @@ struct InputLayout: Equatable, Sendable {
         return finding
     }
 
-    /// Whether a lone CR ends lines; nil if more input is needed.
+    /// Whether the input uses a lone CR as its line ending; nil if more input is needed.
     ///
-    /// It does if the sample has no line feed, and splitting at CR gives lines with equal column counts.
+    /// This is assumed if the sample has no line feed, and splitting at CR gives lines with equal column counts.
     private static func returnEndsLine(_ head: [UInt8], _ isEnough: Bool, _ specification: RecordSpecification) -> Bool?
     {
         guard let first = head.firstIndex(where: { $0 == lineFeed || $0 == carriageReturn }) else {
@@ -118,7 +118,7 @@ extension RecordFormat {
         case "jsonl", "ndjson", "json": return .jsonl
         default: break
         }
-        // The head may be cut within a character, so its text is not checked here.
+        // `head` may end in the middle of a character, so do not validate it here.
         guard let found = InputEncoding.detect(head) else { return .tsv }
         var decoder = InputDecoder(found.encoding)
         let text = (try? decoder.decode(Array(head.dropFirst(found.markCount)))) ?? head

@@ -19,7 +19,7 @@ struct InputSample {
 
         func count(of separator: UInt8) -> Int { value(counts, separator) }
 
-        /// Whether a space follows every one of its separators.
+        /// Whether every separator in the row is followed by a space.
         func isSpaced(_ separator: UInt8) -> Bool {
             let count = count(of: separator)
             return count > 0 && value(spaced, separator) == count && text.contains(UInt8(ascii: " "))
@@ -39,7 +39,7 @@ struct InputSample {
             return String(decoding: rest.dropLast(), as: UTF8.self).lowercased() == "sep=" ? last : nil
         }
 
-        /// Whether it begins a JSON array of objects, or an object that ends on a later line.
+        /// Whether the row starts a JSON array of objects, or a multi-line object.
         var isObjectStream: Bool {
             var rest = text.drop(while: isSpace)
             if rest.first == UInt8(ascii: "[") {
@@ -61,13 +61,13 @@ struct InputSample {
             return text[end...].allSatisfy { $0 == separator }
         }
 
-        /// Whether it has separators and nothing else.
+        /// Whether the row consists only of separators.
         func isBare(_ separator: UInt8) -> Bool { text.allSatisfy { $0 == separator } }
 
-        /// Its columns as names: without quotes and the spaces around them.
+        /// The row's cells as column names: unquoted, trimmed and lowercased.
         func names(_ separator: UInt8) -> [String] { cells(separator, hasQuotes: true).map { foldedName($0[...]) } }
 
-        /// Its columns; with `hasQuotes`, quotes enclose text and are removed.
+        /// Splits the row into cells; with `hasQuotes`, quoted cells are unquoted.
         func cells(_ separator: UInt8, hasQuotes: Bool) -> [[UInt8]] {
             var cells: [[UInt8]] = [[]]
             var isQuoted = false
@@ -92,7 +92,8 @@ struct InputSample {
                 return false
             }
             let inner = text.indices.filter { text[$0] == separator }
-            // Separators inside quotes are data, so only the counted separators need a quote on both sides.
+            // Each separator between columns must have a quote on both sides. `count(of:)` ignores separators inside
+            // quotes.
             return inner.count { offset in
                 text[offset - 1] == quotationMark && text[offset + 1] == quotationMark
             } >= count(of: separator)

@@ -23,11 +23,14 @@ public struct RecordReader {
     private var names = ColumnNames()
     private var nextOrdinal: UInt64 = 0
     private var collections = CollectionLineReader()
-    /// The positions of the key columns, followed by that of the value; nil for a name that the header lacks.
+    /// The positions of the key columns and then the value column; nil if the header has no such column.
     private var columnPositions: [Int?] = []
     /// The positions of the key columns in the current record.
     private var keyPositions: [Int] = []
-    /// Whether the current record needs its own UTF-8 check: it is the first of a piece, or the piece is invalid.
+    /// Whether the current record must be checked for valid UTF-8.
+    ///
+    /// Input is validated one piece at a time. So this is set only for a piece's first record, or if the piece is
+    /// invalid.
     private var isTextDoubtful = false
     private var isPieceText = true
 
@@ -214,7 +217,7 @@ public struct RecordReader {
 
     /// Whether a row has only separators or spaces, like an empty spreadsheet row.
     ///
-    /// Two empty TSV columns do not count as blank if they may be an exported empty key with an empty value.
+    /// There is one exception: in a TSV export, two empty columns mean an empty key with an empty value.
     private var isBlank: Bool {
         guard !parser.hasQuotes else { return false }
         if parser.count == 1 { return parser.bytes.allSatisfy { $0 == space || $0 == tab } && !parser.bytes.isEmpty }
@@ -223,9 +226,9 @@ public struct RecordReader {
         return layout.quote != nil || specification.hasHeader || parser.count > 2 || !mayBeExport
     }
 
-    /// Rejects text in an undetected encoding, because lookups in UTF-8 would never find its keys.
+    /// Rejects a row that is not valid UTF-8, because clients that use UTF-8 would never find its key.
     ///
-    /// TSV may hold binary data, so rows with control characters are accepted there.
+    /// TSV may hold binary data, so TSV rows with control characters are accepted.
     private mutating func checkText() throws(RecordError) {
         if specification.encoding == .bytes || (try? UTF8Span(validating: parser.bytes.span)) != nil { return }
         let bytes = parser.bytes
@@ -266,7 +269,7 @@ public struct RecordReader {
         throw .missingColumn(line: line, column: keyName, columns: parser.count)
     }
 
-    /// Finds the columns of the key and the value by the header, once for all records.
+    /// Looks up the key and value columns in the header once, instead of for every record.
     private mutating func findPositions() {
         func position(_ column: Column) -> Int? {
             switch column {
@@ -333,7 +336,9 @@ public struct RecordReader {
         return (key, value)
     }
 
-    /// Rejects an empty key below a header, or a dash as the first key, because such rows would overwrite each other.
+    /// Rejects a row whose key is empty, because such rows would overwrite each other.
+    ///
+    /// It also rejects `-` as the first key, which suggests a row of units below the header.
     private mutating func checkKey() throws(RecordError) {
         guard !keyPositions.isEmpty else { return }
         let isEmpty = keyPositions.allSatisfy { parser.column($0).isEmpty }
@@ -421,10 +426,9 @@ public struct RecordReader {
         }
     }
 
-    /// The content of a string member, or the JSON text of any other member.
+    /// Returns the content of a string member, or the JSON text of any other member.
     ///
-    /// If the name is missing, this tries the suffix `64`, which exports use for base64, and then a case-insensitive
-    /// match.
+    /// If no member has this name, it tries `<name>64`, where exports put base64, and then a case-insensitive match.
     private func bytes(
         _ column: Column,
         _ members: [String: JSONLineScanner.Member],

@@ -2,10 +2,12 @@
 public enum RecordFormat: String, Sendable, CaseIterable {
     /// Tab-separated columns, one record per line, without quoting or escaping.
     case tsv
-    /// Columns between commas; a column in double quotes may hold commas, line breaks and doubled quotes (RFC 4180).
-    /// Semicolons and tabs in place of the commas are recognised.
+    /// Comma-separated columns (RFC 4180).
+    ///
+    /// A quoted column may hold commas, line breaks and doubled quotes. Semicolons and tabs are also detected as
+    /// separators.
     case csv
-    /// One JSON object a line; an array of objects is read as well.
+    /// One JSON object per line; a JSON array of objects is also accepted.
     case jsonl
 }
 
@@ -100,9 +102,9 @@ public struct RecordSpecification: Sendable, Equatable {
 
 /// A key and a value read from a file.
 public struct Record: Sendable, Equatable {
-    /// Its place among the file's records; 0 for the first.
+    /// The record's position in the file, counted from 0.
     public var ordinal: UInt64
-    /// The line on which it starts; 1 for the first.
+    /// The line on which the record starts, counted from 1.
     public var line: UInt64
     /// The key.
     public var key: [UInt8]
@@ -127,7 +129,7 @@ public struct Record: Sendable, Equatable {
 public enum RecordError: Error, Equatable, Sendable {
     /// The record has no such column.
     case missingColumn(line: UInt64, column: String, columns: Int)
-    /// More than one column, or none, is left for the value.
+    /// No value column was specified, and the record does not have exactly one column besides the key.
     case ambiguousValue(line: UInt64, columns: Int)
     /// A quoted column is not closed before the file ends.
     case unclosedQuote(line: UInt64)

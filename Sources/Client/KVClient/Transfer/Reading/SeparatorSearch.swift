@@ -12,7 +12,7 @@ struct SeparatorSearch {
         let isTSV = specification.format == .tsv
         let usual = isTSV ? tab : UInt8(ascii: ",")
         guard let first = rows.first, let firstLine = lines.first else {
-            // Nothing but blank lines, or a quote that stays open.
+            // There is no complete row: the input has only blank lines, or an unclosed quote.
             guard isEnough else { return .undecided }
             let separator = specification.separator ?? usual
             return .layout(InputLayout(separator: separator, quote: isTSV ? nil : quotationMark))
@@ -80,7 +80,8 @@ struct SeparatorSearch {
             return below > 0
                 ? title(first, columns: below + 1) : .layout(layout(comma, rows, isLiteral: false))
         }
-        // Several candidates occur. Choose by the header's names, or by a count that is equal in all records.
+        // Several possible separators occur. Prefer a separator that yields the requested column names. Otherwise, take
+        // the separator that occurs equally often in every record.
         if specification.hasHeader {
             let fitting = present.filter { isNamed(by: first, $0) }
             if fitting.count == 1 { return .layout(layout(fitting[0], rows, isLiteral: false)) }

@@ -1,7 +1,7 @@
 /// Detects a title above a table that has no header.
 ///
-/// Spreadsheets pad a title to the width of the table, so it parses as a record with empty columns. The check compares
-/// the only value of such a row with the value below it.
+/// Spreadsheets pad a title to the width of the table, so it parses as a record with just one non-empty cell. To tell a
+/// title from a key, the check compares that cell with the cell below it.
 struct TitleCheck {
     /// How many rows a title, its subtitles and empty rows may take.
     private static let titleRowsMax = 8
@@ -51,14 +51,16 @@ struct TitleCheck {
 
     private func filledCount(_ row: InputSample.Row) -> Int { cells(row).count { !$0.isEmpty } }
 
-    /// Whether two rows could come from an export: plain TSV in key order with LF endings, here with an empty value.
+    /// Whether the first row could be an exported key with an empty value, rather than a title.
+    ///
+    /// Exports are plain TSV, sorted by key, with LF line endings.
     private func mayBeExport(_ first: InputSample.Row, _ next: InputSample.Row) -> Bool {
         guard layout.quote == nil, first.text.last == tab, !first.endsWithReturn else { return false }
         return next.text.starts(with: base64Mark) || first.text.lexicographicallyPrecedes(next.text)
     }
 
     private static func isTitle(_ text: String, above other: String) -> Bool {
-        // "Item 9" above "Item 10" is a series of keys.
+        // Texts that differ only in their digits, like "Item 9" and "Item 10", are keys rather than a title.
         guard text.filter({ !$0.isNumber }) != other.filter({ !$0.isNumber }) else { return false }
         if isProse(text) { return true }
         guard text.contains(where: \.isNumber) else { return other.contains(where: \.isNumber) }
