@@ -2,7 +2,9 @@ import Foundation
 import KVTestSupport
 import Testing
 
-/// SIGKILL while a program writes to a tablet, with an oracle outside of it; `scripts/kill-loop` runs more.
+/// Kills a program that is writing to a tablet, and verifies the tablet from another process.
+///
+/// `scripts/kill-loop` runs more rounds.
 struct KillTests {
     private static let root = Project.root
 

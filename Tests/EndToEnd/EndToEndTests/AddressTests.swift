@@ -15,7 +15,7 @@ extension EndToEnd {
             return new
         }
 
-        /// Starts nodes by hand until they serve, then stops them.
+        /// Launches nodes with extra arguments, waits until they serve reads, and stops them.
         private func startOnce(_ arguments: [Int: [String]], _ cluster: TestCluster) throws {
             var processes: [Process] = []
             defer {
@@ -45,7 +45,7 @@ extension EndToEnd {
                 try cluster.waitCaughtUp()
                 func first(_ id: Int) throws -> String { "127.0.0.1:\(try cluster.node(id).peer)" }
 
-                // The others' configurations still name the old address.
+                // Move only node 3. The other nodes' configurations keep its old address.
                 try cluster.script("stop", "3")
                 let one = try move(3, from: [first(3)], in: [3], cluster)
                 try cluster.script("start", "3")

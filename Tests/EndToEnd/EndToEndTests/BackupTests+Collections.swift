@@ -27,7 +27,7 @@ extension EndToEnd.`backups of a cluster` {
             try restore(backup, into: cluster, folder, "end")
             try cluster.script("start")
             #expect(try values(node) == expected)
-            // A collection that is spread after the restore must not get the id of a restored one.
+            // A large collection created after the restore must not reuse a restored collection's id.
             try ask(node, [["SADD", "{large:set}new"] + Self.members(0..<300)])
             #expect(try values(node) == expected)
 
@@ -62,7 +62,9 @@ extension EndToEnd.`backups of a cluster` {
         try ask(node, [["SET", "string", "text"], ["SADD", "doomed"] + Self.members(0..<300), ["DEL", "doomed"]])
     }
 
-    /// Writes that only the saved log holds; on replay they need rows from the backup's tables.
+    /// Makes writes that end up only in the saved log.
+    ///
+    /// Replaying them must read rows from the backup's tables.
     private func change(_ node: TestCluster.Node) throws {
         for (size, _) in Self.sizes {
             try ask(
@@ -76,7 +78,7 @@ extension EndToEnd.`backups of a cluster` {
         }
     }
 
-    /// Everything that clients can read of the collections.
+    /// Reads the contents and expiry times of all test collections.
     private func values(_ node: TestCluster.Node) throws -> [[String]] {
         try Self.sizes.flatMap { size, count in
             let answers = try ask(

@@ -5,7 +5,7 @@ extension EndToEnd.`backups of a cluster` {
     @Test func `an export and a backup carry all databases`() throws {
         let folder = try TemporaryFolder()
         defer { folder.remove() }
-        // The longest name, whose stored key is longer than the limit.
+        // Include a key of the maximum length; with its database prefix, the stored key exceeds the key limit.
         let names = ["name", String(repeating: "k", count: 4_096)]
         try TestCluster.run(nodes: 1, settings: ["cluster.shards=2"]) { cluster in
             func inEachDatabase(_ body: (RESPConnection, String) throws -> Void) throws {

@@ -4,7 +4,9 @@ import Testing
 
 extension EndToEnd {
     @Suite struct `input that no client should send` {
-        /// Each is sent on a connection of its own; the node answers with an error or closes, and serves on.
+        /// Each input is sent on its own connection.
+        ///
+        /// The node must reply with an error or close the connection, and keep serving.
         static let malformedRESP: [[UInt8]] =
             [
                 "*1\r\n$-5\r\nPING\r\n", "*1\r\n$999999999999\r\n", "*99999999999\r\n", "*-7\r\n", "*1\r\n:5\r\n",
@@ -22,7 +24,7 @@ extension EndToEnd {
                     // The node may close while we still send.
                     try? socket.send(bytes)
                     socket.finishSending()
-                    // Nothing, or an error line: the connection may also be reset.
+                    // Expect an error reply or no reply, since the node may reset the connection.
                     let answer = (try? socket.readToEnd()) ?? []
                     let isRefused = answer.isEmpty || answer.first == UInt8(ascii: "-")
                     #expect(isRefused, "\(String(decoding: bytes.prefix(40), as: UTF8.self).debugDescription)")
@@ -82,7 +84,7 @@ extension EndToEnd {
                 )
                 #expect(over.status == 413)
                 let refused = try RESPConnection(port: cluster.node(2).resp, within: 30)
-                // The answer is an error, or the connection is closed before all of it was sent.
+                // The node either replies with an error, or closes the connection while we are still sending.
                 if let answer = try? refused.ask([Array("SET".utf8), Array("over".utf8), value + [0]]) {
                     guard case .error = answer else {
                         Issue.record("a value over the limit was answered with \(answer)")
@@ -114,7 +116,7 @@ extension EndToEnd {
                     #expect(try connection.ask("EXISTS", "long0", "long4") == .number(0))
                     #expect(try connection.ask("SET", "k\(id)", "v") == .ok)
                 }
-                // A debug build takes longer for 12 MiB than an election timeout, so a write may lose its leader.
+                // In a debug build, writing 12 MiB can outlast the election timeout, so retry if the leader changes.
                 for first in stride(from: 0, to: 15, by: 3) {
                     let pairs = (first..<first + 3).flatMap { [Array("long\($0)".utf8), value] }
                     #expect(try cluster.askUntilServed(follower, bytes: [Array("MSET".utf8)] + pairs) == .ok)
@@ -175,7 +177,7 @@ extension EndToEnd {
                     let socket = try Socket(port: port)
                     try socket.send(Array(text.utf8))
                     socket.finishSending()
-                    // A reset is a refusal too.
+                    // A connection reset also counts as a refusal.
                     return String(decoding: (try? socket.readToEnd()) ?? [], as: UTF8.self)
                 }
                 let put = "PUT /v1/kv/smuggled HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx"

@@ -27,7 +27,7 @@ extension EndToEnd {
                     }
                 }
                 var step = 0
-                // The listing has two pages.
+                // Write enough keys that listing them takes two pages.
                 try source.run("MSET " + (0..<1_100).map { "many\($0) v" }.joined(separator: " "))
                 try source.fill()
                 try follow { _ in for _ in 0..<5 { try source.change(&step) } }
@@ -114,14 +114,14 @@ extension EndToEnd {
                 for instance in instances { try instance.wait(for: "instances: a:1 b:2\n") }
                 for reader in readers { try reader.wait(for: "has 1 workers") }
 
-                // All programs use this node first.
+                // Kill the node that all the programs connect to first.
                 try cluster.script("kill", "1")
                 for (value, told) in [("{", "is invalid"), (#"{"workers":2}"#, "has 2 workers")] {
                     _ = try cluster.askUntilServed(2, ["SET", "config/app", value])
                     for reader in readers { try reader.wait(for: told) }
                 }
 
-                // Each language takes over from the other, with a higher token.
+                // Freeze each candidate in turn. The other candidate must take over with a higher token.
                 try #require(Poll.until(60) { candidates.contains { Self.token(in: $0.text) > 0 } })
                 let leader = Self.token(in: candidates[0].text) > Self.token(in: candidates[1].text) ? 0 : 1
                 for (frozen, other) in [(leader, 1 - leader), (1 - leader, leader)] {
@@ -135,7 +135,7 @@ extension EndToEnd {
             }
         }
 
-        /// The last token with which a candidate has led; 0 if it has not.
+        /// The last leadership token in a candidate's output; 0 if the candidate never led.
         private static func token(in text: String) -> Int {
             text.matches(of: #/token (\d+)\n/#).last.flatMap { Int($0.1) } ?? 0
         }
@@ -145,7 +145,9 @@ extension EndToEnd {
             try Command.run(python, ["scripts/lib/watch_history_test.py"]).successfulText()
         }
 
-        /// Runs `body` with a source whose stream is on, a target, and a connection to each.
+        /// Starts a source cluster with its change stream on, and a target cluster.
+        ///
+        /// Passes both clusters to `body`, with a connection to each.
         private func withTwoClusters(
             _ body: (TestCluster, TestCluster, RESPConnection, RESPConnection) throws -> Void
         ) throws {

@@ -5,7 +5,9 @@ import Testing
 
 extension EndToEnd {
     @Suite struct `the change stream in three protocols` {
-        /// The sorted keys or the error that Python's grpcio gets; nil if it is not installed.
+        /// Watches `prefix` with Python's grpcio, and returns the sorted keys or the error.
+        ///
+        /// Returns nil if grpcio is not installed.
         private func watchByGRPC(
             _ port: Int,
             _ prefix: String,
@@ -102,7 +104,8 @@ extension EndToEnd {
                     try #require(try writer.ask([Array("SET".utf8), Array(name.utf8), value]) == .simple("OK"))
                 }
                 #expect(try reading.keys(names.count) == names)
-                // Socket buffers take a few megabytes, and the node reads no further for that consumer.
+                // Once a few megabytes have filled the socket buffers, the node stops reading changes for the stalled
+                // consumer.
                 let answered = try #require(metric("kv_watch_events_total", of: node))
                 #expect(answered < Double(names.count) + 32)
                 try cluster.script("stop")

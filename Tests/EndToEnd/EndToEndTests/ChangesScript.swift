@@ -1,4 +1,4 @@
-/// The commands for the change stream in Tests/Fixtures/kvctl.txt, and the answers of nodes.
+/// The change stream commands in Tests/Fixtures/kvctl.txt, and the fake nodes' replies to them.
 enum ChangesScript {
     static let commands: [(String, String)] = [
         "changes status", "changes status -o json", "changes keep --time 90m --bytes 1GiB", "changes keep --bytes 1GB",

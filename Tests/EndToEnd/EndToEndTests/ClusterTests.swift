@@ -15,7 +15,7 @@ extension EndToEnd {
             }
         }
 
-        /// Expects what `write` wrote, from each node.
+        /// Checks that every node returns the values that `write` stored.
         static func expect(_ cluster: TestCluster, _ value: String) throws {
             for node in cluster.nodes {
                 let connection = try RESPConnection(port: node.resp)

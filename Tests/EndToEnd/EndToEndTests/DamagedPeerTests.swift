@@ -6,7 +6,7 @@ import Testing
 
 extension EndToEnd {
     @Suite struct `what a peer sends` {
-        /// Writes through every node while frames are harmed on the way, then expects all of it on every node.
+        /// Writes through every node while relays corrupt peer frames, then checks that every node has all the writes.
         private static func survive(_ harm: PeerRelay.Harm) throws {
             try TestCluster.run { cluster in
                 let relays = try cluster.putRelaysBetween()
@@ -71,7 +71,7 @@ extension EndToEnd {
                 for node in cluster.nodes {
                     #expect(try cluster.askUntilServed(node.id, ["GET", "k"]) == .text("v"))
                 }
-                // No connection between the nodes suffered.
+                // The connections between the nodes must be unaffected.
                 let status = try cluster.kvctl("status")
                 #expect(status.code == 0, "\(status.everything)")
             }

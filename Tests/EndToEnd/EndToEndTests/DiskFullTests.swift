@@ -5,7 +5,7 @@ import Testing
 
 extension EndToEnd {
     @Suite(.enabled(if: SmallDisk.canBeMade, "only the superuser can mount a small disk")) struct `a full disk` {
-        /// Small files, so that the disk matters soon.
+        /// Keeps segments and memtables small, so that the node needs new disk space soon.
         static let settings = [
             "log.segment_bytes=1MiB", "log.retain.bytes=2MiB", "storage.memtable_bytes=256KiB",
         ]
@@ -16,7 +16,7 @@ extension EndToEnd {
             private(set) var values: [String: [UInt8]] = [:]
             private var next = 0
 
-            /// Writes another value, one that cannot be compressed; returns the answer.
+            /// Writes an incompressible value under a new key, and returns the reply.
             mutating func write(_ connection: RESPConnection, bytes: Int = 16 << 10) throws -> RESPConnection.Answer {
                 next += 1
                 let key = "key-\(next)"
@@ -30,7 +30,7 @@ extension EndToEnd {
                 return answer
             }
 
-            /// Expects every value, through a node.
+            /// Checks that every acknowledged value can be read through `connection`.
             func expect(_ connection: RESPConnection, _ moment: String) throws {
                 for (key, value) in values {
                     let answer = try connection.ask("GET", key)
@@ -217,7 +217,7 @@ extension EndToEnd {
     }
 }
 
-/// A client that writes one new key after the other, until it is told to end.
+/// A background client that keeps writing new keys until it is stopped.
 private final class Writer: Sendable {
     private struct State {
         var isStopped = false
@@ -239,7 +239,7 @@ private final class Writer: Sendable {
     /// How often a write was refused because the disk is full.
     var refusals: Int { state.withLock(\.refusals) }
     var last: String { state.withLock(\.last) }
-    /// Answers that no write may get.
+    /// Unexpected replies and connection errors.
     var wrong: [String] { state.withLock(\.wrong) }
 
     func stop() {

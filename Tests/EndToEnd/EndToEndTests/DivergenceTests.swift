@@ -41,7 +41,7 @@ extension EndToEnd {
                 try start([1], cluster)
                 try requireAlarm("this host lost its data", at: again, cluster)
 
-                // Follow the advice.
+                // Repair the cluster as the alarm advises.
                 for id in again { try cluster.script("kill", "\(id)") }
                 if again.count == 1 {
                     try succeed(cluster.kvctl("member", "replace", "3", "3", cluster.join(3), "--wait"))
@@ -97,7 +97,8 @@ extension EndToEnd {
                 try requireAlarm("cluster_diverged:", at: [2, 3], cluster)
                 for id in [2, 3] { #expect(try cluster.askUntilServed(id, ["SET", "key", "value"]) == .ok) }
 
-                // The copy must not stop the cluster even if the operator adds its host before wiping it.
+                // The node with the copied data must not stop the cluster, even if the operator adds its host without
+                // wiping it.
                 try succeed(cluster.kvctl("member", "add", "4", "127.0.0.2:\(node.peer)", "--learner", node: 2))
                 #expect(!Poll.until(3) { status(of: 2, cluster).contains("superseded:") })
                 #expect(try cluster.askUntilServed(2, ["SET", "key", "later"]) == .ok)

@@ -58,7 +58,7 @@ extension EndToEnd {
                 for node in cluster.nodes {
                     let arguments = ["\(node.grpc)", cluster.authority, "app", "app-password", token]
                     var last = ""
-                    // A node that has not heard of the user yet is asked again.
+                    // Retry, because the new user may not have reached this node yet.
                     let isClosed = try Poll.until(20) {
                         let command = try Command.run(
                             python,

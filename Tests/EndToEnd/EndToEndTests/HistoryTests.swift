@@ -8,7 +8,7 @@ extension EndToEnd {
     @Suite struct `recorded histories of real processes` {
         typealias Recorder = HistoryClient.Recorder
 
-        /// Records until `count` further operations were answered.
+        /// Waits until `count` more operations have completed.
         static func record(_ recorder: Recorder, _ count: Int, within seconds: Double = 60) throws {
             let before = recorder.operations.count { $0.completedAt != nil }
             let isReached = Poll.until(seconds) {

@@ -44,7 +44,8 @@ extension EndToEnd {
                         for key in acknowledged.values.keys { #expect(try connection.ask("DEL", key) == .number(1)) }
                     }
                     try expectRecovery(node, round)
-                    // Deletions that are left over would end the next shortage before the test sees it.
+                    // Compact now. Otherwise leftover tombstones would free inodes before the next round can observe
+                    // the shortage.
                     if round == 1 { _ = try cluster.kvctl("compact") }
                 }
             }

@@ -3,9 +3,9 @@ import KVTestSupport
 import Testing
 
 extension EndToEnd {
-    /// Every command's output, byte for byte, for nodes that answer the same every time: Tests/Fixtures/kvctl.txt.
+    /// Runs kvctl against fake nodes, and compares its output with Tests/Fixtures/kvctl.txt byte for byte.
     ///
-    /// KV_WRITE_FIXTURES=1 writes the file again; read the difference before it is committed.
+    /// KV_WRITE_FIXTURES=1 regenerates the file; review the diff before committing it.
     @Suite struct `what kvctl prints` {
         private static let file = Programs.root.appending(path: "Tests/Fixtures/kvctl.txt")
 

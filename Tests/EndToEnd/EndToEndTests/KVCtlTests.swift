@@ -70,8 +70,8 @@ extension EndToEnd {
                 #expect(try cluster.kvctl("log-level").text.contains("debug"))
                 #expect(try cluster.kvctl("config", "show", "logging.level").text.contains("(changed while running)"))
                 #expect(try cluster.kvctl("config", "set", "logging.level", "loud").code == 2)
-                // The effect of `log-level` survives changes to other settings. Setting `logging.level` ends it, even
-                // to the same value.
+                // `log-level` overrides the configured level, and changing other settings keeps the override. Setting
+                // `logging.level` clears the override, even if the value is unchanged.
                 #expect(try cluster.kvctl("log-level", "warning").code == 0)
                 #expect(try cluster.kvctl("config", "set", "limits.connections", "200").code == 0)
                 #expect(try cluster.kvctl("log-level").text.contains("warning"))
@@ -132,7 +132,7 @@ extension EndToEnd {
                 let folder = try TemporaryFolder()
                 defer { folder.remove() }
                 let node = cluster.nodes[0]
-                // Tab completes `pu` to `put `; the arrow brings the line back; Ctrl-W takes its last word.
+                // Tab completes `pu` to `put `, the up arrow recalls that line, and Ctrl-W deletes its last word.
                 let keys = ["pu\tk one\r", "get k\r", "\u{1b}[A\u{1b}[A\u{17}two\r", "get k\r", "\u{04}"]
                 let ran = try Command.run(
                     python,
@@ -157,7 +157,7 @@ extension EndToEnd {
 }
 
 extension TestCluster {
-    /// Whether a number could be stored, over the Redis protocol.
+    /// Stores `number` with SET, and returns whether that succeeded.
     fileprivate func kvctlIsDone(_ key: String, _ number: Int) throws -> Bool {
         try RESPConnection(port: node(1).resp, within: 10).ask("SET", key, "\(number)") == .ok
     }

@@ -6,7 +6,7 @@ import Testing
 /// A connection that sends text and large values.
 private struct Sender {
     static let value = [UInt8](repeating: UInt8(ascii: "x"), count: 1 << 20)
-    /// A debug build takes seconds for each of these requests.
+    /// Generous timeouts, because a debug build takes seconds for each large request.
     static let patience = ["request.timeout=120s", "raft.election_timeout=5s", "memory.limit=2GiB"]
 
     let connection: RESPConnection
@@ -19,7 +19,7 @@ private struct Sender {
         return try connection.ask(words + Array(repeating: Self.value, count: mebibytes))
     }
 
-    /// Compares without printing megabytes after a failure.
+    /// Checks a command's reply, without printing megabytes if it differs.
     func expect(_ line: String, mebibytes: Int = 0, _ expected: RESPConnection.Answer) throws {
         let answer = try ask(line, mebibytes: mebibytes)
         guard answer != expected else { return }

@@ -8,7 +8,7 @@ extension EndToEnd {
     @Suite struct `short requests with large results` {
         private static let megabyte = String(repeating: "v", count: 1_000_000)
 
-        /// Runs a load on a node with a limit of 256 MiB, which must stay below 1.5 times that.
+        /// Runs `load` on a node with a 256 MiB memory limit, and checks that peak memory stays below 384 MiB.
         private func run(_ load: (_ port: Int, RESPConnection) throws -> Void) throws {
             let settings = ["memory.limit=256MiB", "request.timeout=60s"]
             try TestCluster.run(nodes: 1, settings: settings) { cluster in
@@ -24,7 +24,7 @@ extension EndToEnd {
             try connection.socket.send(Array(encoded.joined().utf8))
         }
 
-        /// How many of these clients get the answer that they expect; each has a thread.
+        /// Runs `ask` on one thread per client, and counts the clients for which it returns true.
         private func count(
             ofClients clients: Int,
             port: Int,

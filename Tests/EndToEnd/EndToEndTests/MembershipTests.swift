@@ -4,7 +4,7 @@ import Testing
 
 extension EndToEnd {
     @Suite struct `members that come and go` {
-        /// Waits until a node's process has ended, or says that it was removed.
+        /// Waits until the node logs that it was removed from the cluster.
         private func expectRemoved(_ id: Int, _ cluster: TestCluster) throws {
             #expect(Poll.until(20) { cluster.log(id, bytes: 100_000).contains("was removed from the cluster") })
         }
@@ -38,7 +38,7 @@ extension EndToEnd {
 
         @Test(.thorough) func `a snapshot at the lowest rate is sent once`() throws {
             try TestCluster.run(nodes: 1, settings: ["peer.bulk_bytes_per_second=64KiB"]) { cluster in
-                // Random bytes, which no compression makes smaller.
+                // Random bytes do not compress.
                 let value = (0..<600_000).map { _ in UInt8.random(in: 0...255) }
                 let connection = try RESPConnection(port: cluster.node(1).resp)
                 try #require(try connection.ask([Array("SET".utf8), Array("large".utf8), value]) == .ok)
@@ -56,10 +56,10 @@ extension EndToEnd {
                 let ports = { (ids: [Int]) in try ids.map { try cluster.node($0).resp } }
                 let load = Load(ports: try ports([1]))
                 for id in 2...5 { try cluster.add(id) }
-                // The driver may be giving nodes 4 and 5 their votes in group 0.
+                // The placement driver may still be promoting nodes 4 and 5 to voters in group 0.
                 #expect(try Poll.until(30) { try voters(cluster) == ["1", "2", "3", "4", "5"] })
                 load.move(to: try ports([2, 3, 5]))
-                // This includes node 1, the current or a former leader.
+                // Remove two nodes, including node 1, which is or was the leader.
                 for id in [1, 4] {
                     let removed = try cluster.kvctl("member", "remove", "\(id)", "--wait", "--wait-timeout", "50s")
                     try #require(removed.code == 0, "\(removed.everything)")

@@ -43,7 +43,8 @@ extension EndToEnd {
                 _ = try cluster.askUntilServed(near, ["GET", "cached"])
                 #expect(try writer.ask("PUBLISH", "news", "later") == .number(2))
                 try cluster.script("start", "\(leader)")
-                // A peer sends its setting before its subscriptions, and this reply waits until both have arrived.
+                // SUBSCRIBE acts as a barrier: its reply waits until the peers have the subscription, and a node sends
+                // its setting before its subscriptions.
                 for id in [near, far] { _ = try connect(id).ask("SUBSCRIBE", "barrier") }
                 let setting = try connect(leader).ask("CONFIG", "GET", "notify-keyspace-events")
                 #expect(setting == .list([.text("notify-keyspace-events"), .text("xE")]))

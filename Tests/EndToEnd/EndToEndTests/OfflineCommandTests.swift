@@ -173,11 +173,11 @@ extension EndToEnd.`the offline tools` {
 
     // MARK: Support
 
-    /// The paths that the letters stand for.
+    /// Maps the placeholder letters in `Question.words` to real paths.
     static func locations(_ data: String) throws -> [String: String] {
         let group = data + "/groups/1"
         let names = try FileManager.default.contentsOfDirectory(atPath: group).sorted()
-        // A tablet that has a table.
+        // Find a tablet with at least one SSTable.
         let tables = names.compactMap { name -> (String, String)? in
             let files = (try? FileManager.default.contentsOfDirectory(atPath: group + "/" + name)) ?? []
             return files.first { $0.hasSuffix(".sst") }.map { (group + "/" + name, $0) }

@@ -8,7 +8,7 @@ extension EndToEnd.`the offline tools` {
     {
         let settings = ["storage.memtable_bytes=64KiB", "cluster.shards=2"]
         try TestCluster.run(nodes: 1, settings: settings) { cluster in
-            // The first edit names the tables that are there when the node starts; later ones replace them.
+            // Restart between the writes, so that the manifest's first edit lists tables that later edits replace.
             try Self.fill(cluster, keys: 1_000)
             try cluster.script("stop")
             try cluster.script("start")
@@ -51,7 +51,7 @@ extension EndToEnd.`the offline tools` {
     }
 
     @Test(.thorough) func `take an expired key that is not swept yet for absent`() throws {
-        // The sweeper takes a shard a second, and this slot's is one of the last.
+        // The expiry sweep visits one shard per second. With 32 shards, it reaches this test's keys late.
         try TestCluster.run(nodes: 1, settings: ["cluster.shards=32"]) { cluster in
             let connection = try RESPConnection(port: cluster.nodes[0].resp, within: 30)
             // Both keys share a slot, so the second write advances the logged time of the first key's tablet.
@@ -60,7 +60,7 @@ extension EndToEnd.`the offline tools` {
             #expect(try connection.ask("SET", "{a}kept", "2") == .ok)
             cluster.killAll()
             let tablets = cluster.folder.file("tablets").path
-            // A node that was killed need not have logged that its last entries are committed.
+            // A killed node may not have logged that its last entries are committed, so replay with `--until`.
             let replay = try Command.run(
                 Programs.walreplay,
                 ["replay", cluster.nodes[0].data, "--into", tablets, "--until", "time:\(Int64.max)"]

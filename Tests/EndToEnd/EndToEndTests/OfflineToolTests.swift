@@ -10,7 +10,7 @@ extension EndToEnd {
             "log.segment_bytes=1MiB", "log.retain.bytes=2MiB", "storage.memtable_bytes=256KiB", "cluster.shards=4",
         ]
 
-        /// A row of an export, of `kvctl` or of `sstdump`, as bytes.
+        /// A key and its value, as exported by `kvctl` or `sstdump`.
         struct Row: Hashable {
             let key: [UInt8]
             let value: [UInt8]
@@ -59,8 +59,7 @@ extension EndToEnd {
             return try #require(object as? [String: Any])
         }
 
-        /// Writes through every node: new keys, old ones again, deletions, bytes of every kind, values that do not
-        /// compress.
+        /// Writes a mix of inserts, overwrites and deletions through every node, with binary and incompressible data.
         static func fill(_ cluster: TestCluster, from first: Int = 0, keys: Int = 600) throws {
             let connections = try cluster.nodes.map { try RESPConnection(port: $0.resp, within: 30) }
             for number in first..<(first + keys) {
@@ -84,7 +83,7 @@ extension EndToEnd {
                 try cluster.waitCaughtUp()
                 let expected = try Self.exported(cluster)
                 #expect(expected.count > 300)
-                // The last commit is in the log once the group is at rest.
+                // The final commit index reaches the log only when the group is idle, so retry the copy.
                 let id = try #require(try cluster.leader())
                 let leader = try cluster.node(id)
                 var copies = 0

@@ -4,7 +4,7 @@ import Testing
 
 extension EndToEnd {
     @Suite struct `administration through one node` {
-        /// Node 1 leads nothing, and it is the only node whose advertised addresses work.
+        /// Runs `body` on a cluster in which only node 1 advertises working addresses, and node 1 leads no group.
         private static func throughFollower(
             _ body: (SecureCluster, _ run: (String) throws -> Command) throws -> Void
         ) throws {

@@ -133,7 +133,7 @@ extension EndToEnd {
                     try connection.send(write("waiting\(number)"))
                     return connection
                 }
-                // One of the three is refused as well, once all have arrived.
+                // Wait until one of the three writes is refused, which shows that the limit is reached.
                 let isFull = Poll.until(4) {
                     metric("kv_rejected_total{transport=\"resp\",reason=\"overloaded\"}", of: leader) ?? 0 > 0
                 }

@@ -71,7 +71,9 @@ extension EndToEnd {
             for number in numbers { _ = try cluster.askUntilServed(1, ["SET", "key\(number)", "value \(number)"]) }
         }
 
-        /// Names only one node, so that `kvctl digest` must find the others.
+        /// Checks the cluster's key count.
+        ///
+        /// Only node 1's endpoint is given, so `kvctl digest` must discover the other nodes.
         private func expectKeys(_ count: Int, _ cluster: TestCluster) throws {
             _ = Poll.until(20) { (try? cluster.kvctl("digest", node: 1).code) == 0 }
             let digest = try cluster.kvctl("digest", "-o", "json", node: 1).successfulText()

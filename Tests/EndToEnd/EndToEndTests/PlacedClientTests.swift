@@ -5,7 +5,7 @@ import Testing
 
 extension EndToEnd {
     @Suite struct `clients of a node that lacks the group of their key` {
-        /// With these settings, six nodes share nine replicas, so every node lacks a group.
+        /// Three groups of three replicas on six nodes, so no node hosts every group.
         private let threeGroups = ["cluster.shards=12", "placement.shards_per_group=4", "placement.replicas=3"]
         private let keys = (100..<160).map { "key-\($0)" }
 

@@ -118,7 +118,7 @@ extension EndToEnd {
                 #expect(try cli(plain, "-3", "GET", "k") == "v")
                 #expect(try cli(plain, "CLUSTER", "KEYSLOT", "k") == "7629")
                 #expect(try cli(plain, "INFO", "server").contains("redis_version:7.4.0"))
-                // -c follows MOVED: every node is asked, at most one of them leads.
+                // `-c` makes redis-cli follow MOVED. Ask every node, so that followers have to redirect.
                 for (id, port) in ports {
                     // redis-cli does not retry TRYAGAIN, which a node answers until it knows where the leader is.
                     let isSet = Poll.until(20) {

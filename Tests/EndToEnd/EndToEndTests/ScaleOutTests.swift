@@ -21,7 +21,7 @@ extension EndToEnd {
 
                     try cluster.script("kill", "2")
                     try cluster.expectThreeReplicas(on: [1, 3, 4, 5])
-                    // The host returns with replicas that were replaced.
+                    // Node 2 comes back with stale replicas, which the cluster has replaced in the meantime.
                     try cluster.script("start", "2")
                     try cluster.expectThreeReplicas(on: [1, 2, 3, 4, 5])
 
@@ -43,7 +43,7 @@ extension EndToEnd {
             let written = load.stop()
             try outcome.get()
             #expect(load.failures == [] && !written.isEmpty)
-            // The next load expects that its keys are absent.
+            // Delete the keys, because the next `Load` expects to start without them.
             let connection = try RESPConnection(port: cluster.node(ids[0]).resp)
             for (key, value) in written { try #require(try connection.ask("GETDEL", key) == .text(value)) }
         }

@@ -3,8 +3,9 @@ import KVTestSupport
 import Testing
 
 extension EndToEnd {
-    /// The rows of docs/operations/threat-model.md that need a secured cluster: config/secure, with certificates of
-    /// scripts/certificates.
+    /// Tests the threats in docs/operations/threat-model.md that need a secured cluster.
+    ///
+    /// The cluster uses config/secure, with certificates from scripts/certificates.
     @Suite(.needs("openssl", "curl", "redis-cli"))
     struct `a closed cluster against its own users and unauthenticated clients` {
         @Test(.thorough) func `no way around a user's rights: transactions, listings, batches, sessions, other nodes`()
@@ -130,7 +131,7 @@ extension EndToEnd {
                 }
                 #expect(try cluster.redis(1, user: name, password: password, ["SET", "k", "v"]) == "OK")
 
-                // Node 3 comes back with node 2's certificate, which is of the right authority.
+                // Restart node 3 with node 2's certificate, which the cluster's CA has signed.
                 cluster.stop(3)
                 try cluster.useCertificate(of: 2, on: 3)
                 try cluster.start(3)

@@ -8,7 +8,7 @@ extension EndToEnd {
         @Test func `serves its users over TLS, each its own keys, on every node and through every way in`() throws {
             try SecureCluster.run { cluster in
                 let (name, password) = try cluster.administrator
-                // Nobody gets in without a name, in the clear, or with the wrong password.
+                // Clients are refused if they send no credentials, send a wrong password, or do not use TLS.
                 #expect(try cluster.redis(1, ["GET", "app/1"]).contains("NOAUTH"))
                 #expect(try cluster.redis(1, user: name, password: "wrong-one", ["PING"]).contains("WRONGPASS"))
                 #expect(try cluster.curl(1, [], "/v1/kv/app") == "401")
@@ -21,7 +21,7 @@ extension EndToEnd {
                 let probe = ["--config", cluster.folder.file("n1.yaml").path, "--probe", "readyz"]
                 #expect(try Command.run(Programs.kvnode, probe).code == 0)
 
-                // A user is made through any node, and known on all.
+                // A user created through one node can log in on every node.
                 let added = try cluster.kvctl(
                     ["user", "add", "app", "--grant", "rw:app/", "--grant", "r:shared/"],
                     input: "app-password\n"
@@ -59,7 +59,7 @@ extension EndToEnd {
                     "\(listing.everything)"
                 )
 
-                // Tokens, for both protocols.
+                // A token works over both HTTP and the Redis protocol.
                 let token = try cluster.kvctl(["user", "token", "app"]).text.trimmingCharacters(in: .newlines)
                 #expect(token.hasPrefix("kv1."))
                 let isKnown = try Poll.until(10) {
@@ -68,7 +68,7 @@ extension EndToEnd {
                 #expect(isKnown)
                 #expect(try cluster.redis(1, user: "app", password: token, ["GET", "app/1"]) == "v")
 
-                // A context's credentials, and the options that override them.
+                // kvctl uses the context's credentials, unless an option or a variable overrides them.
                 let contexts = cluster.folder.file("contexts.json")
                 try cluster.writeContext(to: contexts)
                 func asked(_ words: [String], _ more: [String: String] = [:]) throws -> Command {
@@ -91,7 +91,7 @@ extension EndToEnd {
                 }
                 #expect(isGone)
                 #expect(try cluster.curl(1, ["-H", "Authorization: Bearer \(token)"], "/v1/kv/app%2F1") == "401")
-                // The changes are in a log that says who made them.
+                // The audit log records who made each change.
                 let logs = cluster.nodes.map { cluster.log($0.id) }.joined()
                 #expect(logs.contains("audit") && logs.contains("/admin/v1/users/app") && logs.contains("user=\(name)"))
                 #expect(logs.contains("authentication failed") && logs.contains("user=app"))

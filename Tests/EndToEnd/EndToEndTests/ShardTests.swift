@@ -4,7 +4,7 @@ import Testing
 
 extension EndToEnd {
     @Suite struct `shards that move` {
-        /// How many shards each group has, as the nodes say.
+        /// The number of shards in each group, according to `kvctl shard list`.
         private func counts(_ cluster: TestCluster) throws -> [String: Int] {
             struct Envelope: Decodable {
                 struct Shard: Decodable {
@@ -49,7 +49,7 @@ extension EndToEnd {
                     }
                 }
                 #expect(try cluster.kvctl("status").code == 0)
-                // A command without effect says so, and an invalid one is refused with the reason.
+                // kvctl reports when there is nothing to do, and explains why it refuses an invalid move.
                 #expect(try cluster.change("shard", "rebalance").contains("no shard needs to move"))
                 let refused = try cluster.kvctl("shard", "move", "99", "--to", "2")
                 #expect(refused.code == 5, "\(refused.everything)")
@@ -57,7 +57,7 @@ extension EndToEnd {
             }
         }
 
-        /// The port of the leader for each slot, as CLUSTER SLOTS has it.
+        /// Maps each slot to its leader's port, according to CLUSTER SLOTS.
         private func leaders(_ connection: RESPConnection) throws -> [Int: Int] {
             var ports: [Int: Int] = [:]
             guard case .list(let ranges) = try connection.ask("CLUSTER", "SLOTS") else { return [:] }

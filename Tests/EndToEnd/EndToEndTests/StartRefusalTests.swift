@@ -250,7 +250,7 @@ extension EndToEnd {
                     return all.contains("incarnation") || all.contains("lost its data")
                 }
                 #expect(isRefused, "\(cluster.log(3))")
-                // Two of three serve, and the wiped one is not among them.
+                // The two intact nodes keep serving without the wiped node.
                 #expect(try connection.ask("SET", "key-0", "again") == .ok)
                 // The wiped node must tell the operator what to do.
                 var ready: HTTPExchange?

@@ -26,9 +26,10 @@ extension EndToEnd {
                     try Self.start(cluster)
                     if count == 4 {
                         try cluster.add(4)
-                        // A replica that is behind at the restart may need a snapshot after it.
+                        // Let the replicas catch up first, or a lagging replica might need a snapshot after the
+                        // restart.
                         try Self.waitForEqualReplicas(cluster)
-                        // The restart resets the counters, which include the snapshots for node 4.
+                        // Restart to reset the snapshot counters, which adding node 4 has raised.
                         try cluster.script("stop")
                         try Self.start(cluster)
                     }
@@ -89,10 +90,11 @@ extension EndToEnd {
             try all.kvctl(command).successfulText()
         }
 
-        /// Waits until every node shows metrics that it collected after this call began.
+        /// Waits until every node reports metrics that were collected after this call began.
         ///
-        /// A node collects its metrics about once a second, and heartbeats keep raising the bytes sent to a peer.
-        /// The first new count may come from a collection that had already begun, so this waits for the second.
+        /// Nodes collect metrics about once a second. Heartbeats keep raising the sent-bytes counter, so each new value
+        /// marks a collection. The first new value may come from a collection already in progress, so wait for a second
+        /// value.
         private static func waitForFreshMetrics(_ cluster: TestCluster) throws {
             var counts = cluster.nodes.map { _ in Set<Double>() }
             let areFresh = Poll.until(StoredArchive.waitSecondsMax) {

@@ -3,7 +3,8 @@ import KVHistoryClient
 import Testing
 
 extension EndToEnd {
-    /// Every later release opens the collections, groups, history, functions and users that a release stored.
+    /// Checks that this build can read the collections, groups, history, functions and users stored by earlier
+    /// releases.
     struct `the data types of earlier releases` {
         @Test(StoredArchive.needed(in: "stored-types"), arguments: StoredArchive.all(in: "stored-types"))
         func `give the stored answers, and so does their backup`(_ file: URL) throws {
@@ -40,8 +41,9 @@ extension EndToEnd {
 
 /// A line of answers.jsonl: `[database, command, reply]`.
 private struct StoredAnswer {
-    /// The error codes of a cluster that is electing a leader or is short of time; every stored command can be
-    /// repeated.
+    /// Error codes caused by an election or a timeout.
+    ///
+    /// Every stored command is safe to retry.
     private static let transientCodes = ["CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "LOADING", "UNKNOWN"]
 
     private let database: StoredValue
@@ -76,7 +78,7 @@ private struct StoredAnswer {
         return answer
     }
 
-    /// The reply in the stored form, which has no unspecified order and no part that changes with time.
+    /// Converts a reply to the stored form: sorts unordered results, and drops fields that change with time.
     private func normalized(_ found: StoredValue) -> StoredValue {
         guard case .list(let elements) = found else { return found }
         switch name {
@@ -119,7 +121,7 @@ private enum StoredValue: Equatable, Decodable, CustomStringConvertible {
 
     init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()
-        // Each failed attempt only means that the value has another type.
+        // Try each JSON type in turn, ignoring the errors.
         if container.decodeNil() {
             self = .null
         } else if let text = try? container.decode(String.self) {
@@ -131,7 +133,7 @@ private enum StoredValue: Equatable, Decodable, CustomStringConvertible {
         }
     }
 
-    /// A list of texts, or of lists of texts, in the order of their bytes.
+    /// Sorts strings, or lists of strings, bytewise.
     static func sorted(_ values: [StoredValue]) -> StoredValue {
         let keyed = values.map { (key: [$0.word] + $0.elements.map(\.word), value: $0) }
         let ordered = keyed.sorted { $0.key.lexicographicallyPrecedes($1.key) { $0.lexicographicallyPrecedes($1) } }
@@ -141,7 +143,7 @@ private enum StoredValue: Equatable, Decodable, CustomStringConvertible {
     /// The elements of a list; empty for other values.
     var elements: [StoredValue] { if case .list(let elements) = self { elements } else { [] } }
 
-    /// The bytes of a text or a number in a command; empty for other values.
+    /// This value as a command argument; empty unless it is a string or a number.
     var word: [UInt8] {
         switch self {
         case .bytes(let bytes): bytes

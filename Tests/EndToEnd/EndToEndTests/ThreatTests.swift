@@ -64,11 +64,12 @@ extension EndToEnd {
                 let node = cluster.nodes[0]
                 let friend = try RESPConnection(port: node.resp, within: 20)
                 #expect(try friend.ask("SET", "k", "v") == .ok)
-                // Each listener may accept four connections after its last check. The reserve must be well above that.
+                // Each listener may accept four more connections after checking for free descriptors, so leave ample
+                // headroom.
                 try cluster.limitDescriptors(1, to: cluster.reading(1).descriptors + 160)
                 let crowds = [node.resp, node.http, node.grpc].map { ConnectionCrowd(200, port: $0) }
                 #expect(Poll.until(20) { cluster.log(1).contains("accepting connections is paused") })
-                // New segments of the log are new files.
+                // Write enough that the log must open new segment files.
                 let value = [UInt8](repeating: 7, count: 256 << 10)
                 for number in 0..<20 {
                     #expect(try friend.ask([Array("SET".utf8), Array("large\(number)".utf8), value]) == .ok)
@@ -204,13 +205,13 @@ extension EndToEnd {
                         #expect(line.hasPrefix(answer), "\(name): \(line)")
                     }
                 }
-                // A frame between nodes: the greeting, then a length of a gigabyte.
+                // On the peer port, send the magic number and then a frame header that declares 1 GiB.
                 for _ in 0..<20 {
                     let socket = try Socket(port: node.peer, within: 10)
                     try socket.send(PeerFrameFormat.magic + [0, 0, 0, 64, 0, 0, 0, 64])
                     #expect((try? socket.readToEnd())?.count ?? 0 < 4_096)
                 }
-                // Chunks that never end are cut off past the limit of a value.
+                // An endless chunked body is refused once it exceeds the value size limit.
                 let socket = try Socket(port: node.http, within: 10)
                 try socket.send(Array("PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n".utf8))
                 let chunk = Array("100000\r\n".utf8) + [UInt8](repeating: 0x76, count: 1 << 20) + Array("\r\n".utf8)

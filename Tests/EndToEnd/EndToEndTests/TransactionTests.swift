@@ -23,7 +23,7 @@ extension EndToEnd {
                     let results = try await client.commit(creation)
                     #expect(results.map(\.number) == [nil, 2])
 
-                    // Its condition does not hold any more, and so nothing of it happens.
+                    // The transaction's condition no longer holds, so repeating it changes nothing.
                     let refused = await #expect(throws: ClientError.self) { try await client.commit(creation) }
                     #expect(refused?.isConditionFailed == true)
                     #expect(try await client.get(count) == Array("2".utf8))

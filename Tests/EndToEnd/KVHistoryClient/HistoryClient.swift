@@ -11,11 +11,10 @@ package final class HistoryClient: Sendable {
         private let ports: Mutex<[Int]>
         private let era = Atomic<Int>(0)
         private let isStopped = Atomic<Bool>(false)
-        /// How long a client rests after an operation, in microseconds.
+        /// How long a client sleeps after each operation.
         let pauseMicroseconds: UInt32
         package let recorder = Recorder()
 
-        /// Clients of the nodes that listen on these ports.
         package init(ports: [Int], pauseMicroseconds: UInt32 = 0) {
             self.ports = Mutex(ports)
             self.pauseMicroseconds = pauseMicroseconds
@@ -24,10 +23,10 @@ package final class HistoryClient: Sendable {
         /// Switches the clients to these ports.
         package func move(to new: [Int]) { ports.withLock { $0 = new } }
 
-        /// From now on the clients work on other keys, so that no key's history gets too long to judge.
+        /// Switches the clients to fresh keys, so that no key's history grows too long to check.
         package func beginEra() { era.add(1, ordering: .relaxed) }
 
-        /// Ends the clients after the operation at hand.
+        /// Makes each client stop after its current operation.
         package func stop() { isStopped.store(true, ordering: .relaxed) }
 
         var goesOn: Bool { !isStopped.load(ordering: .relaxed) }
@@ -42,17 +41,17 @@ package final class HistoryClient: Sendable {
     private let number: Int
     private let shared: Shared
 
-    /// A client with a number of its own, below 1,000.
+    /// `number` must be unique among the clients, and below 1,000.
     package init(_ number: Int, _ shared: Shared) {
         self.number = number
         self.shared = shared
     }
 
-    /// Works until it is told to stop.
+    /// Runs operations until `Shared.stop` is called.
     package func run() {
         var connection: RESPConnection?
         var turn = number
-        // A process of the history has one operation open at a time, and none after one with an unknown outcome.
+        // The checker allows each process id one open operation, so take a new id after an unknown outcome.
         var process = number
         while shared.goesOn {
             guard let open = connection ?? shared.port(turn).flatMap({ try? RESPConnection(port: $0, within: 8) })
@@ -101,7 +100,9 @@ package final class HistoryClient: Sendable {
         case open
     }
 
-    /// The error codes that guarantee that a request had no effect; the checker verifies this.
+    /// Errors with these codes promise that the request had no effect.
+    ///
+    /// The checker verifies that promise.
     private static let refusals = ["CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "DISKFULL", "LOADING"]
 
     private static func outcome(of call: KeyValueModel.Call, _ answer: RESPConnection.Answer) -> Outcome {

@@ -33,16 +33,16 @@ package struct RESPConnection {
         socket = try Socket(port: port, within: seconds)
     }
 
-    /// Sends one command of words and reads its answer.
+    /// Sends a command with text arguments, and reads its reply.
     package func ask(_ words: String...) throws -> Answer { try ask(words.map { Array($0.utf8) }) }
 
-    /// Sends one command of bytes and reads its answer.
+    /// Sends a command with binary arguments, and reads its reply.
     package func ask(_ words: [[UInt8]]) throws -> Answer {
         try send(words)
         return try answer()
     }
 
-    /// Sends one command of bytes.
+    /// Sends a command without waiting for its reply.
     package func send(_ words: [[UInt8]]) throws {
         var bytes = Array("*\(words.count)\r\n".utf8)
         for word in words { bytes += Array("$\(word.count)\r\n".utf8) + word + [13, 10] }

@@ -40,7 +40,6 @@ package final class Socket: @unchecked Sendable {
 
     deinit { close(descriptor) }
 
-    /// The address of a port of this machine.
     package static func loopback(_ port: Int) -> sockaddr_in {
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
@@ -81,7 +80,7 @@ package final class Socket: @unchecked Sendable {
     /// Shuts down both directions, which wakes blocked readers.
     package func finish() { shutdown(descriptor, Int32(SHUT_RDWR)) }
 
-    /// Says that nothing more will be sent.
+    /// Shuts down the sending side of the connection.
     package func finishSending() { shutdown(descriptor, Int32(SHUT_WR)) }
 
     /// The next line, without its CR LF.
@@ -113,7 +112,7 @@ package final class Socket: @unchecked Sendable {
         return Array(received[start...])
     }
 
-    /// Receives more; false at the end.
+    /// Reads more bytes into the buffer; returns false at the end of the stream.
     private func fill() throws -> Bool {
         if start > 1 << 16 {
             received.removeFirst(start)

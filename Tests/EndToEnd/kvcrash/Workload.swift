@@ -85,7 +85,7 @@ struct Workload: Sendable {
 enum Mode: String, CaseIterable {
     /// The tablet's own log, synced at every write.
     case synced
-    /// The tablet's own log, written at every write.
+    /// The tablet's own log, written at every write but not synced.
     case written
     /// The tablet's own log, used by several threads through a commit queue.
     case queued
@@ -105,7 +105,7 @@ enum Mode: String, CaseIterable {
     }
 }
 
-/// Small limits, so that little work meets every kind of background job.
+/// Uses small limits, so that a short run triggers every kind of background job.
 func makeOptions(_ directory: String, _ mode: Mode, _ pool: ThreadWorkerPool) -> TabletOptions {
     var options = TabletOptions(
         fileSystem: PosixFileSystem(),

@@ -3,9 +3,9 @@ import KVFuzzing
 import KVTestSupport
 import Testing
 
-/// Every input of the corpus, every seed, and simple changes of both go through their decoder; a trap ends the run.
+/// Runs each fuzz target on its corpus, its seeds and simple mutations of both, and expects no trap.
 ///
-/// `scripts/fuzz` looks for more; what it finds is kept in `Tests/Fuzz/corpus`.
+/// `scripts/fuzz` searches for new inputs, which are kept in `Tests/Fuzz/corpus`.
 struct CorpusTests {
     private static let corpus = Project.file("Tests/Fuzz/corpus")
 

@@ -3,13 +3,13 @@ import KVRequests
 
 @testable import KVNode
 
-/// The positions that consumers of the change stream send, and the reads of changes between nodes.
+/// Fuzzes the change stream's positions, and the messages with which nodes read each other's changes.
 enum ChangeFeedTargets {
     static let all = [FuzzTarget(name: "change-position", seeds: { [Array(position.text.utf8)] }, run: readPosition)]
 
     private static let position = ChangePosition(cluster: ClusterID(high: 1, low: 2), revisions: [0, 300, .max, 7])
 
-    /// The input is tried both as the text and as the bytes behind it.
+    /// Parses the input as a position twice: once as it is, and once Base64-encoded.
     private static func readPosition(_ bytes: UnsafeRawBufferPointer) {
         for text in [String(decoding: bytes, as: UTF8.self), Base64.encodeURLSafe(Array(bytes))] {
             if let parsed = try? ChangePosition(parsing: text) {

@@ -3,7 +3,7 @@ import KVCollections
 import KVFakeService
 import KVRequests
 
-/// Commands on collections with any arguments, and on rows with any bytes.
+/// Fuzzes collection commands with arbitrary arguments and with corrupt rows.
 enum CollectionTargets {
     static let all = [
         FuzzTarget(name: "collection-commands", seeds: { [commandSeed] }, run: runCommands),
@@ -29,7 +29,9 @@ enum CollectionTargets {
         [UInt8(index), 3, UInt8(index % 3), 4, 19]
     }
 
-    /// Each command is `u8 command · u8 count · arguments`; a byte from 200 on is followed by an argument's own bytes.
+    /// Runs the input as commands of the form `u8 command · u8 count · arguments`.
+    ///
+    /// An argument byte below 200 selects one of `words`. A byte of 200 + n is followed by n literal bytes.
     private static func runCommands(_ bytes: UnsafeRawBufferPointer) {
         var input = FuzzInput(bytes)
         let keyspace = makeKeyspace()
@@ -57,7 +59,9 @@ enum CollectionTargets {
         do { try keyspace.verify() } catch { require(false, "\(error)") }
     }
 
-    /// Each four bytes overwrite one byte of a row; then every kind of access must end, with or without an error.
+    /// Corrupts stored rows, and checks that every kind of access still terminates.
+    ///
+    /// Every four input bytes describe one byte to overwrite. The accesses may fail.
     private static func damage(_ bytes: UnsafeRawBufferPointer) {
         var input = FuzzInput(bytes)
         let keyspace = makeKeyspace()
@@ -96,7 +100,9 @@ enum CollectionTargets {
         }
     }
 
-    /// The bytes are the runs of a sparse HyperLogLog; if it can be counted, adding to it and merging it must work too.
+    /// Treats the input as the body of a sparse HyperLogLog.
+    ///
+    /// If PFCOUNT accepts the value, PFADD and PFMERGE must accept it too.
     private static func useHyperLogLog(_ bytes: UnsafeRawBufferPointer) {
         let keyspace = MemoryKeyspace()
         let header = Array("HYLL".utf8) + [1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80]

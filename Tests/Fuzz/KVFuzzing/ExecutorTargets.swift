@@ -4,7 +4,7 @@ import KVRequests
 
 @testable import KVShard
 
-/// Nested requests for the leader executor or for a claim, and the rows that the leader executor logs.
+/// Fuzzes the requests nested in leader executor requests and in claims, and the rows that the executor logs.
 enum ExecutorTargets {
     static let all = [
         FuzzTarget(name: "executor-requests", seeds: { requestSeeds() + rowSeeds() + [partsSeed] }, run: read)

@@ -2,7 +2,7 @@
 ///
 /// `scripts/fuzz` feeds it inputs from libFuzzer, and `FuzzTests` feeds it the seeds and `Tests/Fuzz/corpus`.
 package struct FuzzTarget: Sendable {
-    /// The name on the command line, and of its corpus folder.
+    /// The target's name on the command line, which also names its corpus folder.
     package let name: String
     /// Valid or nearly valid inputs from which the fuzzer starts.
     package let seeds: @Sendable () -> [[UInt8]]
@@ -43,7 +43,7 @@ struct FuzzInput {
     /// A length-prefixed byte string, truncated at the end of the input.
     mutating func piece() -> [UInt8] { take(number()) }
 
-    /// All that is left.
+    /// Returns all remaining bytes.
     mutating func remainder() -> [UInt8] { take(rest.count) }
 
     private mutating func take(_ count: Int) -> [UInt8] {
@@ -53,7 +53,7 @@ struct FuzzInput {
 }
 
 extension [UInt8] {
-    /// Appends a piece as `FuzzInput.piece` reads it.
+    /// Appends a length-prefixed byte string, which `FuzzInput.piece` can read back.
     mutating func append(piece: [UInt8]) {
         append(UInt8(truncatingIfNeeded: piece.count))
         append(UInt8(truncatingIfNeeded: piece.count >> 8))

@@ -2,7 +2,7 @@ import KVBase
 import KVController
 import KVShard
 
-/// The rows of the history of changes, the orders about it, and the row with its retention.
+/// Fuzzes the decoders of the change history: its rows, `HistoryOrder`, and the stored retention setting.
 enum HistoryTargets {
     static let all = [FuzzTarget(name: "history", seeds: seeds, run: read)]
 

@@ -5,14 +5,14 @@ import KVRaft
 import KVReplication
 import KVSimulation
 
-/// The record log, and what a node keeps in it.
+/// Fuzzes the log's file format, and the records that a node stores in its log.
 enum LogTargets {
     static let all = [
         FuzzTarget(name: "log", seeds: LogSeeds.files) { readFiles($0) },
         FuzzTarget(name: "node-log", seeds: LogSeeds.records) { readRecords($0) },
     ]
 
-    /// The input is the files of a log of segments.
+    /// Splits the input into segment files, and reads them as a log.
     static func readFiles(_ bytes: UnsafeRawBufferPointer) {
         let disk = SimulatedFileSystem()
         var input = FuzzInput(bytes)
@@ -46,7 +46,7 @@ enum LogTargets {
         require(again == lastSequence + 1, "record \(again) is the last after \(lastSequence)")
     }
 
-    /// The input is records of a node's log: a kind, then a piece.
+    /// Treats the input as log records, each a kind byte followed by a length-prefixed payload.
     static func readRecords(_ bytes: UnsafeRawBufferPointer) {
         let disk = SimulatedFileSystem()
         var input = FuzzInput(bytes)

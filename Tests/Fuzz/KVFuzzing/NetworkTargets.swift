@@ -24,7 +24,7 @@ enum NetworkTargets {
             .map { Array($0.utf8) }
     }
 
-    /// Replies must read the same whole and byte by byte.
+    /// Checks that replies parse the same whether they arrive whole or byte by byte.
     private static func readReplies(_ bytes: [UInt8]) {
         consume(ReplyReader.replies(in: bytes))
         for truncates in [false, true] {
@@ -123,7 +123,7 @@ enum NetworkTargets {
 
     // MARK: Peers
 
-    /// The input is the stream, magic and all.
+    /// Decodes the input as a whole peer stream, including the magic number.
     static func readFrames(_ bytes: UnsafeRawBufferPointer) {
         var decoder = PeerFrameDecoder()
         decoder.frameBytesMax = 1 << 16
@@ -131,7 +131,7 @@ enum NetworkTargets {
         while let frame = try? decoder.next(&buffer) { consume(try? PeerMessage.decode(frame)) }
     }
 
-    /// The input is an envelope and what follows it, in a frame whose lengths and checksum are right.
+    /// Splits the input into an envelope and a payload, and wraps them in a frame with valid lengths and checksum.
     static func readEnvelope(_ bytes: UnsafeRawBufferPointer) {
         var input = FuzzInput(bytes)
         let serialized = input.piece()
@@ -161,7 +161,7 @@ enum NetworkTargets {
 
     // MARK: Configuration
 
-    /// The input is the file.
+    /// Loads the input as a configuration file.
     static func readConfiguration(_ bytes: UnsafeRawBufferPointer) {
         do throws(ConfigurationError) {
             consume(

@@ -50,7 +50,7 @@ enum RecordTargets {
         }
     }
 
-    /// Decodes a command on users, or their stored state.
+    /// Decodes the input as an `AccessCommand` and as an `AccessState`; both must round-trip.
     private static func readAccess(_ bytes: UnsafeRawBufferPointer, _ rest: UnsafeRawBufferPointer) {
         if let command = try? AccessCommand(bytes) {
             let again = try? command.encoded.withUnsafeBytes { try AccessCommand($0) }

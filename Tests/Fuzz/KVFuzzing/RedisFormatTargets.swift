@@ -8,7 +8,9 @@ enum RedisFormatTargets {
         FuzzTarget(name: "dump-payload", seeds: { payloadSeeds }, run: readPayload),
     ]
 
-    /// Payloads without their checksums; the corpus has the compact encodings, as Redis wrote them.
+    /// DUMP payloads without checksums.
+    ///
+    /// Redis's compact encodings are covered by the corpus, which has payloads from a real Redis.
     private static var payloadSeeds: [[UInt8]] {
         let element = RedisElement(Array("member".utf8), value: Array("value".utf8), score: 1.5, expiresAt: 9)
         let (id, name): (StreamID, ArraySlice<UInt8>) = (StreamID(5, 1), [0x61])
@@ -45,12 +47,12 @@ enum RedisFormatTargets {
         }
     }
 
-    /// Adds the checksum, so that changed input reaches the decoder.
+    /// Appends a valid checksum, so that mutated input reaches the decoder.
     private static func readPayload(_ bytes: UnsafeRawBufferPointer) {
         guard let value = try? DumpPayload(decoding: DumpPayload.withChecksum(Array(bytes))) else { return }
         let again = try? DumpPayload(decoding: value.encoded())
         guard value.type == .stream else { return require(again == value, "a value does not read back") }
-        // Only storing a stream merges its groups or consumers of the same name, so its items may change here.
+        // A stream need not round-trip: duplicate groups and consumers are merged only when it is stored.
         for element in value.elements {
             require(StreamItem(member: element.member[...], value: element.value[...]) != nil, "an item is malformed")
         }

@@ -48,7 +48,7 @@ enum ScriptTargets {
             + [[0x82, 0xa1, 0x61, 0xdc, 0, 2, 0xcb, 0x3f, 0xf8, 0, 0, 0, 0, 0, 0, 0xd1, 0xff, 0, 1, 0xc3]]
     }
 
-    /// Without their checksums, which the target adds.
+    /// Function payloads without checksums, because the fuzz target appends the checksum.
     private static var payloads: [[UInt8]] {
         [Array(FunctionPayload([Array("#!lua name=a\nreturn".utf8), [1]]).encoded().dropLast(8))]
     }

@@ -70,9 +70,11 @@ enum LogSeeds {
     }
 }
 
-/// One input for each decoder of `RecordTargets`, the number of the decoder first.
+/// A seed for each decoder in `RecordTargets`; the first byte selects the decoder.
 enum RecordSeeds {
-    /// A state with placement on and a planned move; the row `placement` is read against its lists.
+    /// A state with placement on and a planned move.
+    ///
+    /// Decoding the `placement` row needs such a state as context.
     static let placedState: ControllerState = {
         var state = ControllerState()
         guard let map = try? ShardMap(shardCount: 4, group: GroupID(1)) else { return state }

@@ -5,7 +5,7 @@ import KVSimulation
 
 @testable import KVStorage
 
-/// Blocks, tables, manifests and journals as the engine writes them, small.
+/// Small, valid blocks, tables, manifests and journals, written by the real engine.
 enum StorageSeeds {
     @Sendable static func blocks() -> [[UInt8]] {
         [1, 4, 16].map { interval in
@@ -33,7 +33,7 @@ enum StorageSeeds {
         return disk.allFiles().filter { $0.hasSuffix(".sst") }.compactMap { disk.content(of: $0) }
     }
 
-    /// The parts of real tables, raw.
+    /// Real uncompressed tables, split into their blocks.
     @Sendable static func tableParts() -> [[UInt8]] {
         let disk = tablet {
             $0.upperCodec = .none
@@ -44,7 +44,9 @@ enum StorageSeeds {
         }
     }
 
-    /// Splits a table into the input format of `SSTableOfParts`; the changed offsets do not matter.
+    /// Converts a table to the input format of `SSTableOfParts`.
+    ///
+    /// The blocks end up at other offsets, which is harmless for a seed.
     private static func parts(_ file: [UInt8]) -> [UInt8]? {
         var byType: [UInt8: [[UInt8]]] = [:]
         var offset = SSTableFormat.headerSize

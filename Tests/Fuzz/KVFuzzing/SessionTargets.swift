@@ -9,14 +9,14 @@ import NIOEmbedded
 @testable import KVRESP
 @testable import KVRedisCommands
 
-/// Whole client sessions, and configurations from all their sources.
+/// Fuzzes whole Redis client sessions, and configuration from files, variables and flags.
 enum SessionTargets {
     static let all = [
         FuzzTarget(name: "resp-session", seeds: sessions) { converse($0) },
         FuzzTarget(name: "configuration", seeds: configurations) { configure($0) },
     ]
 
-    /// Every command is taken or refused, whatever its arguments are.
+    /// Sends the input to a Redis server, which must run or refuse each command without trapping.
     static func converse(_ bytes: UnsafeRawBufferPointer) {
         let service = FakeService()
         service.startChanges()
@@ -54,7 +54,9 @@ enum SessionTargets {
         ].map { Array($0.utf8) }
     }
 
-    /// The input is a file, then variables, flags and changes while running: all are read or refused with a reason.
+    /// Splits the input into a configuration file, an environment variable, a flag and a runtime change.
+    ///
+    /// Each must be accepted, or refused with a reason.
     static func configure(_ bytes: UnsafeRawBufferPointer) {
         var input = FuzzInput(bytes)
         let file = input.piece()

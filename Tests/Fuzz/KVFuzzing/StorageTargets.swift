@@ -20,7 +20,7 @@ enum StorageTargets {
 
     // MARK: Blocks
 
-    /// A key to look for, then the block.
+    /// The input is a key to seek, followed by the block's bytes.
     static func readBlock(_ bytes: UnsafeRawBufferPointer) {
         var input = FuzzInput(bytes)
         let wanted = Array(input.piece().prefix(64))
@@ -43,7 +43,7 @@ enum StorageTargets {
             }
             require(!cursor.isValid, "a block of \(block.count) bytes has more entries than bytes")
             cursor.seekToLast()
-            // Walking back reads a restart interval for each step.
+            // Limit the backward steps, because each one rescans a restart interval.
             for _ in 0..<64 where cursor.isValid {
                 consume(cursor.key.array)
                 cursor.previous()
@@ -74,7 +74,7 @@ enum StorageTargets {
         }
     }
 
-    /// The input is the file.
+    /// Reads the input as an SSTable file.
     static func readTable(_ bytes: [UInt8]) {
         let disk = SimulatedFileSystem()
         disk.setContent(bytes, of: "t/00000001.sst")
@@ -115,7 +115,7 @@ enum StorageTargets {
 
     // MARK: Manifests
 
-    /// The input is the MANIFEST that CURRENT names.
+    /// Reads the input as a tablet's MANIFEST file, and then as its CURRENT file.
     static func readManifest(_ bytes: UnsafeRawBufferPointer) {
         let disk = SimulatedFileSystem()
         disk.setContent(Array(bytes), of: "t/" + ManifestFormat.name(1))
@@ -188,9 +188,11 @@ enum StorageTargets {
     }
 }
 
-/// Puts a table together around blocks of any content.
+/// Builds a correctly framed table from blocks with arbitrary content.
 enum SSTableOfParts {
-    /// Pieces: filter, index, ranges, properties, then data blocks; before each, its type and codec and a raw length.
+    /// Reads the filter, index, range and property blocks from the input, and then the data blocks.
+    ///
+    /// Each block is preceded by its codec and its uncompressed length.
     static func make(_ input: inout FuzzInput) -> [UInt8] {
         let uid: UInt64 = 0x1234_5678_9abc_def0
         var file = header(uid)

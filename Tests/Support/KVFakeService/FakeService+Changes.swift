@@ -13,7 +13,7 @@ struct FakeChanges {
 
     var retention: ChangeRetention?
     var events: [ChangeEvent] = []
-    /// The changes through this revision are gone.
+    /// Changes up to and including this revision have been trimmed.
     var floor: UInt64 = 0
     var seen: [[UInt8]: FakeService.Stored] = [:]
     var waiters: [Int: Waiter] = [:]
@@ -44,7 +44,9 @@ extension FakeService {
         answerWaiters()
     }
 
-    /// Lets the time of all waiting queries run out; after `fail(with:)`, they get that error.
+    /// Times out all waiting queries.
+    ///
+    /// If `fail(with:)` has set an error, they get that error.
     package func endWaits() { answerWaiters { _ in true } }
 
     /// How many queries wait.
@@ -86,7 +88,7 @@ extension FakeService {
         changeStatus(completion: completion)
     }
 
-    /// Records what has changed, and answers the queries that have a page or whose time is up.
+    /// Records new changes, and answers each waiting query that has results or has timed out.
     func answerWaiters(isOver: (Int) -> Bool = { _ in false }) {
         let answers = state.withLock { state in
             state.recordChanges()

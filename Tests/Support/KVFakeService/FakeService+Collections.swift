@@ -2,7 +2,7 @@ import KVBase
 import KVCollections
 package import KVRequests
 
-// Commands on collections run on the real engine, over the dictionaries.
+// Collection commands run on the real engine, which uses the fake's dictionaries as storage.
 
 extension FakeService.State: CollectionRows {
     func row(of key: Bytes) -> KeyRow? {
@@ -33,7 +33,9 @@ extension FakeService.State: CollectionRows {
         return reply
     }
 
-    /// The next part of a long reply; unlike a real node, this one reads the present rows.
+    /// Returns the next part of a long reply.
+    ///
+    /// Unlike a real node, the fake reads the current rows, not a snapshot.
     mutating func readOn(_ number: Int64) throws -> FakeReply {
         guard let listing = listings.removeValue(forKey: number) else {
             return failure(.cursorExpired, "no such reply")
@@ -94,7 +96,7 @@ private final class FakeProgramKeys: ProgramKeys {
 }
 
 extension FakeService {
-    /// From now on programs are run by this.
+    /// Uses `runner` to run all later programs.
     package func run(programsWith runner: any ProgramRunner) { state.withLock { $0.runner = runner } }
 
     /// From now on listings are answered in parts of about this size.

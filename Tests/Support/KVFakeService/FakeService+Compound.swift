@@ -51,7 +51,9 @@ extension FakeService.State {
         }
     }
 
-    /// All keys are in one dictionary here, so only the pages of collections know about slots.
+    /// Serves a request that spans slots.
+    ///
+    /// The fake keeps all keys in one dictionary, so slots matter only for collection pages.
     private mutating func across(_ request: Request) throws -> FakeReply {
         guard case .collection(let collection) = request.body else { return try compound(request) }
         return store(try CollectionEngine.run(collection, in: nil, on: self, context))

@@ -3,7 +3,7 @@ import KVRequests
 
 // Helpers for the protocol servers' tests of the change stream.
 extension FakeService {
-    /// The text of the position after a revision.
+    /// Returns the change stream position after `revision`, as text.
     package static func position(_ revision: UInt64) -> String {
         ChangePosition(cluster: ClusterID(high: 1, low: 2), revisions: [revision]).text
     }

@@ -45,7 +45,7 @@ package final class FakeService: KeyValueService {
         /// The stored replies, by session and sequence.
         var sessions: [UInt64: [UInt64: FakeReply]] = [:]
         var tokens: [[UInt8]: FakeReply] = [:]
-        /// Where requests that want to be redirected are sent.
+        /// The node to which requests are redirected, if they allow redirection.
         var leader: NodeID?
         /// The leader of each data group, starting with group 1.
         var leaders = [NodeID(1)]
@@ -66,7 +66,7 @@ package final class FakeService: KeyValueService {
         scanPositions = ScanPositions(node: NodeID(1), capacity: scanPositionsMax, random: 0)
     }
 
-    /// Sixteen shards, in the groups of `divide`.
+    /// Sixteen shards, spread over the groups that `divide(among:)` has set up.
     package var shardLayout: ShardLayout {
         let groups = state.withLock { $0.leaders.count }
         var layout = ShardLayout()
@@ -96,12 +96,11 @@ package final class FakeService: KeyValueService {
     /// The clock, in milliseconds since 1970.
     package var now: UInt64 { state.withLock { $0.now } }
 
-    /// Moves the clock on.
     package func advance(milliseconds: UInt64) {
         state.withLock { $0.now += milliseconds }
     }
 
-    /// From now on every request fails like this; nil ends it.
+    /// Makes every later request fail with `error`; pass nil to stop.
     package func fail(with error: ServiceError?) {
         state.withLock { $0.error = error }
     }
@@ -111,7 +110,9 @@ package final class FakeService: KeyValueService {
         state.withLock { $0.leader = leader }
     }
 
-    /// From now on `status` has a group for each of these nodes, which leads it; they share the slots evenly.
+    /// Makes `status` report one group for each of these leaders.
+    ///
+    /// The groups share the slots evenly.
     package func divide(among leaders: [NodeID]) {
         state.withLock { $0.leaders = leaders }
     }
@@ -121,7 +122,7 @@ package final class FakeService: KeyValueService {
         state.withLock { $0.address = address }
     }
 
-    /// Whether `status` calls the node ready.
+    /// Sets whether `status` reports the node as ready.
     package func setReady(_ isReady: Bool) {
         state.withLock { $0.isReady = isReady }
     }
@@ -131,7 +132,7 @@ package final class FakeService: KeyValueService {
         state.withLock { $0.isHolding = true }
     }
 
-    /// How many replies wait.
+    /// The number of replies that are being held.
     package var heldCount: Int { state.withLock { $0.held.count } }
 
     /// Delivers the held replies, optionally in reverse order, and stops holding unless `keepHolding` is set.
@@ -145,7 +146,7 @@ package final class FakeService: KeyValueService {
         for one in held { one.reply.hand(to: one.sink, one.tag) }
     }
 
-    /// How many requests and batches came.
+    /// The numbers of requests and batches received so far.
     package var counts: (requests: Int, batches: Int) { state.withLock { ($0.requests, $0.batches) } }
 
     /// The number of requests that a real node would log.
@@ -182,7 +183,7 @@ package final class FakeService: KeyValueService {
         for one in replies { one.reply.hand(to: sink, one.tag) }
     }
 
-    /// Nobody waits here: if no key has an element, the time is up immediately.
+    /// The fake never blocks: if no key has an element, the request times out immediately.
     package func block(
         _ request: BlockingRequest,
         completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void

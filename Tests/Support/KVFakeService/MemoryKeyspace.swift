@@ -58,7 +58,9 @@ package final class MemoryKeyspace: CollectionRows {
         try run(command, words.map { Array($0.utf8) })
     }
 
-    /// The row and the reply that a `PackedEdit` would give a command, without running it; nil if it does not apply.
+    /// Previews the row and the reply that `PackedEdit` produces for a command, without storing anything.
+    ///
+    /// Returns nil if `PackedEdit` cannot handle the command.
     package func shortcut(
         _ command: CollectionCommand,
         _ arguments: [[UInt8]]
@@ -81,7 +83,7 @@ package final class MemoryKeyspace: CollectionRows {
         }
     }
 
-    /// Verifies every collection, and that every page under its id is in use.
+    /// Verifies every collection, and checks that no collection has leaked pages.
     package func verify() throws {
         for (key, row) in keys where row.kind.type != .string {
             let used = try CollectionEngine.verify(row, of: key[...], on: self)

@@ -1,7 +1,9 @@
-/// The set of configurations (which operations are linearized, in which state the object is) that the search has seen.
+/// The configurations that the search has already visited.
 ///
-/// Exact, not probabilistic: entries lie side by side in one array of words, and an open table of indexes points at
-/// them, so that a lookup allocates nothing.
+/// A configuration is a set of linearized operations plus the object's state.
+///
+/// The cache is exact, not probabilistic. Entries are stored in one flat array and indexed by an open-addressing table,
+/// so a lookup does not allocate.
 struct ConfigurationCache {
     private let entryWords: Int
     private var storage: [UInt64] = []
@@ -9,14 +11,16 @@ struct ConfigurationCache {
     private var mask: Int
     private(set) var count = 0
 
-    /// A set of configurations of `bitWords` words of bits each.
+    /// `bitWords` is the length of each configuration's bit set, in 64-bit words.
     init(bitWords: Int) {
         entryWords = bitWords + 2
         mask = 255
         table = [Int32](repeating: -1, count: mask + 1)
     }
 
-    /// Adds a configuration; returns false if it was there (`hash`: any function of `bits`).
+    /// Adds a configuration, and returns false if it was already present.
+    ///
+    /// `hash` may be any hash of `bits`.
     mutating func insert(bits: [UInt64], hash: UInt64, state: Int) -> Bool {
         let hash = Self.mix(hash ^ (UInt64(state) &* 0x9E37_79B9_7F4A_7C15))
         var slot = Int(truncatingIfNeeded: hash) & mask

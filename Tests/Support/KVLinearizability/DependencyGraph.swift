@@ -3,7 +3,9 @@ struct DependencyGraph {
     typealias Edge = (node: Int, reason: String)
 
     private let transactionCount: Int
-    /// The edges that leave each node; the nodes after the transactions stand for moments.
+    /// The outgoing edges of each node.
+    ///
+    /// The first `transactionCount` nodes are transactions; the rest represent points in time.
     private var edges: [[Edge]]
 
     init(count: Int) {
@@ -15,8 +17,9 @@ struct DependencyGraph {
         if node != other { edges[node].append((other, reason)) }
     }
 
-    /// Puts each transaction before those that began after its end; a chain of moments keeps the number of edges
-    /// linear.
+    /// Orders each transaction before all transactions that started after it ended.
+    ///
+    /// The edges pass through a chain of time nodes, which keeps the edge count linear.
     mutating func addRealTime(_ spans: [(node: Int, start: UInt64, end: UInt64?)]) {
         let starts = spans.map { (time: $0.start, isEnd: 0, node: $0.node) }
         let ends = spans.compactMap { span in span.end.map { (time: $0, isEnd: 1, node: span.node) } }
@@ -44,7 +47,7 @@ struct DependencyGraph {
                 if incoming[edge.node] == 0 { free.append(edge.node) }
             }
         }
-        // The nodes that are left lie on a cycle or behind one.
+        // Every remaining node is on a cycle or reachable from a cycle.
         return (0..<transactionCount).lazy.filter { incoming[$0] > 0 }.compactMap(shortestCycle).first
     }
 

@@ -1,5 +1,6 @@
-/// The invocations and answers of one key in order of time, as a doubly linked list from which the search takes an
-/// operation out and puts it back in constant time.
+/// One key's invocations and replies, in time order.
+///
+/// The list is doubly linked, so the search can remove and restore an operation in constant time.
 struct EventList {
     /// The position before the first event.
     static let head = 0
@@ -11,10 +12,9 @@ struct EventList {
     private var invocationOf: [Int]
     private var completionOf: [Int?]
 
-    /// The events of operations that were invoked and completed (nil: never) at these moments.
+    /// Builds the list from each operation's start and end time; `completedAt` is nil if it never completed.
     ///
-    /// At one moment, invocations
-    /// come before answers: operations that touch count as concurrent.
+    /// At equal times, invocations sort before replies, so operations whose intervals touch count as concurrent.
     init(intervals: [(invokedAt: UInt64, completedAt: UInt64?)]) {
         struct Event {
             let moment: UInt64
@@ -33,7 +33,7 @@ struct EventList {
             if left.isInvocation != right.isInvocation { return left.isInvocation }
             return left.operation < right.operation
         }
-        // Place 0 is the head, 1... are the events, the last one is the end.
+        // Position 0 is the head sentinel. The events follow, and then the end sentinel.
         let end = events.count + 1
         next = (0...end).map { min($0 + 1, end) }
         previous = (0...end).map { max($0 - 1, 0) }

@@ -3,18 +3,20 @@ package struct HistoryOperation<Call: Hashable & Sendable, Result: Sendable>: Se
     package enum Outcome: Sendable {
         /// The client was answered at this moment.
         case completed(at: UInt64, Result)
-        /// The client never learnt: the call may take effect at any moment after its start, or never.
+        /// The client got no reply, so the call may take effect at any time after its start, or never.
         case unknown
         /// The client knows that the call did not take effect.
         case failed
     }
 
-    /// The caller, which has at most one open call, and makes none after an unknown outcome.
+    /// The calling client.
+    ///
+    /// It has at most one call in flight, and stops after a call with an unknown outcome.
     package let process: Int
-    /// The key: operations on different keys are judged apart.
+    /// Operations on different keys are checked independently.
     package let key: String
     package let call: Call
-    /// The invocation time, by any increasing counter.
+    /// The invocation time; any increasing counter can serve as the clock.
     package let invokedAt: UInt64
     package var outcome: Outcome
 

@@ -1,13 +1,13 @@
 /// A malformed line in a recorded history.
 package struct HistoryParsingError: Error, CustomStringConvertible {
-    /// The line, from 1.
+    /// The line number, starting at 1.
     package let line: Int
     package let what: String
 
     package var description: String { "line \(line): \(what)" }
 }
 
-/// Pairs the beginnings and ends of operations while a recorded history is read, a process at a time.
+/// Matches each process's invocations with their completions while a history is parsed.
 struct OperationPairing<Call: Hashable & Sendable, Result: Sendable> {
     private(set) var operations: [HistoryOperation<Call, Result>] = []
     private var openOf: [Int: Int] = [:]

@@ -14,7 +14,7 @@ package final class HistoryRecorder<Call: Hashable & Sendable, Result: Sendable>
 
     package init() {}
 
-    /// Notes that `process` is about to ask; returns the number by which its end is reported.
+    /// Records the start of a call, and returns the number to pass to `complete` or `fail`.
     package func begin(process: Int, key: String, call: Call) -> Int {
         state.withLock { state in
             state.clock += 1

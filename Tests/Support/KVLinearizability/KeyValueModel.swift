@@ -17,7 +17,7 @@ package struct KeyValueModel: SequentialModel {
     }
 
     package enum Result: Hashable, Sendable {
-        /// A get found this.
+        /// A get returned this value.
         case value([UInt8], version: UInt64?)
         /// A get found nothing, or a delete had nothing to delete.
         case absent
@@ -33,9 +33,9 @@ package struct KeyValueModel: SequentialModel {
         case notANumber
     }
 
-    /// The key between two operations.
+    /// The state of the key between two operations.
     package struct State: Hashable, Sendable, CustomStringConvertible {
-        /// Its value; nil if it is absent.
+        /// The key's value; nil if the key is absent.
         package var value: [UInt8]?
         /// The exact version, or an exclusive lower bound on it; for an absent key, a lower bound on future versions.
         package var version: UInt64
@@ -54,12 +54,11 @@ package struct KeyValueModel: SequentialModel {
         }
     }
 
-    /// The key before any write.
     package let initial = State(value: nil, version: 0, isExact: true)
 
     package init() {}
 
-    /// Gets, and writes that were refused or found nothing.
+    /// Gets count as reads, and so do writes that were refused or found no key.
     package func isRead(_ call: Call, _ result: Result) -> Bool {
         switch result {
         case .value, .absent, .conditionFailed, .notANumber: true
@@ -67,7 +66,6 @@ package struct KeyValueModel: SequentialModel {
         }
     }
 
-    /// The key after `call`.
     package func step(_ state: State, _ call: Call, _ result: Result?) -> State? {
         switch call {
         case .get: read(state, result)
@@ -114,7 +112,7 @@ package struct KeyValueModel: SequentialModel {
         switch result {
         case nil, .accepted: return state.value == nil ? state : changed(state, to: nil, version: nil)
         case .done(let version):
-            // A reply may carry the version that the key has afterwards, which is 0.
+            // The reply to a delete may report version 0, which means that the key is now absent.
             return state.value == nil ? nil : changed(state, to: nil, version: version == 0 ? nil : version)
         case .absent: return state.value == nil ? state : nil
         default: return nil

@@ -7,14 +7,13 @@ package struct LinearizabilityChecker<Model: SequentialModel>: Sendable {
     package typealias Operation = HistoryOperation<Model.Call, Model.Result>
 
     package enum Verdict: Sendable {
-        /// Every key has an order.
+        /// Every key's operations have a valid sequential order.
         case linearizable
         /// A key has no valid order; the report shows the shortest failing prefix of its history.
         case violation(ViolationReport)
         /// No violation was found, but the search for this key exceeded its limit.
         case undecided(key: String)
 
-        /// Whether every key has an order.
         package var isLinearizable: Bool {
             if case .linearizable = self { true } else { false }
         }
@@ -23,7 +22,7 @@ package struct LinearizabilityChecker<Model: SequentialModel>: Sendable {
     private let model: Model
     private let configurationsMax: Int
 
-    /// A checker that gives a key up after `configurationsMax` configurations.
+    /// The checker gives up on a key after searching `configurationsMax` configurations.
     package init(_ model: Model, configurationsMax: Int = 5_000_000) {
         self.model = model
         self.configurationsMax = configurationsMax

@@ -36,10 +36,10 @@ struct PartitionSearch<Model: SequentialModel> {
     private var fewestLeft: Int
     private var bestOrder: [Int] = []
     private var bestState = 0
-    /// For each operation with unknown outcome: the one before it with the same call.
+    /// Maps each operation with an unknown outcome to the previous such operation that made the same call.
     private let duplicateBefore: [Int?]
 
-    /// A search over `operations`: one key, none failed, in order of invocation.
+    /// `operations` must be on one key, be sorted by invocation time, and exclude failed operations.
     init(_ model: Model, _ operations: [HistoryOperation<Model.Call, Model.Result>]) {
         self.model = model
         self.operations = operations
@@ -101,7 +101,7 @@ struct PartitionSearch<Model: SequentialModel> {
         return .linearizable
     }
 
-    /// The first read that may come next, matches the state, and adds no information about it.
+    /// Finds a read that can be linearized next and leaves the model's state unchanged.
     private func firstRead(in state: Int) -> Int? {
         var position = events.after(EventList.head)
         while let operation = events.invocation(at: position) {

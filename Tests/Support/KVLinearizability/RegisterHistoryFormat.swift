@@ -9,7 +9,7 @@
 package enum RegisterHistoryFormat {
     package typealias Operation = HistoryOperation<RegisterModel.Call, RegisterModel.Result>
 
-    /// The operations of `text`; the moments are line numbers.
+    /// Parses a history, using line numbers as timestamps.
     package static func parse(_ text: String) throws(HistoryParsingError) -> [Operation] {
         var pairing = OperationPairing<RegisterModel.Call, RegisterModel.Result>()
         var number = 0

@@ -11,7 +11,7 @@ package struct RegisterModel: SequentialModel {
         case value(Int?)
         /// The write or the compare-and-set took effect.
         case done
-        /// The compare-and-set did not: the value differed.
+        /// The compare-and-set failed because the value differed.
         case differed
     }
 

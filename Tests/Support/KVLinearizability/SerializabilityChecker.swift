@@ -14,7 +14,7 @@ package enum SerializabilityChecker {
     /// A transaction, whose result has one list for each read; its `key` is not used.
     package typealias Transaction = HistoryOperation<[Step], [[Int]]>
 
-    /// The reason why no order exists.
+    /// The reason why a history is not strictly serializable.
     package struct Anomaly: Error, CustomStringConvertible {
         package enum Kind: Sendable {
             /// A read has an element that nobody appended to its key, or has an element twice.
@@ -23,7 +23,7 @@ package enum SerializabilityChecker {
             case abortedRead
             /// Neither of two reads of one key is a prefix of the other.
             case divergentReads
-            /// The steps of one transaction took effect in another order than their own.
+            /// The steps of one transaction took effect out of order.
             case internalOrder
             /// The dependencies between transactions form a cycle.
             case cycle
@@ -57,7 +57,7 @@ private struct KeyHistory {
     let name: String
     private var appends: [Int: [Int]] = [:]
     private var reads: [(reader: Int, list: [Int], earlierAppends: [Int])] = []
-    /// The writer of each element of the longest read.
+    /// For each element in the key's longest read, the transaction that appended it.
     private(set) var writersInOrder: [Int] = []
 
     static func all(in history: [Transaction]) throws(Anomaly) -> [KeyHistory] {
@@ -114,7 +114,7 @@ private struct KeyHistory {
     }
 
     func addDependencies(of committed: Set<Int>, to graph: inout DependencyGraph) {
-        // Appends that nobody saw follow all that were seen, in any order.
+        // Appends that no read observed come after all observed appends, in any order.
         let last = appends.filter { writer, own in
             committed.contains(writer) && writersInOrder.count { $0 == writer } < own.count
         }.keys.sorted()

@@ -52,7 +52,9 @@ package enum StringStoreHistoryFormat {
         }
     }
 
-    /// The fields of a line by name: strings without their quotes, other words as they stand, `nil` left out.
+    /// Parses a line's fields by name.
+    ///
+    /// Removes the quotes from strings, and omits fields that are `nil`.
     private static func fields(of line: Substring) -> [String: String] {
         var fields: [String: String] = [:]
         var name: String?

@@ -3,7 +3,6 @@ package struct ViolationReport: Sendable, CustomStringConvertible {
     package let key: String
     /// The length of the shortest failing prefix.
     package let operationCount: Int
-    /// The report, many lines.
     package let description: String
 
     init<Call, Result>(

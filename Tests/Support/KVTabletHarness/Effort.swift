@@ -1,14 +1,14 @@
 import Foundation
 
-/// How much of a sweep runs.
+/// Scales the number of seeds and cases that the storage tests try.
 ///
-/// `KV_EFFORT=10 make test M=KVStorage` runs up to ten times the usual share.
+/// `KV_EFFORT=10 make test M=KVStorage` runs up to ten times as many as usual.
 package enum Effort {
     package static let factor = max(1, ProcessInfo.processInfo.environment["KV_EFFORT"].flatMap { Int($0) } ?? 1)
 
-    /// The stride of a sweep: `usual` by default, and smaller with more effort.
+    /// The step between tested cases: `usual` divided by `KV_EFFORT`, but at least 1.
     package static func step(_ usual: Int) -> Int { max(1, usual / factor) }
 
-    /// The seeds to run: `usual` by default, and more with more effort.
+    /// The seeds to run; their count is `usual` times `KV_EFFORT`.
     package static func seeds(_ usual: UInt64) -> ClosedRange<UInt64> { 1...(usual * UInt64(factor)) }
 }

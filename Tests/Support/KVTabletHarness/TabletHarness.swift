@@ -12,11 +12,12 @@ package final class TabletHarness {
     package private(set) var tablet: Tablet
     /// The expected content after each applied index, starting empty at index 0.
     package private(set) var history: [[[UInt8]: [UInt8]]] = [[:]]
-    /// The content after each write that failed since the last success.
+    /// What the tablet would contain if a failed write had been applied.
     ///
-    /// With a journal, a write whose sync failed may still survive.
+    /// There is one entry for each failure since the last successful write. With a journal, a write whose sync failed
+    /// may still survive.
     package private(set) var refused: [[[UInt8]: [UInt8]]] = []
-    /// The greatest mark that the tablet called durable.
+    /// The highest index that the tablet has reported as durable.
     package let durable = Durable()
     package var adjust: (inout TabletOptions) -> Void
 
@@ -89,7 +90,7 @@ package final class TabletHarness {
         refused = []
     }
 
-    /// A mark whose every field follows from the index.
+    /// Builds a mark whose fields are all derived from `index`.
     package static func mark(_ index: UInt64) -> TabletMark {
         TabletMark(
             appliedIndex: index,
@@ -104,7 +105,7 @@ package final class TabletHarness {
 
     package func run() { _ = world.runUntilIdle() }
 
-    /// The machine stops and comes back; opens the tablet again.
+    /// Simulates a machine crash, and reopens the tablet.
     package func crash(_ survival: CrashSurvival) throws {
         stop()
         disk.crash(survival)
@@ -140,7 +141,7 @@ package final class TabletHarness {
         history.removeLast(history.count - 1 - index)
     }
 
-    /// Closes properly, and opens again.
+    /// Closes the tablet cleanly, and reopens it.
     package func restart() throws {
         tablet.close()
         run()
@@ -195,7 +196,7 @@ package final class TabletHarness {
     }
 
     package static func key(_ number: Int) -> [UInt8] {
-        // Lengths and prefixes differ, so that separators and shared prefixes are met in all shapes.
+        // Vary the key lengths and prefixes, to exercise index separators and prefix compression.
         Array("key".utf8) + Array(String(number * 7919 % 1000).utf8) + [UInt8](repeating: 0xff, count: number % 3)
     }
 
@@ -241,7 +242,7 @@ package final class TabletHarness {
     }
 }
 
-/// A pool that runs jobs when told, in the order given.
+/// A pool that queues its jobs, and runs them in order when the test calls `step` or `runAll`.
 // SENDABLE: tests use it from one thread.
 package final class StepPool: WorkerPool, @unchecked Sendable {
     private var jobs: [@Sendable () -> Void] = []

@@ -1,4 +1,4 @@
-/// Numbers from a seed (a linear congruential generator, the upper bits).
+/// A seeded random number generator, which returns the upper bits of a linear congruential generator.
 package struct Numbers {
     private var state: UInt64
     package init(seed: UInt64) { state = seed &* 2 &+ 1 }

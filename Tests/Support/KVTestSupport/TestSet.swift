@@ -17,17 +17,17 @@ package enum TestSet: Comparable, Sendable {
         default: .thorough
         }
 
-    /// All of these cases if this set runs, and otherwise the first.
+    /// Returns all cases if this test set is enabled, and otherwise only the first case.
     package func cases<Case>(_ cases: Case...) -> [Case] { Self.chosen >= self ? cases : Array(cases.prefix(1)) }
 }
 
 extension Trait where Self == ConditionTrait {
-    /// Leaves a test to `make test ALL=1`.
+    /// Skips the test in the quick set; `make test ALL=1` runs it.
     package static var thorough: Self {
         .enabled(if: TestSet.chosen >= .thorough, "thorough tests, which `make test ALL=1` runs")
     }
 
-    /// Leaves a test to `make test LONG=1`.
+    /// Runs the test only with `make test LONG=1`.
     package static var long: Self {
         .enabled(if: TestSet.chosen >= .long, "the longest tests, which `make test LONG=1` runs")
     }

@@ -7,7 +7,7 @@ import NIOCore
 final class CheckingChannel: Channel, ChannelCore, @unchecked Sendable {
     let eventLoop: any EventLoop
     let allocator = ByteBufferAllocator()
-    /// Runs when all expected bytes have arrived, or the first wrong ones.
+    /// Called when all expected bytes have arrived, or on the first mismatch.
     var onAnswered: () -> Void = {}
     /// The first thing that went wrong.
     private(set) var problem: String?
@@ -50,7 +50,7 @@ final class CheckingChannel: Channel, ChannelCore, @unchecked Sendable {
         onAnswered()
     }
 
-    // MARK: The rest of a channel
+    // MARK: Other Channel requirements
 
     var pipeline: ChannelPipeline {
         guard let madePipeline else { preconditionFailure("the initializer makes the pipeline") }

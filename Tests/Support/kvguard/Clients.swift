@@ -1,8 +1,9 @@
 import NIOCore
 
-/// Connections to one node that send in rounds: all of them send in one turn, and then all wait for their replies.
+/// Client connections to one node.
 ///
-/// Requests and replies are encoded beforehand, so that a round costs little besides the nodes' work.
+/// In each round, all connections send together and then wait for their replies. Requests and replies are encoded
+/// beforehand, so a round costs little besides the nodes' work.
 // SENDABLE: the program has one thread.
 final class Clients: @unchecked Sendable {
     /// The requests of one connection in one round, and their expected replies.
@@ -34,7 +35,7 @@ final class Clients: @unchecked Sendable {
         }
     }
 
-    /// Sets what `finish` sends.
+    /// Encodes the requests that `finish` will send, and their expected replies.
     func prepare(_ exchanges: [Exchange]) {
         precondition(exchanges.count.isMultiple(of: channels.count * pipeline), "the last round would be incomplete")
         bursts = stride(from: 0, to: exchanges.count, by: pipeline).map { start in

@@ -10,7 +10,7 @@ import Logging
 
 /// Three nodes with their Redis listeners, on simulated disks and in virtual time.
 struct GuardedCluster {
-    /// A node and what it runs on.
+    /// A node with its simulated thread, transport and Redis server.
     final class Host: Sendable {
         let id: NodeID
         let node: Node
@@ -40,7 +40,7 @@ struct GuardedCluster {
             let logger = Logger(label: "guard") { _ in SwiftLogNoOpLogHandler() }
             node = try Node.open(settings, environment: environment, log: logger)
             var resp = RESPSettings(node: id, softwareVersion: "0") { time.wallMilliseconds }
-            // The slow log reads the real clock, and callgrind makes every command slow.
+            // Disable the slow log: it reads the real clock, and callgrind makes every command slow.
             resp.slowLogMicrosecondsDefault = 3_600_000_000
             resp.slowNanoseconds = 3_600_000_000_000
             server = RESPServer(service: node, settings: resp, metrics: MetricRegistry(), logger: logger)
@@ -60,7 +60,7 @@ struct GuardedCluster {
         let members = (1...3).map { NodeSettings.Member(id: NodeID($0), peerAddress: "node\($0):7400") }
         hosts = try members.map { [time] member in
             var settings = NodeSettings(node: member.id, members: members, dataDirectory: "data")
-            // A segment is quick to prepare, and still holds all writes of a scenario.
+            // 4 MiB is small enough to prepare quickly, and large enough for all writes of a scenario.
             settings.logSegmentBytes = 4 << 20
             settings.checkedBytesPerSecond = 0
             settings.blockCacheBytes = 128 << 10

@@ -17,7 +17,7 @@ enum KVGuard {
         }
         do {
             let cluster = try GuardedCluster()
-            // Starting the nodes takes seconds under callgrind, so each scenario gets a copy of the started ones.
+            // Starting the nodes takes seconds under callgrind, so start them once and fork for each scenario.
             for scenario in scenarios {
                 let child = fork()
                 if child == 0 {

@@ -1,4 +1,4 @@
-/// A load on three nodes whose cost is guarded.
+/// A workload on three nodes, whose cost `scripts/bench-guard` checks for regressions.
 struct Scenario {
     static let all = [
         Scenario(name: "echo", workload: .echo, connections: 16, pipeline: 16),

@@ -1,9 +1,11 @@
 import KVEnvironment
 
-/// The clock and the jobs of all nodes. Jobs run in the order of their times, and otherwise in the order given.
+/// The virtual clock and job queue that all nodes share.
 ///
-/// `SimulatedWorld` would take a third of the instructions of a single write. It also orders simultaneous jobs at
-/// random, so that any change of the code would change the batches.
+/// Jobs run in time order, and simultaneous jobs in submission order.
+///
+/// `SimulatedWorld` is not used, because its overhead would be a third of a single write's instructions. It also orders
+/// simultaneous jobs at random, so any code change would alter the batches.
 // SENDABLE: the program has one thread.
 final class VirtualTime: Clock, @unchecked Sendable {
     struct Job {
@@ -17,7 +19,7 @@ final class VirtualTime: Clock, @unchecked Sendable {
 
     private var ready: [Job] = []
     private var running: [Job] = []
-    /// The earliest job is the last.
+    /// Sorted by descending time, so the next job is at the end.
     private var waiting: [(time: UInt64, job: Job)] = []
 
     var wallMilliseconds: UInt64 { 1_700_000_000_000 + monotonicNanoseconds / 1_000_000 }

@@ -24,7 +24,9 @@ enum Workload {
     /// Changes scores in sorted sets that are spread over pages.
     case sortedSetAdd
 
-    /// Printable random bytes, from which values are cut as `kvbench` does.
+    /// Printable random bytes.
+    ///
+    /// Values are slices of this array, as in `kvbench`.
     private static let text: [UInt8] = {
         let random = SeededRandomness(seed: 1)
         return (0..<Scenario.keyCount + 256).map { _ in UInt8(0x20 + random.below(95)) }
@@ -40,9 +42,9 @@ enum Workload {
         }
     }
 
-    /// The operation at this place of the load.
+    /// Returns the workload's operation number `index`.
     func exchange(_ index: Int) -> Exchange {
-        // An odd step visits every key once before it repeats one.
+        // The key count is a power of two, so an odd step visits every key before repeating.
         let number = index * 2_531 % Scenario.keyCount
         return switch self {
         case .echo: Exchange(["ECHO", value(number)], reply: Exchange.bulk(value(number)))

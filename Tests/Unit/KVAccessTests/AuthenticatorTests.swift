@@ -18,7 +18,7 @@ private final class CountingHasher: PasswordHashing {
     }
 }
 
-/// A pool whose jobs wait until the test wants them done.
+/// A pool that holds its jobs until the test calls `run`.
 private final class HeldJobs: Sendable {
     private let waiting = Mutex<[@Sendable () -> Void]>([])
 

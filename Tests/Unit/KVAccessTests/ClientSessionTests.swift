@@ -102,7 +102,9 @@ private final class CodeSink: ReplySink {
         Array(text.utf8).withUnsafeBytes(body)
     }
 
-    /// Every kind of request about the key `a` or `{x}a`, with what it needs.
+    /// Every kind of request, with the permissions that it requires.
+    ///
+    /// The key is `a` or `{x}a`.
     private static let kinds: [(String, Permissions, @Sendable (inout RequestBatch, UnsafeRawBufferPointer) -> Void)] =
         [
             ("get", .read, { $0.get($1, tag: 0) }), ("head", .read, { $0.head($1, tag: 0) }),

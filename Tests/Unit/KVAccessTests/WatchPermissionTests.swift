@@ -25,7 +25,7 @@ import Testing
         control.update(state)
     }
 
-    /// The answer to a watch of all keys, which waits while `change` happens and `key` is written.
+    /// Starts a watch on all keys, runs `change`, writes `key`, and returns the watch's result.
     private func answer(
         writing key: String,
         after change: () -> Void

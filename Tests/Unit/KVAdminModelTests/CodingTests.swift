@@ -13,7 +13,7 @@ struct CodingTests {
         ResponseFields(of: report).all.map { "\($0.name)=\($0.value ?? "null")" }
     }
 
-    /// The compiler accepts a property with a default value that is missing from `CodingKeys`.
+    /// The compiler does not catch a missing coding key if the property has a default value.
     @Test func `every stored property has a coding key, unless only the server uses it`() throws {
         let reports: [(any Encodable, serverOnly: Set<String>)] = try [
             (decode(NodeStatus.self, #"{"removed":true,"locations":[{}]}"#), ["slotRanges", "addresses"]),

@@ -87,7 +87,7 @@ import Testing
     @Test func `what an interrupted save left is removed by the next, and one under way is left alone`() throws {
         let saved = try SavedBackup()
         _ = try BackupWriter(saved.disk, repository: SavedBackup.repository, name: "left", base: nil)
-        // The process ends, and its locks with it.
+        // Simulate the end of the process, which releases its locks.
         saved.disk.crash(.keepAll)
         #expect(saved.disk.exists("/backups/left.partial"))
         let running = try BackupWriter(saved.disk, repository: SavedBackup.repository, name: "running", base: nil)

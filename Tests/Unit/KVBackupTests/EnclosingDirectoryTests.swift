@@ -2,7 +2,7 @@ import Testing
 
 @testable import KVInspection
 
-/// Offline tools look for a node's lock and identity above the file that they are given.
+/// Offline tools search a file's parent directories for the node's lock and identity.
 @Suite struct EnclosingDirectoryTests {
     @Test(arguments: [
         ("/data/log/1.log", ["/data/log", "/data", "/"]), ("log/1.log", ["log", ".", "./.."]),

@@ -14,7 +14,9 @@ struct HistoryDumpTests {
 
     init() throws { saved = try SavedBackup(hasLog: false) }
 
-    /// The entry after the backup, which starts the history of both shards.
+    /// Builds the first entry after the backup.
+    ///
+    /// It turns on the change history for both shards.
     private static func keep() -> Entry {
         var builder = EntryBuilder()
         for shard in 0..<SavedBackup.shards {

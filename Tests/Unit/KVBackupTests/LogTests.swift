@@ -8,7 +8,7 @@ import Testing
     private static let record = SavedBackup.path + "/log.json"
     private static let file = SavedBackup.path + "/log/1-11.log"
 
-    /// Expects that the damage is reported by `verify`, and only by those restores that need the damaged part.
+    /// Checks that `verify` reports the damaged log, and that a restore fails only if it needs the log.
     private static func expectFound(_ saved: SavedBackup, _ what: Comment) throws {
         let findings = try BackupFolder(saved.disk, SavedBackup.path).verify()
         #expect(!findings.isEmpty, what)
@@ -86,7 +86,7 @@ import Testing
         #expect(throws: BackupError.self) { try saved.restore(until: .time(12_346)) }
         #expect(try saved.restore(until: .time(12_345)).index == SavedBackup.index)
         try saved.addLog(11...16)
-        // The time that the log covers never decreases.
+        // Recording an earlier time must not shrink the period that the log covers.
         try saved.log(of: 1).reaches(9)
         #expect(try saved.restore(2, until: .time(16_000)).index == SavedBackup.last)
     }

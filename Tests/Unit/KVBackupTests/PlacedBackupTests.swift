@@ -6,7 +6,9 @@ import Testing
 @testable import KVBackup
 
 @Suite struct `choosing the sources of a backup` {
-    /// The first node of each group leads it, and the last one has applied most.
+    /// Builds each group's replicas.
+    ///
+    /// The first node listed is the leader, and the last node has the highest applied index.
     private func replicas(_ groups: [UInt32: [String]], term: UInt64 = 1) -> [BackupSources.Replica] {
         groups.flatMap { group, nodes in
             nodes.enumerated().map {

@@ -35,7 +35,7 @@ import Testing
         #expect(first.incarnation != second.incarnation)
     }
 
-    /// Each restore has a plan with a later time, so versions do not repeat either if one backup is restored twice.
+    /// Versions start from the restore plan's time, so restoring the same backup twice does not reuse versions.
     @Test(arguments: [false, true])
     func `versions go on from the time of the plan, alike on all members`(hasMoved: Bool) throws {
         let saved = try SavedBackup(hasLog: !hasMoved, hasMoved: hasMoved)

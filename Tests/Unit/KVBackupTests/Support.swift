@@ -35,7 +35,7 @@ struct SavedBackup {
         )
     }
 
-    /// By how much the indexes of the second group are ahead.
+    /// The second group's log indexes exceed the first group's by this amount.
     private static let ahead: LogIndex = 7
 
     /// An entry that sets `k<number>` in shard `number` modulo the shard count.
@@ -70,7 +70,7 @@ struct SavedBackup {
         )
     }
 
-    /// A tablet with the entries through `last`, as a node's would be.
+    /// Creates a tablet and applies the entries through `last`, as a node would.
     static func makeTablet(
         _ environment: ToolEnvironment,
         _ directory: String,

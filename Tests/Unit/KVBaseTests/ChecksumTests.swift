@@ -2,7 +2,7 @@ import CCRC32C
 import KVBase
 import Testing
 
-/// RFC 3720, appendix B.4, and the usual check value of the polynomial.
+/// Test vectors from RFC 3720, appendix B.4, plus the standard CRC-32C check value.
 private let vectors: [([UInt8], UInt32)] = [
     (Array(repeating: 0, count: 32), 0x8a91_36aa),
     (Array(repeating: 0xff, count: 32), 0x62a8_ab43),
@@ -39,7 +39,7 @@ private let vectors: [([UInt8], UInt32)] = [
         state ^= state << 17
         return UInt8(truncatingIfNeeded: state)
     }
-    // Covers the lengths at which the checksum starts to use one or more rounds of three parallel streams.
+    // Long inputs are checksummed in rounds of three parallel streams. Cover the lengths around those boundaries.
     let lengths = Array(0..<1200) + [3071, 3072, 3073, 3455, 3456, 3457, 6144, 6527, 6528, 6535, 9999, 19_900]
     bytes.withUnsafeBytes { bytes in
         for (number, length) in lengths.enumerated() {

@@ -4,7 +4,9 @@ import Testing
 
 @testable import kvbench
 
-/// Replies `+OK` after every seven lines, which make one SET, but delays its first reply.
+/// A fake server that replies `+OK` to each SET, but delays its first reply.
+///
+/// It counts every seven lines as one SET.
 private final class StallingServer: Sendable {
     let port: UInt16
     private let listener: Int32
@@ -65,8 +67,8 @@ private final class StallingServer: Sendable {
             seed: 1,
             timeoutSeconds: 60
         )
-        // The server answers when the last request has arrived: the first of 60 has waited for 59 ms by then, whatever
-        // the machine does.
+        // The server replies only after all 60 requests have arrived. On any machine, the first request has then waited
+        // at least 59 ms.
         runThreads([{ server.serve(holdingBackFor: 60) }, { Self.put(settings) }])
         let tally = try #require(Self.result.withLock { $0 })
         let put = tally.kinds[Int(OperationMix.Kind.put.rawValue)]

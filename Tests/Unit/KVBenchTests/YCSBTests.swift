@@ -35,7 +35,7 @@ import Testing
     @Test func `the most popular record gets the share of the first of ten billion ranks`() {
         var (chooser, random) = (RecordChooser(count: 100_000, prefersLatest: false), SplitMix(seed: 1))
         let drawn = (0..<50_000).map { _ in chooser.draw(random.next(), count: 100_000) }
-        // The hash of rank 0 ends in 77,211.
+        // The most popular record, rank 0, is hashed to key 77,211.
         #expect(abs(Double(drawn.count { $0 == 77_211 }) / 50_000 - 1 / 26.469) < 0.004)
     }
 
@@ -164,7 +164,9 @@ private final class Client {
         source.meter.tally.kinds[operation.rawValue]
     }
 
-    /// A command is encoded like an array reply.
+    /// Splits a command into arguments.
+    ///
+    /// `ReplyScanner` can parse them, because commands are encoded like array replies.
     private func elements(_ bytes: UnsafeRawBufferPointer) -> [UnsafeRawBufferPointer] {
         guard case .reply(let first, let size) = ReplyScanner.scan(bytes) else { return [] }
         return [first.body] + elements(UnsafeRawBufferPointer(rebasing: bytes[size...]))

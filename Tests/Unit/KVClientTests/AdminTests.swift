@@ -40,7 +40,7 @@ struct AdminTests {
         let text = "{\"ready\":true,\"version\":\"2\",\"peers\":[{\"id\":\"3\",\"connected\":true}]}"
         let other = try Self.answer(text).result.get()
         #expect(other.isReady && other.softwareVersion == "2" && other.peers.first?.isConnected == true)
-        // kvctl's JSON has the same names.
+        // kvctl's JSON output uses the same field names, so it decodes to the same status.
         #expect(try Self.answer(String(decoding: JSONEncoder().encode(other), as: UTF8.self)).result.get() == other)
         #expect(bare.groups.first?.shards == ["3"] && bare.groups.first?.term == 5)
     }

@@ -14,7 +14,9 @@ struct ChangeStreamTests {
         .progress(ChangePosition(position), hasMore: false)
     }
 
-    /// Runs `body` with a client of nodes that answer each request's path as their scripts say.
+    /// Starts one fake node per script, and runs `body` with a client for them.
+    ///
+    /// A script maps a request's path to its response.
     private func withNodes(
         _ scripts: [@Sendable (String) -> (Int, String)?],
         timeout: Duration = .seconds(60),
@@ -83,7 +85,7 @@ struct ChangeStreamTests {
         let isDown = Flag()
         isDown.value = true
         try await withNodes([{ _ in isDown.value ? (503, "") : Self.page("A") }], timeout: .seconds(1)) { client in
-            /// Makes the node fail after the first page, and serve again once that is reported.
+            /// Takes the node down after the first page, and brings it back when the client reports the interruption.
             func survive() async throws -> Bool {
                 var wasInterrupted = false
                 for try await update in client.changes(prefix: "") {
@@ -95,7 +97,7 @@ struct ChangeStreamTests {
             }
             await #expect(throws: ClientError.self) { try await survive() }
             isDown.value = false
-            // On a busy machine, a healthy node can miss the short timeout of the first request too.
+            // Retry, because on a busy machine even the first request can exceed the short timeout.
             var hasSurvived: Bool?
             for _ in 0..<60 where hasSurvived == nil { hasSurvived = try? await survive() }
             #expect(hasSurvived == true)

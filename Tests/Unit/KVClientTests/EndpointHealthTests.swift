@@ -40,7 +40,7 @@ struct EndpointHealthTests {
         let digests = await listing.digests(within: .seconds(3000))
         #expect(throws: ClientError.self) { try digests[0].result.get() }
         await listing.shutdown()
-        // A client that knows nothing of the nodes yet.
+        // Use a new client, which does not yet know that a node is frozen.
         let changing = KVClient(configuration)
         try await changing.addUser("eva", password: "p", isAdministrator: false)
         await changing.shutdown()

@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVClient
 
-/// Bytes from memory, in pieces.
+/// A source that returns in-memory text in fixed-size chunks.
 final class MemorySource: ByteSource {
     private let rest: Mutex<ArraySlice<UInt8>>
     private let size: Int

@@ -287,7 +287,7 @@ extension MembersTests {
             let verdict = ClusterVerdict([try Self.answer(1, Self.member(1, peers: peer)), down])
             #expect(verdict.reasons == ["h:2 does not answer (cannot connect: refused)"])
         }
-        // An unreachable endpoint counts as a non-member only if the missing member's address is known.
+        // An unreachable endpoint can be ruled out as a member only if the missing member's address is known.
         let nonMember = try Self.answer(4, nil)
         #expect(ClusterVerdict([try Self.answer(1, Self.member(1, peers: known)), down, nonMember]).reasons.count == 1)
         #expect(

@@ -2,7 +2,7 @@ import Testing
 
 @testable import KVClient
 
-/// Files as people, Windows and spreadsheets save them.
+/// Tests importing files that were written by hand, on Windows or by spreadsheets.
 struct OrdinaryFileTests {
     private static let people: RecordSpecification = {
         let key = [Column.name("id")]

@@ -127,7 +127,7 @@ struct RESPDecoderTests {
 
     @Test func `random bytes never trap`() {
         let seed = ProcessInfo.processInfo.environment["SEED"].flatMap { UInt64($0) } ?? .random(in: 0...UInt64.max)
-        // A trap ends the process, so the seed is written first, and without a buffer.
+        // Print the seed first, unbuffered, because a trap would end the process.
         let hint = "random bytes never trap: repeat with SEED=\(seed) make test M=KVClient\n"
         FileHandle.standardError.write(Data(hint.utf8))
         var generator = SeededRandomness(seed: seed)
@@ -136,7 +136,7 @@ struct RESPDecoderTests {
             let count = Int.random(in: 1...40, using: &generator)
             var buffer = ByteBuffer(bytes: (0..<count).map { _ in alphabet.randomElement(using: &generator) ?? 0 })
             var decoder = RESPDecoder()
-            // An error is as good as a value: only a trap fails.
+            // Decoding errors are fine; the test fails only on a trap.
             while let value = try? decoder.next(&buffer) { _ = value }
         }
     }

@@ -2,7 +2,7 @@ import Testing
 
 @testable import KVClient
 
-/// Titles above a table that is imported without a header.
+/// Tests files that start with title rows and are imported without a header.
 struct TitleRowTests {
     private static func specification(for text: String) -> RecordSpecification {
         RecordSpecification(format: text.contains("\t") ? .tsv : .csv, keyColumns: [.number(1)], valueColumn: .whole)

@@ -3,9 +3,11 @@ import KVFakeService
 import KVRequests
 import Testing
 
-/// Random commands must answer like Swift's own collections, whether packed, spread or crossing over.
+/// Compares random commands with Swift's own collections.
 ///
-/// Each run grows its collection for a while and then shrinks it, so that pages split and merge at every height.
+/// It covers packed rows, paged collections and conversions between the two.
+///
+/// Each run grows its collection and then shrinks it, so that pages split and merge at every level of the tree.
 @Suite struct ModelTests {
     private static let seeds: [UInt64] = Array(1...6)
     private static let steps = 1_500
@@ -16,7 +18,9 @@ import Testing
         return keyspace
     }
 
-    /// Mostly short, sometimes with a long common prefix, and sometimes longer than a page.
+    /// A random member name.
+    ///
+    /// Most are short, some share a long prefix, and a few are longer than a page.
     private func name(_ random: inout SeededGenerator) -> String {
         let number = random.below(400)
         return String(repeating: "x", count: number % 50 == 0 ? 900 : number % 7 == 0 ? 30 : 0) + "m\(number)"

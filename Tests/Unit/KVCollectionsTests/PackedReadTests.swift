@@ -4,7 +4,7 @@ import KVRequests
 import Testing
 
 struct PackedReadTests {
-    /// The shortcut's reply; nil if it does not apply.
+    /// The reply from the `PackedRead` fast path; nil if that path cannot handle the command.
     private func shortcut(_ command: CollectionCommand, _ words: [String], on run: MemoryKeyspace) throws -> [UInt8]? {
         var batch = RequestBatch()
         batch.collection(command, words.map { Array($0.utf8) }, tag: 0)
@@ -61,7 +61,7 @@ struct PackedReadTests {
             }
             #expect(try shortcut(.zrange, ["scores", "0", "-1", "REV"], on: run) == nil)
         }
-        // Six packed sizes, two commands, and nine valid ranks at each end.
+        // The fast path must cover 6 packed sizes × 2 commands × 9 start ranks × 9 stop ranks.
         #expect(applied == 6 * 2 * 9 * 9)
     }
 }

@@ -58,7 +58,7 @@ import Testing
         let run = MemoryKeyspace()
         try run.run(.sadd, words: ["s"] + (0..<300).map { "m\($0)" })
         let counts = Dictionary(try run(.srandmember, "s", -60_000).texts.map { ($0, 1) }, uniquingKeysWith: +)
-        // 200 are expected, with a standard deviation of 14.
+        // Each member should be drawn about 200 times, with a standard deviation of 14.
         #expect(counts.count == 300)
         #expect(counts.values.allSatisfy { (130...270).contains($0) })
     }

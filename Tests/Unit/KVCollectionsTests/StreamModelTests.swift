@@ -37,7 +37,7 @@ private struct Model {
 
     let run: MemoryKeyspace
     var random: SeededGenerator
-    /// The milliseconds of the ids, ascending.
+    /// The millisecond part of each entry's id, in ascending order.
     var entries: [Int] = []
     var last = 0
     var groups = [Group(), Group()]

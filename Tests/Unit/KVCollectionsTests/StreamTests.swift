@@ -182,7 +182,7 @@ import Testing
     @Test func `verification finds a pending entry that its consumer lacks`() throws {
         try fill(1)
         _ = try delivered(to: "c")
-        // The index entry is the fifth record; its last byte belongs to the id.
+        // Corrupt the id in the index entry, which is the page's fifth record.
         var row = try #require(run.keys[[0x73]])
         let cell = try #require(try Page(Array(row.bytes.dropFirst())).cell(index: 4))
         row.bytes[cell.key.upperBound] = 9

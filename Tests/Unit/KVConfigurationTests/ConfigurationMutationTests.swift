@@ -34,7 +34,7 @@ struct ConfigurationMutationTests {
     }
 }
 
-/// A small generator with a fixed stream for each seed (Steele, Lea, Flood 2014).
+/// The SplitMix64 seeded random number generator (Steele, Lea, Flood 2014).
 struct SplitMix {
     var state: UInt64
 

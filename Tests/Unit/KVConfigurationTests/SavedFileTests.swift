@@ -2,7 +2,7 @@ import KVBase
 import KVConfiguration
 import Testing
 
-/// Files as editors, shells and templates save them.
+/// Tests configuration files with the quirks that editors, shells and templates introduce.
 struct SavedFileTests {
     private static let text = """
         node:

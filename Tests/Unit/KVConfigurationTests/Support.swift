@@ -4,7 +4,7 @@ import KVTestSupport
 
 let packageRoot = Project.root
 
-/// The bytes of a file of the package.
+/// Reads a file, given its path from the package root.
 func packageFile(_ path: String) throws -> [UInt8] {
     [UInt8](try Data(contentsOf: packageRoot.appending(path: path)))
 }

@@ -2,7 +2,7 @@ import KVBase
 import KVController
 import Testing
 
-/// Shard moves between groups on the same nodes, and groups that are added and removed.
+/// Tests moving shards between co-located groups, and adding and removing such groups.
 struct ColocationTests {
     @Test func `shards move only between groups that stay on the same nodes`() throws {
         var state = try ControllerState.grown()

@@ -86,7 +86,8 @@ struct MemberTests {
         #expect(state.isRemoved(NodeID(2), Incarnation(22)))
         #expect(state.apply(.nodeAnnounced(NodeID(2), Incarnation(222), addresses: [:])) == .applied)
         let placements = try #require(state.groups[GroupID(1)])
-        // The first incarnation stays until the third can vote; the second leaves immediately.
+        // The node now has three incarnations. The first stays until the third can vote, and the second leaves
+        // immediately.
         #expect(placements[ReplicaID(5)]?.replaces == ReplicaID(2))
         #expect(placements[ReplicaID(4)]?.isLeaving == true && placements[ReplicaID(4)]?.replaces == nil)
         let gone = [GroupID.controller, GroupID(1)].flatMap { group in

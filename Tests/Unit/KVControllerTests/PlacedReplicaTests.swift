@@ -2,7 +2,7 @@ import KVBase
 import KVController
 import Testing
 
-/// Replicas and members that come and go while placement is on.
+/// Tests adding and removing replicas and members while placement is on.
 struct PlacedReplicaTests {
     private let one = GroupID(1)
 

@@ -5,7 +5,7 @@ import Testing
 // Builds and inspects states with placement on.
 
 extension ControllerState {
-    /// A cluster of eight shards as it is founded, with groups 0 and 1 on all nodes.
+    /// A newly created cluster with eight shards, and with groups 0 and 1 on all nodes.
     static func founded(nodes count: UInt64, replicas: Int? = 3, level: UInt32 = 3) throws -> ControllerState {
         let nodes = (1...count).map { NodeID($0) }
         let everywhere = Dictionary(uniqueKeysWithValues: nodes.map { (ReplicaID($0.rawValue), $0) })
@@ -63,7 +63,7 @@ extension ControllerState {
         refusal(of: command)?.contains(text) == true
     }
 
-    /// The state as a restarted node reads it.
+    /// Encodes and decodes the state, as a restart would.
     func reloaded() throws -> ControllerState {
         var read = try encoded.withUnsafeBytes { try ControllerState($0) }
         try encodedShards?.withUnsafeBytes { try read.takeShards($0) }

@@ -24,8 +24,8 @@ struct RandomCommandTests {
             let nodes = state.nodes(of: group)
             if state.voterNodes(of: group).isEmpty { return "group \(group) has no voter" }
             if Set(nodes).count < nodes.count { return "group \(group) is twice on one node" }
-            // A replacement that is removed may hold data already. Group 0's leader keeps its replica until that has
-            // moved.
+            // Skip leaving nodes: a replacement node may already hold data when it is removed. Group 0's leader then
+            // keeps the node in group 0 until the data has moved.
             let staying = nodes.filter { state.nodes[$0]?.isLeaving == false }
             if !Set(staying).isSubset(of: state.nodes(of: .controller)) { return "group \(group) is without group 0" }
             if state.isMovingShards(group),

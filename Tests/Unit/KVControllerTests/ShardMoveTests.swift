@@ -2,7 +2,7 @@ import KVBase
 import KVController
 import Testing
 
-/// Groups that are added, and shards that go from one to another.
+/// Tests adding groups, and moving shards between groups.
 struct ShardMoveTests {
     private static func cluster(shards: Int = 4, groups: UInt32 = 2) throws -> ControllerState {
         let nodes = (1...3).map { NodeID($0) }
@@ -105,7 +105,8 @@ struct ShardMoveTests {
             let bytes = command.encoded
             #expect(try bytes.withUnsafeBytes { (buffer) throws in try ControllerCommand(buffer) } == command)
             #expect(state.apply(command) == .applied, "\(command)")
-            // A release without added groups reads only this row: it must see the feature level and no unknown field.
+            // Releases that predate added groups read only this row. It must contain the feature level, and no field
+            // that they do not know.
             var read = try state.encoded.withUnsafeBytes { (buffer) throws in try ControllerState(buffer) }
             #expect(read.featureLevel == 2 && read.founders.isEmpty && read.moves.isEmpty && read.arrivals.isEmpty)
             let shards = try #require(state.encodedShards)
@@ -145,7 +146,7 @@ struct ShardMoveTests {
         #expect(try carryOut([groups[4]]) == 13)
     }
 
-    // MARK: The leaders' course
+    // MARK: Leaders with stale views
 
     /// Moves a shard between two groups whose leaders have arbitrarily stale views of group 0.
     ///
@@ -206,7 +207,7 @@ private struct ShardModel {
     /// Applies the command that a leader with this view of group 0 would log.
     private mutating func act(_ group: GroupID, view: ControllerState) {
         let held = tablets[group]
-        // Whether the owner has stored the shard is read from its current state, however stale the view is.
+        // Use the owner's current tablet, not the stale view, to decide whether the owner has stored the shard.
         let owner = view.shardMap?.owner(of: shard).group
         let isSafe =
             owner.flatMap { tablets[$0] }.map {
@@ -227,7 +228,8 @@ private struct ShardModel {
             tablets[group] = Tablet(holding: ShardHolding(epoch: epoch, isFrozen: true, isReleased: true), writes: -1)
         case .adopt(let arrival):
             guard arrival.epoch > held?.holding.epoch ?? Epoch(0) else { return }
-            // Adoption waits until the source has frozen the shard. A released source means it was already adopted.
+            // The target can adopt the shard only once the source has frozen it. If the source has released the shard,
+            // it was already adopted.
             guard let source = tablets[arrival.source], source.holding.isFrozen, source.holding.epoch == arrival.epoch,
                 !source.holding.isReleased, source.writes == Int(arrival.revision)
             else { return }
@@ -248,7 +250,9 @@ private struct ShardModel {
         try #require(serving.count <= 1, "\(serving) serve at once")
     }
 
-    /// Runs with current views until the owner serves with every write, and no other group keeps data.
+    /// Lets all leaders act on the current state.
+    ///
+    /// Then checks that the owner has every write, and that all other groups have released the shard.
     mutating func settle() throws {
         let state = states[states.count - 1]
         if let move = state.moves[shard] { decide(.moveGivenUp(shard, move.epoch)) }

@@ -43,7 +43,7 @@ struct PosixTests {
                 var bytes: [UInt8] = [0, 0, 0]
                 return bytes.withUnsafeMutableBytes { file.readIfCached(into: $0, at: offset) } ? bytes : nil
             }
-            // Some file systems cannot tell, and refuse every such read.
+            // Some file systems cannot tell whether data is cached, and refuse every cache-only read.
             #expect([[2, 3, 4], nil].contains(read(at: 1)))
             #expect(read(at: 2) == nil && read(at: .max) == nil)
             file.close()

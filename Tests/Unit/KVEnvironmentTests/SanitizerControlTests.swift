@@ -3,9 +3,9 @@ import KVPosix
 import Synchronization
 import Testing
 
-/// Whether ThreadSanitizer sees what it should: `scripts/sanitize thread` runs both by name.
+/// Checks that ThreadSanitizer reports a real race, but not accesses that a `Mutex` guards.
 ///
-/// See Tests/Sanitize/CMutexEvents.
+/// `scripts/sanitize thread` runs both tests by name. See Tests/Sanitize/CMutexEvents.
 struct SanitizerControlTests {
     // SENDABLE: the tests either race on it deliberately, or guard it with an external Mutex.
     private final class Counter: @unchecked Sendable {

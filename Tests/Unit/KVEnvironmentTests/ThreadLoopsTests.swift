@@ -4,7 +4,7 @@ import Synchronization
 import Testing
 
 struct ThreadLoopsTests {
-    /// Counts without a lock, so that a sanitizer sees whether rounds are ordered.
+    /// Deliberately has no lock, so that ThreadSanitizer reports a race if rounds overlap.
     // SENDABLE: each loop touches its own counter, and the caller reads between rounds.
     private final class Counter: @unchecked Sendable {
         var value = 0

@@ -295,7 +295,7 @@ import Testing
                     #expect(told == [.serving, .notServing])
                 }
             }
-            // The listener stopped while it was watched.
+            // Stopping the listener ends the open watch with UNAVAILABLE.
             #expect(failed?.code == .unavailable)
         }
     }

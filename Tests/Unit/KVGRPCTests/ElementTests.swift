@@ -340,7 +340,7 @@ private struct ElementCalls {
 }
 
 extension Kv_V1_Element {
-    /// `member=value:score until expiry`, without the parts that are empty.
+    /// The element as `member=value:score until expiry`, omitting empty parts.
     fileprivate var text: String {
         var text = String(decoding: member, as: UTF8.self)
         if !value.isEmpty { text += "=" + String(decoding: value, as: UTF8.self) }

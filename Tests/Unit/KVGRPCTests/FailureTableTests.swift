@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVGRPC
 
-/// The one table from the service's errors to gRPC, row by row.
+/// Checks how each service error maps to a gRPC status.
 @Suite struct FailureTableTests {
     struct Row: Sendable {
         let code: RPCError.Code

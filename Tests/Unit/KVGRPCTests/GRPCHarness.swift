@@ -12,7 +12,7 @@ import SwiftProtobuf
 
 @testable import KVGRPC
 
-/// A listener over a fake service, and a client of grpc-swift that calls it through a socket.
+/// A gRPC listener backed by a fake service, and a grpc-swift client connected to it.
 struct GRPCHarness: Sendable {
     let service: FakeService
     let registry: MetricRegistry
@@ -67,7 +67,7 @@ struct GRPCHarness: Sendable {
         }
     }
 
-    /// Sends bytes over a connection of their own, and returns all that comes until the server ends it.
+    /// Sends raw bytes on a new connection, and returns everything received until the server closes it.
     func exchange(_ bytes: ByteBuffer) async throws -> [UInt8] {
         let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .connect(host: "127.0.0.1", port: port) { channel in
@@ -78,13 +78,13 @@ struct GRPCHarness: Sendable {
         return try await channel.executeThenClose { inbound, outbound in
             try await outbound.write(bytes)
             var all: [UInt8] = []
-            // The end may be a reset.
+            // The server may end the connection with a reset, so ignore errors.
             do { for try await part in inbound { all += Array(buffer: part) } } catch {}
             return all
         }
     }
 
-    /// One call with one answer.
+    /// Makes a unary call.
     func call<Request: Message & Sendable, Response: Message & Sendable>(
         _ method: GRPCMethod,
         _ request: Request,
@@ -102,7 +102,7 @@ struct GRPCHarness: Sendable {
         ) { try $0.message }
     }
 
-    /// One call whose answers are gathered.
+    /// Makes a streaming call.
     func stream<Request: Message & Sendable, Response: Message & Sendable>(
         _ method: GRPCMethod,
         _ metadata: Metadata = [:],
@@ -145,7 +145,7 @@ extension Kv_V1_PutRequest {
     }
 }
 
-/// The status and the reason that a call fails with; nil if it does not.
+/// Runs a call, and returns its error code and reason; nil if it succeeds.
 func failure(_ call: () async throws -> Void) async -> (code: RPCError.Code, reason: String)? {
     do {
         try await call()

@@ -38,12 +38,12 @@ import Testing
         #expect(try written(writes + [error]).last?[9] == 127)
     }
 
-    /// Calls that are begun and given up, one after the other.
+    /// The HTTP/2 bytes of a client that opens `count` streams and immediately resets each one.
     private func abandonedCalls(_ count: Int) -> [UInt8] {
         var bytes = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8) + [0, 0, 0, 4, 0, 0, 0, 0, 0]
         for number in 0..<UInt32(count) {
             let stream = withUnsafeBytes(of: (2 * number + 1).bigEndian) { Array($0) }
-            // POST, http, /: by their numbers in HPACK's table.
+            // 0x83, 0x86 and 0x84 are HPACK's static table entries for POST, http and /.
             bytes += [0, 0, 3, 1, 4] + stream + [0x83, 0x86, 0x84]
             bytes += [0, 0, 4, 3, 0] + stream + [0, 0, 0, 8]
         }
@@ -73,14 +73,14 @@ import Testing
         async throws
     {
         let ping = ofConnection(frame(6, length: 8, Array(1...8)))
-        // The library allows 200 of each, and of these settings.
+        // Exceed the HTTP/2 library's limit of 200 for each of resets, pings and SETTINGS frames.
         let settings = ofConnection(frame(4, length: 0))
         let (pings, changes) = ((0..<400).flatMap { _ in ping }, (0..<300).flatMap { _ in settings })
         let bytes = abandonedCalls(900) + pings + changes
         try await GRPCHarness.run { harness in
             let found = frames(try await harness.exchange(ByteBuffer(bytes: bytes)))
             #expect(found.count { $0.kind == 6 && $0.flags == 1 && $0.payload == Array(1...8) } == 400)
-            // The streams are closed already.
+            // The server must not send RST_STREAM (type 3), because the streams are already closed.
             #expect(!found.contains { $0.kind == 3 })
             let end = try #require(found.first { $0.kind == 7 })
             #expect(end.payload.prefix(4) == [127, 255, 255, 255])

@@ -246,8 +246,8 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         try await GRPCHarness.run { grpc async throws in
             let answered = Mutex(0)
             let error = await #expect(throws: RPCError.self) {
-                // A put's key has the same encoding as a pipeline's call, so it can carry a valid call or arbitrary
-                // bytes.
+                // On the wire, a put's `key` field looks like a pipeline's call. Use it to send a valid call, and then
+                // garbage.
                 try await grpc.stream(.pipeline, way) { (writer: RPCWriter<Kv_V1_PutRequest>) in
                     let call: Data = try Self.put(1, "a").serializedBytes()
                     try await writer.write(.with { $0.key = call })
@@ -303,7 +303,7 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
                 $0.id = 2
                 $0.get.key = Data("k".utf8)
             }
-            // Each call leaves more unread than the connection's flow-control window.
+            // Each call leaves enough replies unread to fill the connection's flow-control window.
             for _ in 0..<4 {
                 let unread = Task {
                     try await grpc.stream(.pipeline, way) { writer in

@@ -57,7 +57,7 @@ import Testing
         #expect(DescriptorIndex([0xff, 1, 2]).services.isEmpty)
     }
 
-    /// scripts/generate-protos --check compares the other generated files, because that needs the protoc plug-ins.
+    /// Checking the other generated files needs the protoc plug-ins, so `scripts/generate-protos --check` does that.
     @Test(.enabled(if: FileManager.default.isExecutableFile(atPath: "/usr/bin/protoc"), "protoc is not installed"))
     func `the descriptors are those of Protos`() throws {
         let root = Project.root

@@ -63,7 +63,7 @@ import Testing
         func begin() throws -> EmbeddedChannel {
             let channel = try call(ByteBudget(bytesMax: 100), unfinished: unfinished)
             try channel.writeInbound(Frame.headers(.init(headers: [":path": "/kv.v1.KV/Put"])))
-            // A message of 80 bytes, of which 55 come.
+            // Declare an 80-byte message, but send only 55 bytes of it.
             let part = ByteBuffer(bytes: [0, 0, 0, 0, 80] + [UInt8](repeating: 1, count: 55))
             try channel.writeInbound(Frame.data(.init(data: .byteBuffer(part))))
             return channel

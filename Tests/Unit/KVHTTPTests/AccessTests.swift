@@ -6,7 +6,7 @@ import KVService
 import Synchronization
 import Testing
 
-/// Passwords are their own hashes.
+/// A fake hasher that returns the password unchanged.
 struct PlainHasher: PasswordHashing {
     func hash(_ password: [UInt8]) -> String? { String(decoding: password, as: UTF8.self) }
     func verify(_ password: [UInt8], against hash: String) -> Bool { self.hash(password) == hash }

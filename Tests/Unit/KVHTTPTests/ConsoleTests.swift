@@ -11,7 +11,7 @@ import Testing
 
 @testable import KVHTTP
 
-/// Keeps the series that it is given, and answers with one reply of each type.
+/// Records each `CommandSeries`, and returns one canned reply of each type.
 private final class RecordingRunner: CommandRunner {
     let series = Mutex<[CommandSeries]>([])
 

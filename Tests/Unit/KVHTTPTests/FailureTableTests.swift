@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVHTTP
 
-/// The one table from the service's errors to HTTP, row by row.
+/// Checks how each service error maps to an HTTP status.
 @Suite struct FailureTableTests {
     struct Row: Sendable {
         let status: Int

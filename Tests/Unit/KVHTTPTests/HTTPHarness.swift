@@ -12,7 +12,7 @@ import NIOPosix
 
 @testable import KVHTTP
 
-/// An answer, its parts as text.
+/// An HTTP response, with its body as text.
 struct Answer: Sendable {
     var status: Int
     var headers: HTTPFields

@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVHTTP
 
-/// The timeouts are ten seconds between requests, eight before the first one, and four within one.
+/// The tests use timeouts of 10 s between requests, 8 s before the first request, and 4 s during a request.
 ///
 /// Flushing the channel simulates the client reading.
 @Suite struct IdleConnectionTests {
@@ -34,7 +34,7 @@ import Testing
         channel.write(HTTPServerResponsePart.end(nil), promise: nil)
     }
 
-    /// After how many seconds the connection is closed.
+    /// Advances time until the connection closes, and returns the elapsed seconds.
     private func life(of channel: EmbeddedChannel) -> Int {
         for second in 0..<100 {
             guard channel.isActive else { return second }

@@ -277,7 +277,7 @@ private struct Connection {
         try await users.change(.enable(true))
         let authenticator = Authenticator(control, hasher: PlainHasher(), key: [1], now: { 0 }, pool: { $0() })
         let connection = try Connection(FakeService(), authenticator: authenticator)
-        // app:app:pass
+        // Base64 for user `app` with password `app:pass`.
         let right = [("Authorization", "Basic YXBwOmFwcDpwYXNz")]
         try connection.send(.GET, "/v1/kv/a")
         try connection.send(.GET, "/v1/kv/a", right)

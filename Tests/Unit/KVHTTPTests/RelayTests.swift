@@ -15,7 +15,9 @@ import Testing
         return Authenticator(users.control, hasher: PlainHasher(), key: [1], now: { 0 }, pool: { $0() })
     }
 
-    /// Runs two servers; `body` gets the forwarding one, and the users of the receiving one.
+    /// Runs a server that relays requests to a second server.
+    ///
+    /// `body` gets the first server and the second server's users.
     private func run(
         requiresLogin: Bool = true,
         _ body: @escaping @Sendable (HTTPHarness, Users) async throws -> Void

@@ -21,7 +21,7 @@ import Testing
         }
     }
 
-    /// The targets of the requests in `text`, which comes in two pieces.
+    /// Feeds `text` to the decoder in two pieces, and returns the decoded request targets.
     private func targets(_ text: String, cutAt offset: Int) throws -> [String] {
         let channel = EmbeddedChannel()
         let decoder = RequestDecoder(IdleConnection(HTTPSettings()))

@@ -11,8 +11,9 @@ import Testing
 @testable import KVHTTP
 
 @Suite struct SocketTests {
-    /// Sends bytes to a server on a socket, ends the sending side if asked to, and returns all that came until the
-    /// server closed.
+    /// Sends `text` to a new server, and returns everything received until the server closes the connection.
+    ///
+    /// If `ends` is set, the client half-closes after sending.
     private func exchange(
         _ text: String,
         ends: Bool = false,
@@ -43,7 +44,7 @@ import Testing
                 .channelOption(.autoRead, value: !readsLate)
                 .channelInitializer { channel in channel.pipeline.addHandler(collector) }
                 .connect(to: address).get()
-            // The server may have closed already; then there is nothing left to end.
+            // Ignore the error if the server has already closed the connection.
             if ends { try? await channel.close(mode: .output) }
             return (try await collector.whole(channel), service)
         }
@@ -270,7 +271,7 @@ extension String {
     fileprivate func components(of part: String) -> Int { ranges(of: part).count }
 }
 
-/// Sends as soon as there is a connection, and collects what a client gets until the server closes.
+/// Sends a request on connecting, and collects the response until the server closes the connection.
 private final class Collector: ChannelInboundHandler, Sendable {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer

@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVHTTP
 
-/// With a timeout of ten seconds.
+/// All tests use a stall timeout of ten seconds.
 @Suite struct StalledReaderTests {
     /// The bytes that the socket has not yet taken.
     private final class Waiting {

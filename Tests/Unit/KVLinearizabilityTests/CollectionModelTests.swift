@@ -2,7 +2,7 @@ import KVLinearizability
 import Testing
 
 @Suite struct CollectionModelTests {
-    /// A call, the moments of its start and its answer, and the reply; a call without a reply has an unknown outcome.
+    /// A call with its start time, end time and reply; a nil reply means that the outcome is unknown.
     private typealias Line<Call> = (from: UInt64, to: UInt64, call: Call, reply: CollectionReply?)
 
     private func holds<Model: CollectionModel>(_ model: Model, _ lines: [Line<Model.Call>]) -> Bool {

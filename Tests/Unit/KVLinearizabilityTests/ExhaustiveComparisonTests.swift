@@ -41,7 +41,9 @@ import Testing
         }
     }
 
-    /// Whether some order of all completed operations and some of the unknown ones works.
+    /// Searches by brute force for a valid order.
+    ///
+    /// The order must include every completed operation, and may omit operations with unknown outcomes.
     static func hasOrder(_ state: Int?, _ left: [Operation]) -> Bool {
         guard left.contains(where: { $0.completedAt != nil }) else { return true }
         let firstEnd = left.compactMap(\.completedAt).min() ?? .max

@@ -7,9 +7,9 @@ enum Fixtures {
 
     static let exist = FileManager.default.fileExists(atPath: histories.appending(path: "expected.tsv").path)
 
-    /// The register histories by name, with what the verdict has to be.
+    /// The file name and expected verdict of each register history.
     static let expected: [(file: String, isLinearizable: Bool)] = {
-        // Absent fixtures give no cases; the tests that read them say so by being disabled.
+        // Without the fixtures there are no cases, and the tests that need them are reported as skipped.
         guard let table = try? String(contentsOf: histories.appending(path: "expected.tsv"), encoding: .utf8) else {
             return []
         }

@@ -90,7 +90,9 @@ struct SerializabilityTests {
         #expect((300...2_700).contains(valid))
     }
 
-    /// Runs four transactions in order, but some reads miss an element, and the times need not fit that order.
+    /// Generates a history of four serial transactions, with random faults.
+    ///
+    /// Some reads miss an element, and the timestamps may contradict the serial order.
     private func randomHistory(_ seed: UInt64) -> [Transaction] {
         var state = seed &* 0x9e37_79b9_7f4a_7c15
         func below(_ bound: UInt64) -> UInt64 {

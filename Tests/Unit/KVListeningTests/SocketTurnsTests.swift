@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 struct SocketTurnsTests {
-    /// Chains of tasks that end only when a connection has been accepted, or after very many steps.
+    /// Tasks that keep rescheduling themselves until a connection is accepted, or until `stepsMax` is reached.
     private final class Chains: Sendable {
         static let stepsMax = 2_000_000
         let isAccepted = Atomic(false)
@@ -31,7 +31,7 @@ struct SocketTurnsTests {
             return channel.eventLoop.makeSucceededVoidFuture()
         }.bind(host: "127.0.0.1", port: 0).get()
         let address = try #require(server.localAddress)
-        // The delay lets the loop finish a tick, so that it has met its observer.
+        // The delay lets the loop complete one tick, so that its tick observer has run before the chains start.
         let client = try await loop.flatScheduleTask(in: .milliseconds(20)) {
             for chain in 0..<3 { chains.step(chain, on: loop) }
             return ClientBootstrap(group: group).connect(to: address)

@@ -69,7 +69,7 @@ struct SocketWriterTests {
     @Test func `a write to a closed channel fails, and reaches no socket`() async throws {
         let closed = try await Pair()
         try await closed.channel.close()
-        // This pair probably gets the closed descriptor's number.
+        // The new socket pair will probably reuse the closed socket's descriptor number.
         let next = try await Pair()
         defer { for pair in [closed, next] { pair.close() } }
         let written = try #require(try await closed.onLoop { $0.write(ByteBuffer(string: "late")) })

@@ -28,7 +28,7 @@ struct LogEndTests {
         let half = whole.count / 2
         for damage in [Array(whole.prefix(half)), whole.prefix(half) + [UInt8](repeating: 0, count: 4000)] {
             log.disk.setContent(damage, of: last)
-            // The remaining chunks alone may already prove that durable data is missing.
+            // Accept any unusable verdict, because the remaining chunks may reveal the loss even without the END file.
             #expect(try !log.read().contents.verdict.isUsable)
         }
         log.disk.setContent(whole, of: last)

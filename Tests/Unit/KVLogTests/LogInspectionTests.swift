@@ -43,7 +43,7 @@ struct LogInspectionTests {
     @Test func `zeros that block ends are filled with are looked at`() throws {
         let disk = SimulatedFileSystem(seed: 1)
         let writer = try LogWriter.create(disk, path: "f")
-        // The header record, then one that leaves 7 bytes of the first block.
+        // Size the record so that exactly 7 bytes of the first block remain free.
         let used = Int(writer.fileOffset)
         try writer.append(.batch, bytes(LogFormat.blockBytes - used - LogFormat.chunkHeaderBytes - 1 - 7))
         try writer.append(.batch, [1, 2, 3])

@@ -159,7 +159,7 @@ struct LogRoundTripTests {
     }
 }
 
-/// Tests the zero-filling ahead of records when syncs are small.
+/// When syncs are small, the writer fills the file with zeros ahead of the records.
 struct LogFillingTests {
     @Test(arguments: [CrashSurvival.loseAll, .keepAll, .random])
     func `a crash leaves the synced records, and zeros behind them are its clean end`(_ survival: CrashSurvival) throws
@@ -175,7 +175,7 @@ struct LogFillingTests {
             try writer.sync()
             expected.append(record)
         }
-        // Zeros reach to the segment's end by now.
+        // By now the writer has zero-filled the whole segment.
         #expect(try disk.size("log/" + LogFormat.segmentName(1)) == log.segmentBytes)
         #expect(writer.fileOffset < log.segmentBytes / 2)
         disk.crash(survival)

@@ -18,7 +18,7 @@ struct LogSweepTests {
         for round in 0..<rounds {
             for _ in 0...(round % 3) {
                 let payload = bytes(20 + round * 37 % 600, progress.appended.count)
-                // Record it first, because a failing append may still leave it in the file.
+                // Note the record before appending it, because a failed append may still reach the file.
                 progress.appended.append(TestRecord(payload: payload))
                 try writer.append(.batch, payload)
             }
@@ -79,7 +79,8 @@ struct LogSweepTests {
             var progress = Progress()
             log.disk.faults.failAt = operation
             log.disk.faults.reason = reason
-            // If preparing a segment fails, the writer creates it itself.
+            // The workload may succeed despite the error: if preparing a segment fails, the writer creates the segment
+            // itself.
             do { try work(log, prepared: true, &progress) } catch {}
             // Restart only the process first, and crash the machine afterwards.
             guard log.disk.exists("log") else { continue }

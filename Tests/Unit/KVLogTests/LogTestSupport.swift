@@ -9,7 +9,7 @@ struct TestRecord: Equatable {
     var payload: [UInt8]
 }
 
-/// Bytes without a short period.
+/// Test data that does not repeat at short intervals.
 private let pattern: [UInt8] = (0..<(1 << 18)).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 8 &+ $0 >> 13) }
 
 /// `count` bytes that depend on their offset and on `salt`.

@@ -5,9 +5,9 @@ import Testing
 @testable import KVNode
 
 @Suite struct `readings of other nodes' clocks` {
-    /// Two peers with an offset of 100,000 answer at second 1.
+    /// Simulates slow replies from two peers whose clock offset is 100,000 ms.
     ///
-    /// Their answers arrive at second 4.
+    /// The peers read their clocks at second 1, and the replies arrive at second 4.
     private func watchAfterSlowAnswers(own: Int64, shown: UInt64 = 101_000) -> ClockWatch {
         var watch = ClockWatch(node: NodeID(1), own: own, now: 0)
         let reading = ClockReading(wallMilliseconds: shown, steadyMilliseconds: shown, confidence: .confirmed)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVNode
 
-/// Processes that call as node 3 while another is connected as node 3.
+/// Tests what happens when a second process claims to be node 3 while node 3 is connected.
 struct DuplicateProcessesTests {
     private static let second: UInt64 = 1_000_000_000
 
@@ -29,7 +29,7 @@ struct DuplicateProcessesTests {
         let (original, copy) = (hello(process: 1), hello(process: 2, from: "10.0.0.9"))
         let judged = (0...7).map { duplicates.judge(copy, connected: original, now: $0 * Self.second) }
         #expect(judged == [.waits, .waits, .waits, .waits, .waits, .copy, .copy, .copy])
-        // The original is restarted: its copy does not take its place.
+        // While the original process restarts, the copy must not be accepted in its place.
         #expect(duplicates.judge(copy, connected: nil, now: 8 * Self.second) == .copy)
         #expect(duplicates.judge(hello(process: 3), connected: nil, now: 9 * Self.second) == .alone)
         #expect(duplicates.judge(copy, connected: nil, now: 10 * Self.second) == .copy)

@@ -5,14 +5,14 @@ import Testing
 
 @testable import KVNode
 
-/// Writes that take effect together wait together, or are refused together: a full queue takes no part of them.
+/// Joined writes take effect together, so a queue must accept all of them or none.
 @Suite struct JoinedWritesTests {
     // SENDABLE: it has no state.
     private final class Nobody: ReplySink, Sendable {
         func complete(_ tag: UInt64, _ reply: borrowing Reply) {}
     }
 
-    /// A write by itself, then three that belong together, then one by itself.
+    /// A single write, three joined writes, and another single write.
     private static let batch: RequestBatch = {
         var batch = RequestBatch()
         for (tag, joinsPrevious) in [false, false, true, true, false].enumerated() {
@@ -76,7 +76,7 @@ import Testing
 
     @Test func `take effect together in each group where they go to several`() {
         var items = Self.batch.items
-        // Every other request goes to another group.
+        // Assign the requests alternately to two groups.
         let slots = items.map(\.slot)
         items.joinByGroup { slot in GroupID(slots.firstIndex(of: slot).map { UInt32($0 % 2) } ?? 9) }
         #expect(items.map(\.joinsPrevious) == [false, false, false, true, false])

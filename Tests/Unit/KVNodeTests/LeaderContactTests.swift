@@ -4,7 +4,9 @@ import Testing
 @testable import KVNode
 
 @Suite struct LeaderContactTests {
-    /// The state of a node with two data groups after a series of observations.
+    /// Builds the `LeaderContact` of a node with two data groups.
+    ///
+    /// Each element of `looks` lists the groups that had no leader at one check.
     private func contact(after looks: [[UInt32]], reachesMajority: Bool = true) -> LeaderContact {
         var contact = LeaderContact()
         for (now, groups) in looks.enumerated() {

@@ -11,7 +11,7 @@ struct LineageTests {
     private let unrelated = ClusterID(high: 5, low: 0x1111_1111_2222_2222)
     private let second: UInt64 = 1_000_000_000
 
-    /// Node 2, which has met node 1.
+    /// The identity of node 2, which has recorded node 1's incarnation.
     private func identity(in cluster: ClusterID) -> NodeIdentity {
         var identity = NodeIdentity(cluster: cluster, node: NodeID(2), incarnation: Incarnation(22))
         identity.peers[NodeID(1)] = Incarnation(11)

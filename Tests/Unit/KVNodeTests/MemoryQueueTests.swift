@@ -24,7 +24,7 @@ final class MemoryQueueTests {
         }
     }
 
-    /// The tags of all claims that hold memory.
+    /// Starts the claims that were granted memory, and returns the tags of all started claims.
     private func look(at now: UInt64 = 0) -> [UInt64] {
         for (start, charge) in queue.takeGranted(now: now) { start(charge) }
         return started.map(\.tag)

@@ -31,7 +31,7 @@ private final class End {
     let links: MessageLinks
     let local: MessageOutlet
     let home = ManualScheduler()
-    /// Sent, and neither delivered nor lost yet.
+    /// Payloads in flight, which the test has not yet delivered or dropped.
     var sent: [(payload: [UInt8], completion: CallCompletion)] = []
 
     init(_ number: UInt64, _ limits: MessageLimits) {

@@ -34,14 +34,16 @@ import Testing
         )
     }
 
-    /// Adds a waiter whose look finds these counts; nil leaves it looking.
+    /// Adds a waiter, and reports `counts` as the element counts of its keys.
+    ///
+    /// With nil, the waiter's initial check stays pending.
     private mutating func add(_ order: WaitOrder, finds counts: [Int]? = [0]) {
         let ticket = queues.add(order, from: NodeID(1))
         tickets[order.claim.client] = ticket
         if let counts { queues.looked(ticket, counts.map { .success($0) }) }
     }
 
-    /// Answers all probes with `count`, and returns the other effects as words.
+    /// Answers all probes with `count`, and returns a description of each other effect.
     private mutating func effects(count: Int = 0) -> [String] {
         var found: [String] = []
         while case let effects = queues.takeEffects(), !effects.isEmpty {

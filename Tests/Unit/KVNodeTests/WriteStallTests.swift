@@ -3,7 +3,9 @@ import Testing
 @testable import KVNode
 
 @Suite struct WriteStallTests {
-    /// Each pair is a stall and the break after it, in ticks of 10 ms.
+    /// Whether the stall counts as lasting after these alternating stalled and free periods.
+    ///
+    /// Durations are in ticks of 10 ms.
     private func isLasting(after spans: [(stalled: Int, free: Int)]) -> Bool {
         var stall = WriteStall()
         let ticks: [Bool] = spans.flatMap { span in (0..<span.stalled + span.free).map { $0 < span.stalled } }

@@ -16,7 +16,7 @@ struct PeerConnectionTests {
         var duplicates: [String] = []
         /// The peer's clock readings.
         var clocks: [ClockReading] = []
-        /// Verdicts that are still to be given.
+        /// The completions of admission checks that the test has not answered yet.
         var admissions: [@Sendable (PeerVerdict) -> Void] = []
 
         init(_ node: UInt64) {

@@ -16,7 +16,7 @@ struct PeerFrameTests {
         return buffer
     }
 
-    /// Every message in the bytes, which arrive in these pieces.
+    /// Feeds the pieces to a decoder in order, and returns all decoded messages.
     private func decode(_ pieces: [ByteBuffer], limit: Int = 1 << 20) throws(PeerFrameError) -> [PeerMessage] {
         var decoder = PeerFrameDecoder()
         decoder.frameBytesMax = limit
@@ -81,7 +81,8 @@ struct PeerFrameTests {
                 var bytes = Array(original.readableBytesView)
                 bytes[place] ^= 1 << bit
                 let result = Result { try decode([ByteBuffer(bytes: PeerFrameFormat.magic + bytes)]) }
-                // A longer length waits for bytes that never come; everything else is an error.
+                // If the corruption increases the length field, the decoder just waits for more bytes. Any other
+                // corruption must throw.
                 if case .success(let messages) = result { #expect(messages.isEmpty && place < 4) }
             }
         }

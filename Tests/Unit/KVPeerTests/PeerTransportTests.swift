@@ -108,7 +108,7 @@ struct PeerTransportTests {
     @Test func `of two processes of one node the one at the node's address goes on`() async throws {
         let one = try await TestNode(1)
         let (original, copy) = (try await TestNode(2, process: 7), try await TestNode(2, process: 8))
-        // The original node admits node 1, but at first has another node's address for it.
+        // At first the original node has a wrong address for node 1, which leads to node 3.
         let other = try await TestNode(3)
         try await original.knows(one.id, port: other.port)
         try await one.knows(original)
@@ -162,7 +162,7 @@ struct PeerTransportTests {
             .get()
         #expect(answers == [true, true, false])
         let reply = PeerMessage.replies(ProxiedReplies(id: 1, payload: Array(repeating: 1, count: 100_000)))
-        // An empty queue accepts a message above its limit, which could otherwise never be sent.
+        // An empty queue accepts a message that exceeds the queue's limit; otherwise that message could never be sent.
         #expect(try await one.send([reply], to: two.id))
         await two.journal.wait { Journal.messages($0, from: NodeID(1)).contains(reply) }
         let great = PeerMessage.snapshotChunk(Samples.chunk(1, bytes: Array(repeating: 1, count: 150_000)))

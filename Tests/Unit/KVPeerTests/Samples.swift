@@ -2,7 +2,7 @@ import KVBase
 import KVRaft
 import KVTransport
 
-/// A small generator with a fixed stream for each seed (Steele, Lea, Flood 2014).
+/// The SplitMix64 seeded random number generator (Steele, Lea, Flood 2014).
 struct SplitMix: RandomNumberGenerator {
     var state: UInt64
 

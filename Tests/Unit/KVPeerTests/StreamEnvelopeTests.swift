@@ -27,7 +27,7 @@ import Testing
         return StreamEnvelope.encode(messages[...], into: &buffer) ? buffer : nil
     }
 
-    /// A frame's envelope and payload, and the length of the first.
+    /// Strips a frame's header, and returns the body and the envelope's length.
     private func parts(_ frame: ByteBuffer) throws -> (body: ByteBuffer, envelopeBytes: Int) {
         var frame = frame
         let header = frame.readMultipleIntegers(endianness: .little, as: (UInt32, UInt32, UInt32).self)

@@ -126,7 +126,7 @@ import Testing
         var cluster = try ModelCluster("abc", shards: 2, perGroup: 1)
         cluster.followsHandovers = false
         for _ in 0..<100 { cluster.round() }
-        // The delays are 2, 4, 8, 16, 32 and 64 seconds.
+        // The driver retries the transfer with backoff delays of 2, 4, 8, 16, 32 and 64 seconds.
         #expect(cluster.steps.count { $0.kind == .lead } == 6)
     }
 }

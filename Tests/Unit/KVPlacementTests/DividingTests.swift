@@ -17,7 +17,7 @@ import Testing
         cluster.settings.divide = divide
         cluster[2].multiSlotAgeSeconds = 0
         cluster.settle()
-        // Only group 0 remembers the request after a restart.
+        // Simulate a restart, after which only group 0's state records the multi-slot request.
         cluster[2].multiSlotAgeSeconds = nil
         cluster.restartDriver()
         cluster.add("-")

@@ -21,22 +21,22 @@ struct Dice: RandomNumberGenerator {
     }
 }
 
-/// The real driver and the real state of group 0, with groups that only pretend to hold data.
+/// Runs the real placement driver and group 0 state against simulated data groups.
 ///
-/// A change finishes after a random number of rounds, if its group has a majority and its target is up. Every command
-/// of the driver must be accepted.
+/// A change finishes after a random number of rounds, if its group has a majority and its target is up. Group 0 must
+/// accept every command from the driver.
 struct ModelCluster {
     var state = ControllerState()
     var driver = PlacementDriver()
     var settings = PlacementSettings()
     var plantedBugs: PlantedBugs = []
-    /// The part of each node's report that is not about the groups that it leads.
+    /// Each node's report, without the data on the groups that it leads.
     var hosts: [NodeID: NodeReport] = [:]
     var down: Set<NodeID> = []
     var shardBytes: [UInt64]
     var leaders: [GroupID: NodeID] = [:]
     var followsHandovers = true
-    /// One in this many changes finishes in each round.
+    /// In each round, a pending change finishes with a probability of 1 in `slowness`.
     var slowness: UInt64 = 2
     var dice: Dice
     /// The steps since the last call of `settle`.
@@ -47,7 +47,9 @@ struct ModelCluster {
     /// The replicas that have been voters of their group.
     private var seated: [GroupID: Set<ReplicaID>] = [:]
 
-    /// Founds a cluster with one node for each letter, which names its zone; "-" stands for no zone.
+    /// Creates a cluster with one node per character of `zones`.
+    ///
+    /// The character is the node's zone, and "-" means no zone.
     init(_ zones: String, shards: Int = 48, perGroup: Int = 0, replicas: Int? = 3, seed: UInt64 = 1) throws {
         shardBytes = Array(repeating: gibibyte, count: shards)
         settings.shardsPerGroup = perGroup
@@ -67,7 +69,7 @@ struct ModelCluster {
         observe()
     }
 
-    /// A cluster at rest with 48 shards in 24 groups.
+    /// A balanced cluster with 48 shards in 24 groups.
     static func settled(_ zones: String, seed: UInt64 = 1) throws -> ModelCluster {
         var cluster = try ModelCluster(zones, perGroup: 2, seed: seed)
         cluster.settle()
@@ -119,7 +121,7 @@ struct ModelCluster {
         }
     }
 
-    /// Gives group 0 a new leader, which remembers nothing.
+    /// Resets the driver's in-memory state, as a change of group 0's leader would.
     mutating func restartDriver() { (driver, observations) = (PlacementDriver(), Observations()) }
 
     private mutating func start(_ id: NodeID, in zone: Character) {
@@ -129,7 +131,7 @@ struct ModelCluster {
 
     // MARK: Time
 
-    /// Runs rounds until the driver is at rest.
+    /// Runs rounds until the driver has nothing left to do.
     mutating func settle(every interval: UInt64 = second, sourceLocation: SourceLocation = #_sourceLocation) {
         steps = []
         for _ in 0..<500 {

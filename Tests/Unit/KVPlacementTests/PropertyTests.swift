@@ -57,7 +57,7 @@ import Testing
         let periods = cluster.shardBytes.map { _ in UInt64.random(in: 10...180, using: &dice) }
         for minute in stride(from: UInt64(0), to: 24 * 60, by: 2) {
             cluster.shardBytes = periods.map { (liveMebibytes + swingMebibytes * (minute % $0) / $0) << 20 }
-            // A compaction that falls behind doubles a shard for a moment.
+            // A lagging compaction briefly doubles one shard's size.
             cluster.shardBytes[Int(dice.next() % 48)] *= 2
             if minute % 180 == 0 { cluster.restartDriver() }
             cluster.round(after: 120 * second)

@@ -7,7 +7,9 @@ import Testing
 
 @testable import KVRedisCommands
 
-/// Passwords are their own hashes, and are checked only when the test says so.
+/// A fake hasher that returns the password unchanged.
+///
+/// Password checks wait until the test calls `release`.
 private final class HeldHasher: PasswordHashing {
     let jobs = Mutex<[@Sendable () -> Void]>([])
     func hash(_ password: [UInt8]) -> String? { String(decoding: password, as: UTF8.self) }
@@ -52,7 +54,7 @@ private final class HeldHasher: PasswordHashing {
         #expect(try harness.call("FCALL", "f", "1", "app:n", "other").hasPrefix("-NOPERM "))
         #expect(try harness.call("FUNCTION", "LOAD", "REPLACE", library).hasPrefix("-NOPERM "))
         #expect(try harness.call("FUNCTION", "FLUSH").hasPrefix("-NOPERM "))
-        // A script without keys gives this user no reason to delay a group for long.
+        // This user's keyless scripts get a low step limit, so that they cannot block a group for long.
         #expect(try harness.call("EVAL", "while true do end", "0").contains("limit of 2000000 steps"))
     }
 

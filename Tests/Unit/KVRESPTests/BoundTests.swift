@@ -6,7 +6,7 @@ import Testing
 
 /// Short commands that ask for much work or memory are limited by their cost, not by their length.
 @Suite struct BoundTests {
-    /// Replies of more than these bytes are refused.
+    /// The size limit of a reply.
     private static let bytesMax = SessionLimits.transactionReplyBytesMax
 
     @Test(arguments: [

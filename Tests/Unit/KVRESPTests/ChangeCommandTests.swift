@@ -17,13 +17,15 @@ import Testing
 
     private func position(_ revision: UInt64) -> String { FakeService.position(revision) }
 
-    /// A flattened reply.
+    /// The expected reply to KV.CHANGES, with spaces instead of line breaks.
     private func page(_ revision: UInt64, _ events: [String] = [], more: Int = 0) -> String {
         let head = "*3 $\(position(revision).count) \(position(revision)) *\(events.count)"
         return ([head] + events + [":\(more)"]).joined(separator: " ")
     }
 
-    /// A flattened event for a key and a value of one letter.
+    /// The expected `set` event, with spaces instead of line breaks.
+    ///
+    /// The key and the value must be one letter each.
     private func set(_ key: String, _ value: String, _ revision: Int, database: Int = 0) -> String {
         "*11 $3 set $1 \(key) $1 \(value) $6 string :\(revision) :0 :1700000000000 :0 :0 :\(database) $-1"
     }

@@ -12,7 +12,7 @@ struct ClientMemoryLimitTests {
         #expect(try harness.call("CONFIG", "SET", "maxmemory-clients", "200k") == "+OK\r\n")
     }
 
-    /// A client that has sent so many bytes of a longer command.
+    /// Connects a client that sends `count` bytes of a large command and never completes it.
     private func holder(of count: Int, after command: String = "PING") throws -> EmbeddedChannel {
         let channel = try WordClient(harness, command).channel
         _ = try harness.send(

@@ -6,7 +6,9 @@ import Testing
 @testable import KVRedisCommands
 
 @Suite struct `the cluster map with groups on some of the nodes` {
-    /// The map at node `own` of six; each group has an equal share of the slots, and its first node leads it.
+    /// Builds the map that node `own` sees in a six-node cluster.
+    ///
+    /// The groups share the slots equally, and each group's first node is its leader.
     private func map(at own: UInt64, _ groups: [UInt64]...) -> ClusterMap {
         func addresses(_ id: UInt64) -> [String: String] { ["resp": "10.0.0.\(id):6379"] }
         var status = NodeStatus(

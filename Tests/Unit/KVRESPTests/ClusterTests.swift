@@ -150,7 +150,7 @@ import Testing
         var counting = KeyCounting()
         #expect(counting.ask(moment(1), now: 0) == .present)
         #expect(counting.present == moment(1))
-        // A caller with a newer moment must wait for the next count.
+        // A caller that has seen newer writes cannot use the running count, and must wait for the next count.
         #expect(counting.ask(moment(1), now: 1) == .present)
         #expect(counting.ask(moment(2), now: 2) == .next)
         counting.end(KeyCensus(total: 10), now: 3)

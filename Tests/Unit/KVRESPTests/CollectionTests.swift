@@ -4,7 +4,9 @@ import Testing
 
 @testable import KVRedisCommands
 
-/// The Redis listener's part in commands on collections; the replies are tested in Tests/Fixtures/redis-examples.txt.
+/// Tests how the Redis server handles collection commands.
+///
+/// Tests/Fixtures/redis-examples.txt covers their replies.
 @Suite struct CollectionTests {
     private let harness: RESPHarness
 

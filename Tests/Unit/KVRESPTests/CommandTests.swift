@@ -523,7 +523,7 @@ import Testing
         #expect(try harness.call("INFO", "errorstats").split(separator: "\r\n").count <= 131)
     }
 
-    /// `COMMAND LIST` of redis-server 7.0.15 without the containers' parts.
+    /// The names are the output of `COMMAND LIST` on redis-server 7.0.15, without subcommands.
     @Test func `no command of Redis 7 is unknown`() throws {
         let names = """
             acl append asking auth bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop brpoplpush

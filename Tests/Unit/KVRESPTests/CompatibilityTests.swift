@@ -29,7 +29,7 @@ struct CompatibilityRow: Sendable, CustomTestStringConvertible {
     }()
 }
 
-/// Every command of Redis in these groups (redis.io/commands), subcommands left out.
+/// All Redis commands in the string, generic and connection groups (redis.io/commands), without subcommands.
 private let expected: Set<String> = [
     "APPEND", "DECR", "DECRBY", "DELEX", "DIGEST", "GET", "GETDEL", "GETEX", "GETRANGE", "GETSET", "INCR", "INCRBY",
     "INCRBYFLOAT", "LCS", "MGET", "MSET", "MSETEX", "MSETNX", "PSETEX", "SET", "SETEX", "SETNX", "SETRANGE", "STRLEN",
@@ -78,7 +78,7 @@ private let expected: Set<String> = [
         }
     }
 
-    /// Commands without a row in the page: transactions, and the commands that tools send.
+    /// Covers commands that the compatibility tables omit, such as transactions and commands used by tools.
     @Test(arguments: [
         "CLUSTER", "COMMAND", "CONFIG", "FLUSHALL", "MEMORY", "MULTI", "SLOWLOG", "HASH", "LIST", "SETS", "ZSET",
         "BITS",
@@ -113,7 +113,9 @@ private let expected: Set<String> = [
         }
     }
 
-    /// For each row marked *differs*: commands that show the difference, and the start of the last answer.
+    /// Examples for each command that the docs mark as *differs*.
+    ///
+    /// Each example has commands to run, and the expected prefix of the last reply.
     static let differences: [String: [(words: String, answer: String)]] = [
         "CLIENT": [("CLIENT LIST TYPE master", "$0"), ("CLIENT TRACKING ON REDIRECT 99", "-ERR ")],
         "INCRBYFLOAT": [

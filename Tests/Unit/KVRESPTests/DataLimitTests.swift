@@ -6,7 +6,7 @@ import Testing
 @testable import KVRESP
 @testable import KVRedisCommands
 
-/// The store holds more than the limit of 10 bytes.
+/// Each test starts with `maxmemory` set to 10 bytes, and with more data than that.
 final class DataLimitTests {
     private static let write = "return redis.call('SET', KEYS[1], 1)"
 
@@ -18,7 +18,7 @@ final class DataLimitTests {
         client = try WordClient(harness, "SET big 0123456789", "RPUSH jobs a", "CONFIG SET maxmemory 10")
     }
 
-    // Stops the timer.
+    // Removing the limit stops its periodic check.
     deinit { _ = try? client.ask("CONFIG SET maxmemory 0") }
 
     @Test(arguments: [

@@ -81,7 +81,7 @@ struct DumpTests {
     @Test func `values that cannot be stored are refused`() throws {
         #expect(try restore("k", "0", DumpPayload.withChecksum([2, 0, 12, 0])) == "-ERR Bad data format\r\n")
         #expect(try restore("k", "0", DumpPayload.withChecksum([7, 0, 0, 12, 0])).contains("module types"))
-        // One literal byte, then 16,000 references of 264 bytes.
+        // LZF data with one literal byte, followed by 16,000 back-references that expand to 264 bytes each.
         let compressed: [UInt8] = [0, 0x61] + repeatElement([0xe0, 0xff, 0], count: 16_000).joined()
         let lengths: [UInt8] = [0x80, 0, 0, 0xbb, 0x82, 0x80, 0, 0x40, 0x74, 0x01]
         let long = DumpPayload.withChecksum([0, 0xc3] + lengths + compressed + [12, 0])

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVRedisCommands
 
-/// The one table from the service's errors to RESP, row by row.
+/// Checks how each service error maps to a Redis error.
 @Suite struct ErrorTableTests {
     static let rows: [ServiceError.Code: String] = [
         .badRequest: "ERR why",

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVRedisCommands
 
-/// A web page can make a browser send HTTP to any port: no line of it may become a command.
+/// A web page can make a browser send HTTP to any port, so the server must never run HTTP lines as commands.
 @Suite struct ForeignProtocolTests {
     @Test(arguments: [
         "POST / HTTP/1.1\r\nHost: x\r\n\r\nSET k v\r\n", "post x\r\nSET k v\r\n", "Host: x\r\nSET k v\r\n",

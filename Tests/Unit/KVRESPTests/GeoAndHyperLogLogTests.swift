@@ -1,6 +1,8 @@
 import Testing
 
-/// The Redis listener's part in these commands; most replies are tested in Tests/Fixtures/redis-examples.txt.
+/// Tests how the Redis server handles GEO and HyperLogLog commands.
+///
+/// Tests/Fixtures/redis-examples.txt covers most replies.
 @Suite struct GeoAndHyperLogLogTests {
     private let harness: RESPHarness
 

@@ -69,7 +69,7 @@ import Testing
         #expect(try harness.pipeline("MONITOR") == "+OK")
     }
 
-    /// The lines without their times and addresses.
+    /// The MONITOR output so far, without timestamps and addresses.
     private func seen() throws -> [String] {
         try harness.received().split(separator: "\r\n").map { line in
             let words = line.split(separator: " ", maxSplits: 3)

@@ -78,7 +78,7 @@ import Testing
         #expect(try harness.received() == "$1\r\nv\r\n+OK\r\n")
     }
 
-    /// The service may reorder requests, so a command that must wait is not submitted at all.
+    /// The service may reorder requests, so the server holds back any command that depends on an earlier one.
     @Test(arguments: [
         (["SET k v", "GET k"], 2), (["SET {k}a v", "GET k"], 1), (["SET k v", "GET other"], 2),
         (["MSET a 1 b 2", "MGET x b"], 2),
@@ -155,7 +155,7 @@ import Testing
         #expect(try harness.received() == "+PONG\r\n")
     }
 
-    /// Fails a write as a socket does whose peer is gone: the channel closes before the write returns.
+    /// Simulates a socket whose peer has disconnected: the channel closes during the write.
     private final class BrokenSocket: ChannelOutboundHandler {
         typealias OutboundIn = ByteBuffer
 

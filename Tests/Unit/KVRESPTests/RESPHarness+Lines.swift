@@ -1,7 +1,7 @@
 import NIOEmbedded
 
 extension RESPHarness {
-    /// Sends command lines as one pipeline; in the replies, spaces stand for the ends of lines.
+    /// Sends commands as one pipeline, and returns the replies with spaces instead of line breaks.
     func pipeline(_ lines: String..., on other: EmbeddedChannel? = nil) throws -> String {
         Self.flattened(try send(lines.flatMap { encode(line: $0) }, on: other))
     }

@@ -50,7 +50,9 @@ final class RESPHarness {
     /// Connects another client.
     func connect() throws -> EmbeddedChannel { try Self.connect(to: server) }
 
-    /// Sends bytes as one read, by default from the first client, and returns the output of that turn.
+    /// Delivers bytes to the server as one read, and returns the resulting output.
+    ///
+    /// Uses the first client by default.
     func send(_ bytes: [UInt8], on other: EmbeddedChannel? = nil) throws -> String {
         try (other ?? channel).writeInbound(ByteBuffer(bytes: bytes))
         return try received(on: other)

@@ -47,7 +47,7 @@ struct RedisExamples {
         return words + (word.map { [$0] } ?? [])
     }
 
-    /// An answer in RESP2 as the file writes it.
+    /// Converts a RESP2 reply to the fixture's notation.
     static func notation(_ answer: String) -> String {
         var lines = answer.split(separator: "\r\n", omittingEmptySubsequences: false)[...]
         return notation(&lines)

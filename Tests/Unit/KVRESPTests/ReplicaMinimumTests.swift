@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVRedisCommands
 
-/// The node reaches two others, and three are demanded.
+/// Each test starts with two reachable peers, while `min-replicas-to-write` requires three.
 final class ReplicaMinimumTests {
     private let harness: RESPHarness
     private let client: WordClient
@@ -17,7 +17,7 @@ final class ReplicaMinimumTests {
         client = try WordClient(harness, "SET k v", "CONFIG SET min-replicas-to-write 3")
     }
 
-    // Stops the timer.
+    // Removing the minimum stops its periodic check.
     deinit { _ = try? client.ask("CONFIG SET min-replicas-to-write 0") }
 
     @Test(arguments: ["SET k w", "DEL k", "FLUSHALL", "KV.SESSION DO 1 1 1 SET k w", "FUNCTION DELETE library"])

@@ -19,7 +19,7 @@ struct ScriptPaceTests {
             let log = Log()
             for number in 0..<8 {
                 pace.run {
-                    // Longer than scripts may run without a pause.
+                    // Run long enough that the loop must yield before the next script.
                     Self.spin(2_000_000)
                     log.events.append("script")
                     // A task that arrives while the script runs.

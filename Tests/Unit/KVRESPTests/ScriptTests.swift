@@ -29,7 +29,7 @@ private final class Nobody: ReplySink {
 }
 
 @Suite struct `scripts` {
-    /// The answers are those of redis-server 7.0.15.
+    /// The expected replies come from redis-server 7.0.15.
     @Test(arguments: [
         ("return 1", ":1\r\n"), ("return 'x'", "$1\r\nx\r\n"), ("return", "$-1\r\n"), ("return false", "$-1\r\n"),
         ("return true", ":1\r\n"), ("return 3.9, 2", ":3\r\n"), ("return -1.9", ":-1\r\n"),
@@ -49,7 +49,7 @@ private final class Nobody: ReplySink {
         #expect(try eval(RESPHarness(), script) == answer)
     }
 
-    /// The answers are those of redis-server 8.8.0.
+    /// The expected replies come from redis-server 8.8.0.
     @Test(arguments: [
         ("19.99", "19.99"), ("-0.1 - 0.2", "-0.30000000000000004"), ("1798378320 * 1e9", "1798378320000000000"),
         ("2^62", "4611686018427387904"), ("2^62 + 1024", "4611686018427389000"), ("1e19", "1e+19"),
@@ -58,7 +58,7 @@ private final class Nobody: ReplySink {
         #expect(try eval(RESPHarness(), "return redis.call('ECHO', \(number))") == "$\(text.count)\r\n\(text)\r\n")
     }
 
-    /// The answers are those of redis-server 8.8.0.
+    /// The expected replies come from redis-server 8.8.0.
     @Test(arguments: [
         ("return {double=3.5}", "$3\r\n3.5\r\n", ",3.5\r\n"),
         ("return {double=1/3}", "$18\r\n0.3333333333333333\r\n", ",0.3333333333333333\r\n"),
@@ -147,7 +147,7 @@ private final class Nobody: ReplySink {
         #expect(caught == "-ERR value is not an integer or out of range\r\n")
     }
 
-    /// The answers are those of redis-server 7.0.15.
+    /// The expected replies come from redis-server 7.0.15.
     @Test(arguments: [
         ("#!lua\nreturn 1", ":1\r\n"), ("#!lua flags=\nreturn 1", ":1\r\n"),
         ("#!lua flags=no-writes flags=allow-oom\nreturn 1", ":1\r\n"),
@@ -192,7 +192,7 @@ private final class Nobody: ReplySink {
         #expect(harness.service.counts.requests <= 3 + 20 * 6)
     }
 
-    /// The event loop must get back to its heartbeats in time.
+    /// A long script must not block the event loop, which also handles heartbeats.
     @Test func `a long script moves to the leader`() throws {
         let harness = try RESPHarness()
         let script =
@@ -230,7 +230,7 @@ private final class Nobody: ReplySink {
         harness.service.hold()
         let script = "return redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]) * 10, 'GET')"
         #expect(try eval(harness, script, ["n"]) == "")
-        // It has read 1; now somebody else writes.
+        // The script has read the value 1. Now another client overwrites it.
         var batch = RequestBatch()
         Array("n".utf8).withUnsafeBytes { key in Array("5".utf8).withUnsafeBytes { batch.put(key, $0, tag: 0) } }
         harness.service.submit(batch, to: Nobody())
@@ -277,10 +277,10 @@ private final class Nobody: ReplySink {
         let harness = try RESPHarness()
         let script = "for i = 1, 500 do redis.call('INCR', KEYS[1] .. i) end return redis.call('GET', KEYS[1] .. 7)"
         #expect(try eval(harness, script, ["{k}"]) == "$1\r\n1\r\n")
-        // A read, and a transaction.
+        // The script needs only two requests: one read and one transaction.
         #expect(harness.service.counts.requests == 2)
         #expect(try eval(harness, script, ["{k}"]) == "$1\r\n2\r\n")
-        // An error caused by wrongly assuming a key to be absent does not reach the client.
+        // The first run assumes that the undeclared key is absent, and fails. The client must not see that error.
         #expect(try eval(harness, "return #redis.call('GET', '{k}' .. 7)", ["{k}"]) == ":1\r\n")
         let wrong = try eval(harness, "return #redis.call('GET', '{k}x')", ["{k}"])
         #expect(wrong.hasPrefix("-ERR user_script:1: attempt to get length of"))
@@ -351,7 +351,7 @@ private final class Nobody: ReplySink {
     }
 }
 
-/// Scripts of client libraries, as they are sent.
+/// Runs scripts copied verbatim from client libraries.
 @Suite struct `scripts of libraries` {
     private static let release = """
         local token = redis.call('get', KEYS[1])

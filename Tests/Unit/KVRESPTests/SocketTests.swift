@@ -11,7 +11,9 @@ import Testing
 @testable import KVRedisCommands
 
 @Suite struct SocketTests {
-    /// A server on a loop of its own, so that replies come from other threads, and one client.
+    /// Runs `body` with a server and one client.
+    ///
+    /// The server has its own event loop, so the service's replies arrive from another thread.
     private func withClient(
         deadline: Duration = .seconds(30),
         keepsHalf: Bool = false,

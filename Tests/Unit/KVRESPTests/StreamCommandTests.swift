@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVRedisCommands
 
-/// The protocol server's part in stream commands: shapes of replies, error prefixes and subcommands.
+/// Tests the reply shapes, error prefixes and subcommands of the stream commands.
 struct StreamCommandTests {
     private static let entries = "*1\r\n*2\r\n$3\r\n1-0\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n"
 

@@ -47,7 +47,7 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         #expect(try burst("MULTI", "GET {k}a", "EXISTS {k}b", "EXEC") == (answer, 0))
         #expect(try burst("WATCH {k}a", "MULTI", "GET {k}a", "EXISTS {k}b", "EXEC") == ("+OK\r\n" + answer, 0))
         #expect(try burst("SET {k}a 1", "MULTI", "GET {k}a", "EXISTS {k}b", "EXEC") == ("+OK\r\n" + answer, 2))
-        // A watched key that changed is seen all the same.
+        // A read-only transaction still aborts if a watched key has changed.
         let changed = try burst("WATCH {k}a", "SET {k}a 2", "MULTI", "GET {k}a", "EXEC")
         #expect(changed == ("+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*-1\r\n", 2))
         _ = try last(harness, "WATCH {k}a", "SET {k}a 3", "MULTI", "GET {k}a")
@@ -149,7 +149,7 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         _ = try last(harness, "SET {k}a 1", "WATCH {k}a {k}absent")
         for line in between { _ = try last(harness, line) }
         #expect(try last(harness, "MULTI", "SET {k}done 1", "EXEC") == answer)
-        // The watch is over either way.
+        // EXEC clears the watched keys whether or not the transaction ran.
         _ = try last(harness, "SET {k}a 5")
         #expect(try last(harness, "MULTI", "SET {k}done 1", "EXEC") == "*1\r\n+OK\r\n")
     }

@@ -20,7 +20,9 @@ struct ApplyingTests {
         }
     }
 
-    /// A follower whose log of four entries is committed and not applied, and is in memory or on disk only.
+    /// A follower with four committed but unapplied entries.
+    ///
+    /// With `isEvicted`, the entries are only on disk.
     private func follower(isEvicted: Bool = false, _ change: (inout RaftSettings) -> Void) throws -> TestCore {
         TestCore(
             try RaftCore(
@@ -71,7 +73,7 @@ struct ApplyingTests {
         #expect(host.next().entriesToApply.map(\.index) == [1])
         #expect(host.next().entriesToApply.map(\.index) == [2])
         #expect(!host.core.hasEffects)
-        // The same holds if the core has other effects to hand out.
+        // No further entries are handed out even if the core has other effects.
         host.core.campaign()
         #expect(host.core.hasEffects)
         #expect(host.next().entriesToApply.isEmpty)
@@ -165,7 +167,7 @@ struct ApplyingTests {
         try host.core.supplyEntries(entries(1...4), for: request)
         host.core.snapshotRefused()
         #expect(host.next().entriesNeeded.map(\.first) == [1])
-        // The same holds for entries that arrive after the snapshot is installed.
+        // Entries read from disk are also ignored if they arrive after the snapshot is installed.
         try host.core.step(offer(9, term: 2))
         #expect(host.next().snapshotToInstall?.index == 9)
         host.core.snapshotInstalled()
@@ -173,7 +175,7 @@ struct ApplyingTests {
         #expect(host.next().entriesToApply.isEmpty)
     }
 
-    /// Installs a snapshot, and expects the entry after it to be handed out to apply.
+    /// Installs a snapshot, and checks that applying resumes with the next entry.
     private func expectApplyingGoesOnAfterSnapshot(_ host: TestCore) throws {
         try host.core.step(offer(9, term: 2))
         #expect(host.next().snapshotToInstall?.index == 9)

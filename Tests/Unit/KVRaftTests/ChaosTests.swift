@@ -10,7 +10,7 @@ struct ChaosTests {
     @Test func `no committed entry changes, whatever the network and the disks do`() throws {
         var counts: [String: Int] = [:]
         for seed: UInt64 in 1...16 { try Self.run(seed, changesMembership: false, &counts) }
-        // A fault that never happened was not tested.
+        // Check that every kind of fault was actually injected.
         for name in Self.faults { #expect(counts[name, default: 0] > 5, "\(name) in \(counts)") }
         #expect(counts["proposed", default: 0] > 500 && counts["reads", default: 0] > 100, "\(counts)")
     }
@@ -162,7 +162,8 @@ struct Chaos {
         case 0..<16:
             if !host.isDown { host.core.tick() }
         case 16..<58:
-            // A backlog that only grows would make every message stale.
+            // Deliver more messages when the backlog is long; otherwise it would keep growing and all messages would be
+            // stale.
             for _ in 0...(cluster.messages.count / 8) { try deliverOne() }
         case 58..<74:
             if !host.isDown { try host.finishWrites(Int.random(in: 0...2, using: &generator)) }

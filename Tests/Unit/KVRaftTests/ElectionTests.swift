@@ -90,7 +90,7 @@ struct ElectionTests {
     @Test func `a replica stuck in a higher term is freed`() throws {
         let cluster = try TestCluster(3)
         try cluster.elect(1)
-        // Without pre-votes a replica can end in a term of its own, where nobody answers its requests.
+        // Without pre-votes, a replica can end up in a higher term than the others, which ignore its requests.
         cluster[3].core.becomeFollower(term: 5, leader: nil)
         try cluster.tick(60)
         #expect(cluster.hosts.allSatisfy { $0.core.term >= 5 })

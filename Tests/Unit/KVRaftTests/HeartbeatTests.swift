@@ -55,7 +55,7 @@ struct HeartbeatTests {
         #expect(!cluster[1].core.hasEffects)
     }
 
-    /// Otherwise a host that drains all effects would loop forever.
+    /// If the commit notification stayed pending, a host that drains all effects would loop forever.
     @Test func `a commit that cannot be told for want of a snapshot is not owed forever`() throws {
         let cluster = try TestCluster(3)
         try cluster.elect(1)

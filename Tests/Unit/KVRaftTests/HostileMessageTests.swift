@@ -3,7 +3,9 @@ import Testing
 
 @testable import KVRaft
 
-/// Nothing that a peer can send traps. (A trap ends the test process, so these tests expect little else.)
+/// Checks that no message from a peer can cause a trap.
+///
+/// A trap ends the test process, so these tests need few assertions.
 struct HostileMessageTests {
     @Test func `what no correct peer sends is refused`() throws {
         let cluster = try TestCluster(3)
@@ -71,7 +73,7 @@ struct HostileMessageTests {
         try cluster.settle()
         let other = Entry(index: 2, term: 2, kind: .commands, time: 0, checksum: 0, payload: [])
         let before = cluster[2].core.lastIndex
-        // A replica that lost the entry was elected. Following it would destroy the last copy.
+        // The new leader has lost a committed entry. Accepting its appends would overwrite the last copy of that entry.
         for (index, logTerm, entries): (LogIndex, Term, [Entry]) in [(1, 1, [other]), (2, 2, [])] {
             #expect(throws: RaftError.committedElsewise(2)) {
                 try cluster[2].core.step(

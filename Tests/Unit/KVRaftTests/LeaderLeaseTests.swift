@@ -46,7 +46,7 @@ struct LeaderLeaseTests {
         var lease = confirmed(at: 10)
         lease.roundConfirmed()
         #expect(lease.start == 10)
-        // The same holds for the planted bug's variant, which takes the arrival time.
+        // `roundConfirmed(at:)`, which only a planted bug uses, also ignores a repeated confirmation.
         lease.roundConfirmed(at: 99)
         #expect(lease.start == 10)
         lease.roundBegan(at: 100)

@@ -3,7 +3,9 @@ import Testing
 
 @testable import KVRaft
 
-/// Reads by lease: ticks of 10 ms, elections after 10 ticks, so a lease of 64 ms.
+/// Tests lease reads.
+///
+/// With 10 ms ticks and an election timeout of 10 ticks, a lease lasts 64 ms.
 struct LeaseTests {
     private static let tick: UInt64 = 10_000_000
 
@@ -15,7 +17,9 @@ struct LeaseTests {
         }
     }
 
-    /// A cluster led by replica 1, after the no-vote promises made at startup have expired.
+    /// A cluster led by replica 1.
+    ///
+    /// It skips the period after startup during which replicas refuse to vote.
     private func cluster(
         _ count: Int = 3,
         learners: Int = 0,
@@ -38,7 +42,8 @@ struct LeaseTests {
     @Test func `a lease is shorter than any promise, though clocks differ by a fifth`() {
         for ticks in [4, 10, 25, 1_000] {
             let lease = Double(RaftSettings.leaseNanoseconds(ticks: ticks, of: Self.tick))
-            // The leader's clock runs at 0.9 of true speed, and the follower's at 1.1 with an immediate first tick.
+            // Worst case: the leader's clock runs 10 % slow, the follower's runs 10 % fast, and its first tick comes
+            // immediately.
             #expect(lease / 0.9 < Double(ticks - 1) * Double(Self.tick) / 1.1)
         }
         #expect(RaftSettings.leaseNanoseconds(ticks: 1, of: Self.tick) == 0)
@@ -154,7 +159,8 @@ struct LeaseTests {
         for round: UInt64 in 1...12 { try heartbeat(cluster, at: 1_000 + round * Self.tick) }
         #expect(cluster[1].core.transferTarget == nil)
         #expect(cluster[1].core.leaseIndex(at: 1_000 + 12 * Self.tick) == nil)
-        // If `timeoutNow` arrives, votes are granted despite the promises, and the next leader gets leases.
+        // If `timeoutNow` does arrive, the followers vote despite their lease promises, and the new leader can get a
+        // lease.
         try cluster[1].core.transferLeadership(to: ReplicaID(2))
         try cluster.settle()
         #expect(cluster[2].core.role == .leader)
@@ -202,7 +208,7 @@ struct LeaseTests {
         try cluster[1].core.transferLeadership(to: ReplicaID(3))
         try cluster.settle()
         #expect(cluster[3].core.role == .leader)
-        // The transfer also works if the old leader's vote is lost, so that a replica under a promise must vote.
+        // The transfer also works without the old leader's vote. A follower must then vote despite its lease promise.
         try heartbeat(cluster, at: 2_000)
         let other = try self.cluster()
         try heartbeat(other, at: 1_000)

@@ -122,7 +122,7 @@ struct MembershipTests {
         try cluster[2].run()
         // This entry never reaches replica 1, so replica 2's log stays longer.
         try cluster[2].propose("lost with the leader")
-        // 1 acknowledges the removal and never hears that it is committed.
+        // Replica 1 acknowledges the removal, but never learns that it is committed.
         try cluster.settle(dropping: { $0.to == ReplicaID(1) && ($0.commit > 2 || $0.entries.last?.index == 4) })
         #expect(cluster[2].core.configuration.voters == [ReplicaID(1)])
         #expect(!cluster[2].core.isPromotable)
@@ -368,7 +368,9 @@ struct MembershipTests {
         }
     }
 
-    /// Real groups start truncated at index 1, which forces a snapshot; this group's log is complete.
+    /// A real group's log starts truncated at index 1, so a new replica always needs a snapshot.
+    ///
+    /// This test covers a log that was never truncated.
     @Test func `a newcomer that knows nothing gets a snapshot, once`() throws {
         let cluster = try TestCluster(2)
         try cluster.elect(1)

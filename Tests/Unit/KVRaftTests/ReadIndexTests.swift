@@ -71,7 +71,7 @@ struct ReadIndexTests {
         try cluster.deliver(answer)
         try cluster[1].run()
         #expect(cluster[1].ready.map(\.context) == [1])
-        // A position that was never sent confirms nothing either.
+        // A response to a heartbeat round that was never sent must not confirm any read.
         try cluster.deliver(Message(.heartbeatResponse, from: ReplicaID(3), to: ReplicaID(1), term: 1, context: 99))
         try cluster[1].run()
         #expect(cluster[1].ready.map(\.context) == [1])
@@ -213,7 +213,9 @@ struct ReadIndexTests {
         #expect(cluster[2].ready.map(\.context) == [1])
     }
 
-    /// A single voter counts as having confirmed every possible position.
+    /// In a group with one voter, all read rounds count as confirmed.
+    ///
+    /// That must end when the group grows.
     @Test func `reads take a round again if a group that had shrunk to one voter has grown`() throws {
         var reads = LeaderReads()
         #expect(reads.add(from: ReplicaID(1), context: 1, index: 4) == true)

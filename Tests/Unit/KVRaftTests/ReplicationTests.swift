@@ -109,7 +109,7 @@ struct ReplicationTests {
         #expect(throws: RaftError.overloaded) { try cluster[1].propose(text) }
         try cluster.settle()
         #expect(cluster[1].core.uncommittedByteCount == 0)
-        // Alone, even an entry above the bound is taken.
+        // If nothing else is uncommitted, even an entry above the size limit is accepted.
         try cluster[1].propose(String(repeating: "y", count: 5_000))
     }
 
@@ -194,7 +194,7 @@ struct ReplicationTests {
     @Test func `a follower commits no further than the append at hand confirmed`() throws {
         let cluster = try TestCluster(3)
         try cluster.elect(1)
-        // An entry of this leader's that a newer one will not have.
+        // The old leader sends an entry that the next leader will not have.
         let host = cluster[2]
         try host.core.step(
             Message(
@@ -226,7 +226,8 @@ struct ReplicationTests {
         cluster.cutOff = []
         try cluster.tick(12)
         #expect(cluster[3].texts == cluster[1].texts)
-        // A replica that starts with most of its log on disk only applies it from there.
+        // Restart with most of the log evicted from memory. The replica must read those entries from disk to apply
+        // them.
         try cluster[3].crash(keeping: 0)
         try cluster[3].restart(seed: 5, evicting: 15)
         #expect(cluster[3].texts.isEmpty)

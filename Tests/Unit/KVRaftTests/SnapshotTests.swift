@@ -167,7 +167,7 @@ struct SnapshotTests {
         #expect(cluster[1].core.term(at: 1) == 1)
     }
 
-    /// The follower had the snapshot from elsewhere and acknowledged it before this leader's host reported it sent.
+    /// The follower gets a snapshot from another source, and acknowledges it before the leader's host reports delivery.
     @Test func `a follower that acknowledged too old a snapshot before it was reported gets another`() throws {
         let cluster = try laggingGroup()
         let leader = cluster[1]

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVRaft
 
-/// The terms of a log, as runs.
+/// Tests the run-length encoding of a log's terms.
 struct TermRunsTests {
     /// Truncated at index 10 (term 2); 11 and 12 have term 3, 13 has term 5, and 14 to 20 have term 6.
     private var runs: TermRuns {

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVRaft
 
-/// Leadership that is handed over.
+/// Tests leadership transfers.
 struct TransferTests {
     private func sent(_ kind: MessageKind, by host: TestHost) throws -> [Message] {
         try host.run()

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVRaft
 
-/// Requests for votes and their answers, one by one.
+/// Tests how a single replica handles vote requests and responses.
 struct VoteTests {
     private func core(_ change: (inout RaftSettings) -> Void = { _ in }) throws -> TestCore {
         TestCore(try TestCluster(3, settings: TestCluster.settings(change))[3].core)

@@ -54,7 +54,7 @@ struct DumpPayloadTests {
         func list(_ count: Int) -> [UInt8] { [1] + length(count) + [UInt8](repeating: 0, count: count) }
         #expect(try decoded(list(524_289)).elements.count == 524_289)
         #expect(throws: DumpPayload.Failure.tooLarge) { try decoded(list(524_290)) }
-        // Two compressed bytes that claim 4 GiB.
+        // A 2-byte compressed string that declares an uncompressed size of 4 GiB.
         #expect(throws: DumpPayload.Failure.tooLarge) { try decoded(hex("00 c3 02 80ffffffff 0061")) }
     }
 }

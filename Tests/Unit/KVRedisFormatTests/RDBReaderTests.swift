@@ -105,7 +105,7 @@ struct RDBReaderTests {
     }
 
     @Test func `modules and empty collections are skipped`() throws {
-        // The id spells ReJSON-RL.
+        // The module id encodes the name ReJSON-RL.
         let module = "81 45e25238df912c03  0205 0105 0300000000 040000000000000000 050161 00"
         let records = ["f7", module, "07 016b", module, "f4 010203 02 016b 00"]
         let expected: [RDBItem] = [

@@ -14,7 +14,7 @@ func element(_ member: String, _ value: String = "", score: Double = 0, expiresA
 
 func repeated(_ text: String, _ count: Int) -> String { String(repeating: text, count: count) }
 
-/// A length in its form of 32 bits.
+/// Encodes a length in RDB's 32-bit form.
 func length(_ count: Int) -> [UInt8] { [0x80] + [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: count >> $0) } }
 
 func string(_ bytes: [UInt8]) -> [UInt8] { length(bytes.count) + bytes }

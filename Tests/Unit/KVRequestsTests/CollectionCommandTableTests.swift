@@ -10,7 +10,9 @@ struct CollectionCommandTableTests {
         #expect(Set(rows.map(\.name)).count == rows.count)
     }
 
-    /// A row without `level:` gets the level of its group, and would be sent to nodes that cannot apply it.
+    /// If a new command's row omits `level:`, it inherits its group's older level.
+    ///
+    /// It would then be sent to nodes that cannot apply it.
     @Test func `released feature levels gain no commands`() {
         func numbers(at level: UInt8) -> Set<Int> {
             Set(CollectionCommand.allCases.filter { $0.featureLevel == level }.map { Int($0.rawValue) })

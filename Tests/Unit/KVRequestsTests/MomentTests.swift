@@ -16,7 +16,7 @@ import Testing
         batch.put(key, key, tag: 0, condition: .version(7), expiry: expiry)
     }
 
-    /// The expiries that an encoded request sets, also those within it.
+    /// The expiries in an encoded request, including its nested requests.
     private static func expiries(_ bytes: UnsafeRawBufferPointer) throws -> [Expiry] {
         let request = try Request(bytes, from: .logged)
         return switch request.body {

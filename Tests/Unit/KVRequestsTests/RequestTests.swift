@@ -2,7 +2,7 @@ import KVBase
 import KVRequests
 import Testing
 
-/// One request of each form, with extremes.
+/// Requests of every kind, including boundary values.
 private func sampleBatch() -> RequestBatch {
     var batch = RequestBatch()
     let keys: [[UInt8]] = [[], [0], Array("key{a}b".utf8), Array(repeating: 0xff, count: 300)]
@@ -54,7 +54,7 @@ private func bytes(of item: RequestBatch.Item, in batch: RequestBatch) -> [UInt8
     Array(batch.bytes[Int(item.offset)..<Int(item.offset + item.length)])
 }
 
-/// Decodes a request and reads every view, so that sanitizers catch any that is out of bounds.
+/// Decodes a request and reads all of its buffers, so that sanitizers catch out-of-bounds pointers.
 private func digest(_ bytes: [UInt8], _ origin: Request.Origin = .submitted) throws -> Int {
     try bytes.withUnsafeBytes { buffer in
         let request = try Request(buffer, from: origin)
@@ -197,7 +197,7 @@ private func digest(_ bytes: [UInt8], _ origin: Request.Origin = .submitted) thr
     #expect(throws: DecodingError.self) { try digest(batch.bytes) }
 }
 
-/// A small seeded stream of numbers (Steele, Lea, Flood: "Fast Splittable Pseudorandom Number Generators").
+/// The SplitMix64 seeded random number generator (Steele, Lea, Flood 2014).
 struct SplitMix {
     var state: UInt64
     mutating func next() -> UInt64 {

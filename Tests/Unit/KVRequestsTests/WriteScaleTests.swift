@@ -20,7 +20,7 @@ struct WriteScaleTests {
         #expect(weights((.bitfield, "a GET u8 9999999 set u16 #50000 1")) == [100_000])
     }
 
-    /// The weights of the same read, added twice as in a transaction.
+    /// Adds the same read to a `WriteScale` twice, as a transaction might, and returns both weights.
     private func weights(ofRead command: CollectionCommand, _ words: [String], on stored: WriteScale.Stored) -> [Int] {
         var (scale, batch) = (WriteScale(), RequestBatch())
         batch.collection(command, words.map { Array($0.utf8) }, tag: 0)

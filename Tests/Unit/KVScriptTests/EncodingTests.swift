@@ -1,6 +1,6 @@
 import Testing
 
-/// The expected values are those of redis-server 7.4.1.
+/// The expected values come from redis-server 7.4.1.
 @Suite struct `the encodings of scripts` {
     private func hexadecimal(_ expression: String) -> String {
         result("return ((\(expression)):gsub('.', function(c) return ('%02x'):format(c:byte()) end))")
@@ -39,7 +39,7 @@ import Testing
         ("cjson.encode(type)", "Cannot serialise function: type not supported"),
         ("cjson.decode('[1,]')", "Expected value but found T_ARR_END at character 4"),
         ("cjson.decode('1\\0x')", "JSON parser does not support UTF-16 or UTF-32"),
-        // Redis drops the rest of this text.
+        // Here kv differs from Redis, which ignores everything after the NUL byte.
         ("cjson.decode('[1]\\0x')", "Expected the end but found invalid token at character 5"),
         ("cjson.decode('')", "Expected value but found T_END at character 1"),
         ("cjson.decode('\"a')", "Expected value but found unexpected end of string at character 3"),

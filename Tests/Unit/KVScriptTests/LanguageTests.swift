@@ -1,6 +1,6 @@
 import Testing
 
-/// The expected values are those of the Lua in redis-server 7.0.15.
+/// The expected values come from redis-server 7.0.15.
 @Suite struct `the language of scripts` {
     @Test(arguments: [
         ("return 1 + 2 * 3 ^ 2 - 4 / 2", "17"), ("return 2 ^ 3 ^ 2", "512"), ("return -2 ^ 2", "-4"),

@@ -1,6 +1,6 @@
 import Testing
 
-/// The expected values are those of the Lua in redis-server 7.0.15.
+/// The expected values come from redis-server 7.0.15.
 @Suite struct `the library of scripts` {
     @Test(arguments: [
         (

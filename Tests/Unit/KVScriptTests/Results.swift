@@ -2,7 +2,9 @@ import KVScript
 
 private let engine = ScriptEngine(redisVersion: "7.4.0")
 
-/// Wraps a script without moving its lines.
+/// Lua code that formats a script's results.
+///
+/// It is a single line, so the script's line numbers do not change.
 private let prologue = """
     local function shown(between, count, values) local texts = {} for i = 1, count do local v = values[i] \
     texts[i] = type(v) == 'table' and '{' .. shown(',', #v, v) .. '}' or type(v) == 'function' and 'function' \
@@ -10,7 +12,7 @@ private let prologue = """
     local function all(...) return shown('|', select('#', ...), {...}) end return all((function(...)
     """
 
-/// The values that a script returns, with `|` between them, or how it failed.
+/// Runs a script, and returns its results joined by `|`, or a description of its failure.
 func result(_ source: String, limits: ScriptLimits = .full, seed: UInt64 = 0) -> String {
     var job = ScriptJob(Script(Array(source.utf8), digest: source), .compile)
     if case .malformed(let reason) = engine.run(job) { return "syntax: \(reason)" }

@@ -101,7 +101,7 @@ import Testing
             "local function f(n) if n == 0 then return 0 end return (f(n - 1)) end return f(30000)",
             "error: user_script:1: stack overflow"
         ),
-        // A frame that a tail call replaced has no line number.
+        // A tail call replaces its caller's frame, so an error at that level has no line number.
         ("local function g()\nerror('x', 2)\nend\nlocal function f()\nreturn g()\nend\nf()", "error: x"),
         ("local function g()\nerror('x', 3)\nend\nlocal function f()\nreturn g()\nend\nf()", "error: user_script:7: x"),
         ("local function f()\nreturn error('x')\nend\nf()", "error: user_script:2: x"),

@@ -132,7 +132,9 @@ struct CommitQueueTests {
         }
     }
 
-    /// Filling and flushing alternate, except with ordered keys, whose half-size memtables let the two overlap.
+    /// Normally writers wait while the memtable is flushed.
+    ///
+    /// Ordered keys get half-size memtables, so writing and flushing overlap.
     @Test(.timeLimit(.minutes(30)), arguments: [false, true])
     func `writers sleep while the memtables take more than they may together`(isInOrder: Bool) throws {
         let bytesMax = 64 << 10

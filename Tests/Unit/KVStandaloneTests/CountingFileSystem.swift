@@ -2,7 +2,7 @@ import KVEnvironment
 import KVPosix
 import Synchronization
 
-/// The real files, with the syncs of logs counted.
+/// Wraps the real file system, and counts the writes and syncs of log files.
 final class CountingFileSystem: FileSystem {
     private let inner = PosixFileSystem()
     /// Completed syncs of files whose name ends with `.log`.
@@ -35,7 +35,7 @@ final class CountingFileSystem: FileSystem {
             self.inner = inner
             self.counts = counts
             path = inner.path
-            // A segment is synchronized once under its temporary name.
+            // Match the folder, not the suffix, because a new segment is first synced under a temporary name.
             isLog = inner.path.contains("/log/")
         }
 

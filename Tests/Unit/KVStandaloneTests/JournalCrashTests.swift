@@ -28,7 +28,7 @@ struct JournalCrashTests {
             harness.stop()
             harness.disk.crash(survival)
             let held = try harness.openAndLook()
-            // The one write that did not return may be there or not.
+            // The write that the crash interrupted may or may not have survived.
             #expect(held.mark.appliedIndex >= UInt64(promised), "crash at \(operation)")
             #expect(held.mark.appliedIndex <= UInt64(promised + 1), "crash at \(operation)")
             if held.mark.appliedIndex == UInt64(promised) {

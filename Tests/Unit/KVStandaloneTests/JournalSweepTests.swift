@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVStorage
 
-/// A tablet with a log of its own: crashes, errors and failed reads at every operation.
+/// Injects a crash, an error or a failed read at every disk operation of a tablet with a journal.
 struct JournalSweepTests {
     private static let adjust: @Sendable (inout TabletOptions) -> Void = {
         $0.journal = JournalOptions(synchronizes: true, segmentBytes: 4 << 10)
@@ -25,7 +25,7 @@ struct JournalSweepTests {
         return harness.disk.operationCount
     }
 
-    /// Opened after a crash, it holds every write that returned, and at most one that did not.
+    /// Checks that the reopened tablet has every acknowledged write, and matches the model.
     private func checkNothingLost(_ harness: TabletHarness, promised: Int, _ context: String) throws {
         let index = Int(harness.tablet.mark.appliedIndex)
         #expect(index >= promised, "\(context): write \(promised) returned, \(index) is held")
@@ -81,7 +81,7 @@ struct JournalSweepTests {
                 if step % 4 == 3 { harness.run() }
             }
             #expect(try harness.contents() == harness.model, "\(context)")
-            // The process ends, the machine does not.
+            // Kill only the process, so unsynced data survives.
             harness.run()
             harness.disk.faults.failAt = nil
             let promised = harness.history.count - 1

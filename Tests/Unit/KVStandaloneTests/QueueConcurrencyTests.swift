@@ -159,7 +159,7 @@ struct QueueConcurrencyTests {
         if let pending { findings.add("a scan ends with \(pending.key) alone") }
     }
 
-    /// A flush, a compaction of everything and a checkpoint, which is opened and read.
+    /// Flushes, compacts and checkpoints the tablet, then opens and reads the checkpoint.
     private static func disturb(_ queue: CommitQueue, _ directory: String, _ findings: Findings) throws {
         let done = DispatchSemaphore(value: 0)
         try queue.asWriter { (tablet) throws(StorageError) in

@@ -16,7 +16,7 @@ struct AnchorHintsTests {
         }
     }
 
-    /// The sequence of the version that a read at `sequence` finds.
+    /// Looks up a key as of `sequence`, and returns the sequence number of the version found.
     private static func find(_ number: UInt64, at sequence: UInt64, in memtable: Memtable) -> UInt64? {
         let node = key(number).withView { memtable.find($0, hash: hashKey($0), EntryTag.seek(sequence)) }
         return node == 0 ? nil : EntryTag.sequence(memtable.list.tag(node))
@@ -73,7 +73,7 @@ struct AnchorHintsTests {
             var last: UInt64 = 0
             while last < count {
                 last = written.load(ordering: .acquiring)
-                // The writer may be noting the next key, which must stay invisible.
+                // The writer may be inserting the next key right now, but this read must not see it.
                 let found = [last, last + 1].map { Self.find($0 &* 7919 % 100_003, at: last, in: memtable) }
                 if last > 0, found != [last, nil] { misses.add(1, ordering: .relaxed) }
             }

@@ -28,10 +28,11 @@ struct BitFlipTests {
         var refused = 0
         var answered = 0
         for path in disk.allFiles() {
-            // A few bytes are enough to cover the zero padding after a MANIFEST's last edit.
+            // Test only the first 64 bytes of the zero padding after a MANIFEST's last edit.
             let content = disk.content(of: path) ?? []
             let bits = min(content.count, 64 + (content.lastIndex { $0 != 0 } ?? 0)) * 8
-            // Every byte of the small files, a prime stride over the tables: all fields are hit.
+            // Flip every 9th bit of small files and every 61st bit of tables; the prime stride hits every kind of
+            // field.
             let stride = path.hasSuffix(".sst") ? 61 : 9
             for bit in Swift.stride(from: 0, to: bits, by: stride) {
                 let copy = disk.copy(seed: UInt64(bit))
@@ -149,7 +150,7 @@ struct BitFlipTests {
         #expect(offset == 32)
         if case .damaged = harness.tablet.state {} else { Issue.record("state \(harness.tablet.state)") }
         #expect(disk.exists(table))
-        // Writes and flushes go on.
+        // Writes and flushes must still work.
         try harness.writeRandomly()
         harness.tablet.flush()
         harness.run()

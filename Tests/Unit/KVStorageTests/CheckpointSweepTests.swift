@@ -7,7 +7,9 @@ import Testing
 
 /// Injects a crash or an error at every disk operation of a checkpoint.
 struct CheckpointSweepTests {
-    /// A tablet with tables and a memtable, on the same disk every time.
+    /// Builds a tablet with tables and a memtable.
+    ///
+    /// The fixed seed makes its disk identical on every call.
     private func makeHarness() throws -> TabletHarness {
         let harness = try TabletHarness(seed: 31)
         for step in 0..<40 {

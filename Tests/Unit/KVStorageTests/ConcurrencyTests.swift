@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVStorage
 
-/// Real threads and a real disk: readers while one thread writes and workers flush and compact.
+/// Runs concurrent readers, a writer, flushes and compactions on real threads and a real disk.
 struct ConcurrencyTests {
     @Test(.timeLimit(.minutes(30)), arguments: [false, true])
     func `readers see whole batches while writes, flushes and compactions go on`(overwritesInPlace: Bool) throws {
@@ -113,7 +113,7 @@ struct ConcurrencyTests {
     }
 }
 
-/// One memtable, one writer, and readers who search while its tree grows and its nodes are split.
+/// Tests readers that search a memtable while a writer grows its tree and splits its nodes.
 struct MemtableConcurrencyTests {
     private static func key(_ number: UInt64) -> [UInt8] { Array("key:\(number + 10_000_000)".utf8) }
 

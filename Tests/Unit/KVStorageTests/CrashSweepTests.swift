@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVStorage
 
-/// A small workload with tiny limits, stopped at every one of its modifying disk operations.
+/// Crashes a small workload at each operation that modifies the disk.
 struct CrashSweepTests {
     static func operationCount(_ seed: UInt64) throws -> Int {
         let harness = try TabletHarness(seed: seed)
@@ -82,7 +82,7 @@ struct CrashSweepTests {
         try checkFiles(harness, operation)
     }
 
-    /// Nothing leaks: the files on disk are those of the version, the manifest and CURRENT.
+    /// Checks that no files have leaked: only the live tables, the manifest and CURRENT may exist.
     private func checkFiles(_ harness: TabletHarness, _ operation: Int) throws {
         let version = harness.tablet.currentView.version
         let expected = Set(

@@ -14,7 +14,7 @@ struct ExpiryScanTests {
         (options.expiry, options.memtableBytes, options.tableBytes) = (expiry, 4 << 20, 1 << 20)
     }
 
-    /// Nil deletes the row.
+    /// Writes rows with these expiry times; a nil time deletes the row.
     private func write(_ tablet: Tablet, _ rows: [(Int, UInt64?)], flags: TabletMark.Flags = Self.flag) throws {
         var batch = WriteBatch()
         for (number, moment) in rows {
@@ -59,7 +59,7 @@ struct ExpiryScanTests {
         let random = harness.randomness
         var (model, time, seen) = ([Int: UInt64](), UInt64(1_000), UInt64(0))
         for _ in 0..<150 {
-            // Some rows are overdue when they are written.
+            // Some rows have already expired when they are written.
             let rows = (0..<20).map { _ -> (Int, UInt64?) in
                 let moment = time - 100 + UInt64(random.below(1_000))
                 return (random.below(400), [nil, 0, .max, moment, moment, moment][random.below(6)])

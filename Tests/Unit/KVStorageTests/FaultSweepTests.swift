@@ -5,7 +5,9 @@ import Testing
 
 @testable import KVStorage
 
-/// One failing disk operation, at every place of a small workload; and a disk that stays full for a while.
+/// Fails each disk operation of a small workload in turn.
+///
+/// Also tests a disk that stays full for a while.
 struct FaultSweepTests {
     @Test func `a table that the disk refuses to read for half a minute is damage`() throws {
         let harness = try TabletHarness(seed: 31) { $0.compactsAutomatically = false }
@@ -166,7 +168,7 @@ struct FaultSweepTests {
         harness.run()
         let before = harness.durable.index
         harness.disk.observer = { _, operation, path in
-            // Everything about manifests fails from now on; tables can be written.
+            // From now on, writing a manifest fails, but writing a table still works.
             harness.disk.faults.failAt =
                 path.contains("MANIFEST") && operation != .remove ? harness.disk.operationCount : nil
         }

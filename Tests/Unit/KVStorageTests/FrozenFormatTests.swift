@@ -16,7 +16,9 @@ import Testing
 struct FrozenFormatTests {
     static let folder = Project.file("Tests/Fixtures/tablet-1").path
 
-    /// The 40 batches of the fixture: applied to a tablet, a model, or both.
+    /// Adds the fixture's batch number `step` to both `batch` and `model`.
+    ///
+    /// The fixture has 40 batches.
     static func write(_ step: Int, _ batch: inout WriteBatch, _ model: inout [[UInt8]: [UInt8]]) {
         func key(_ number: Int) -> [UInt8] {
             Array("key-\(number % 97)".utf8) + [UInt8](repeating: 0, count: number % 2)
@@ -97,7 +99,7 @@ struct FrozenFormatTests {
         for (key, value) in Self.expected { #expect(try tablet.get(key) == value) }
     }
 
-    /// How the data blocks of all tables are stored.
+    /// The compression codecs used by the tables' data blocks.
     private static func codecs(of disk: SimulatedFileSystem) throws -> Set<UInt8> {
         var codecs: Set<UInt8> = []
         for name in try disk.list("t") where name.hasSuffix(".sst") {
@@ -121,7 +123,9 @@ struct FrozenFormatTests {
         #expect(try tablet.makeIterator(prefix: Array("key-".utf8)).isValid == false)
     }
 
-    /// Makes the fixture; run once, by hand, with `KV_MAKE_FIXTURE=1`, for a new format version in a folder of its own.
+    /// Generates the fixture.
+    ///
+    /// Run it by hand with `KV_MAKE_FIXTURE=1`, once for each new format version, and use a new folder.
     @Test(
         .enabled(
             if: ProcessInfo.processInfo.environment["KV_MAKE_FIXTURE"] != nil,

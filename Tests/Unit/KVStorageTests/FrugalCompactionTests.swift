@@ -47,7 +47,7 @@ struct FrugalCompactionTests {
 
         func key(_ number: Int) -> [UInt8] { Array(String(1_000_000 + number).utf8) }
 
-        /// Writes values that cannot be compressed, and lets another program take what is left then.
+        /// Writes incompressible values, then simulates another program filling the rest of the disk.
         func fill(_ count: Int) throws {
             try takeElsewhere(0)
             pass(3)

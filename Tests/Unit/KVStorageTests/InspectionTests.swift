@@ -30,7 +30,7 @@ struct InspectionTests {
         #expect(whole.tableCount > 1)
         for path in disk.allFiles() {
             let size = try #require(disk.content(of: path)).count
-            // Every byte of the small files, every header and footer byte and a share of the blocks of tables.
+            // Corrupt every byte of the small files. In tables, corrupt the header, the footer and every seventh byte.
             for byte in 0..<size where !path.hasSuffix(".sst") || byte < 80 || byte >= size - 90 || byte % 7 == 0 {
                 disk.flipBit(byte * 8 + byte % 8, of: path)
                 defer { disk.flipBit(byte * 8 + byte % 8, of: path) }
@@ -46,7 +46,7 @@ struct InspectionTests {
         let path = try #require(disk.allFiles().first { $0.hasSuffix(".sst") })
         let whole = try #require(disk.content(of: path))
         let start = whole.count - SSTableFormat.footerSize
-        // Properties, index and filter.
+        // These are the footer offsets of the properties, index and filter handles.
         for field in [0, 12, 24] {
             for offset in [UInt64.max, 1 << 63, UInt64(whole.count), UInt64(start) - 3] {
                 var footer = Array(whole[start...])
@@ -74,7 +74,9 @@ struct InspectionTests {
         #expect(throws: DecodingError.self) { try decode { $0.mark = TabletMark(appliedIndex: .max) } }
     }
 
-    /// A client controls a value's bytes; these imitate the header of a long block every sixteen bytes.
+    /// A client can craft a value that looks like blocks.
+    ///
+    /// This value has a fake header of a large block every 16 bytes.
     @Test(.timeLimit(.minutes(30)))
     func `a value full of false blocks costs the search for blocks no more than other bytes`() throws {
         let (disk, _) = try Self.makeClosed()

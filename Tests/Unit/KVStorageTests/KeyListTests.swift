@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVStorage
 
-/// The list of anchors and versions against a sorted array of (key, tag).
+/// Compares `KeyList` with a sorted array of (key, tag) pairs.
 struct KeyListTests {
     private struct Entry: Equatable {
         let key: [UInt8]
@@ -80,7 +80,9 @@ struct KeyListTests {
         #expect(found == (0, 0))
     }
 
-    /// Keys that are easy and hard to tell apart by eight of their bytes.
+    /// Key patterns.
+    ///
+    /// Some can be told apart by comparing eight bytes, and others need a full comparison.
     enum Shape: CaseIterable {
         case number
         case decimal
@@ -97,7 +99,7 @@ struct KeyListTests {
             case .longPrefix: [UInt8](repeating: 7, count: 40) + bytes + [UInt8](repeating: 9, count: 9)
             case .withOutliers:
                 Array((number % 997 == 500 ? "k\(number)" : number == 3100 ? "x" : "key:00\(number + 10_000)").utf8)
-            // Zeros and ones only, so that keys are prefixes of others and end in zeros.
+            // Use only the bytes 0 and 1, so that many keys are prefixes of other keys or end in zeros.
             case .ofAnyLength: (0..<(number % 20)).map { UInt8(truncatingIfNeeded: number >> (5 + $0)) & 1 }
             }
         }

@@ -7,7 +7,9 @@ struct LevelTrialTests {
     private static let fast = BlockCodec.zstd(level: LevelTrial.fastLevel)
     private static let dense = BlockCodec.zstd(level: LevelTrial.denseLevel)
 
-    /// The choices for a table whose blocks have random bytes from alphabets of these sizes.
+    /// Returns the codec chosen for each block.
+    ///
+    /// Block `i` has random bytes with `alphabets[i]` distinct values.
     private func choices(alphabets: [UInt64]) -> [BlockCodec] {
         let (random, compressor) = (SeededRandomness(seed: 3), Compressor())
         var trial = LevelTrial()

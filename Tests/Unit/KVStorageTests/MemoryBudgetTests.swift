@@ -3,7 +3,9 @@ import Testing
 
 @testable import KVStorage
 
-/// Writers stop at pressure 1, so tablets that share a budget must never stay there with nothing to flush.
+/// Writers stop when the shared memory budget is used up.
+///
+/// Some tablet must then have data to flush, or they would wait forever.
 struct MemoryBudgetTests {
     private func tablets(count: UInt64, sharing shared: SharedResources) throws -> [TabletHarness] {
         try (1...count).map { seed in
@@ -43,7 +45,7 @@ struct MemoryBudgetTests {
         try #require(shared.memtableBytes > 200_000)
         for number in 0..<400 {
             try put(number, into: tablets[number % 4])
-            // A node regularly does this for its largest memtable.
+            // Seal the largest memtable, as a node does periodically.
             let largest = try #require(tablets.max { $0.tablet.activeMemtableBytes < $1.tablet.activeMemtableBytes })
             largest.tablet.sealIfFull()
             largest.run()

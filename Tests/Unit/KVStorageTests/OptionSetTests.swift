@@ -223,7 +223,7 @@ private struct ScriptRun {
 
     private mutating func restart() throws {
         held = []
-        // Without a log of its own a tablet keeps what is flushed.
+        // Flush first, because a tablet without a journal loses unflushed writes on restart.
         harness.tablet.flush()
         harness.run()
         try harness.restart()

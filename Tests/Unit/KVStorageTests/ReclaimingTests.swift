@@ -82,7 +82,9 @@ struct ReclaimingTests {
         #expect(harness.tablet.statistics.compactions == compactions)
     }
 
-    /// A tablet whose one table has 4,000 small rows, and a large value in place of each of `large`.
+    /// Builds a tablet with one table of 4,000 rows.
+    ///
+    /// The rows listed in `large` have 100 kB values, and the rest have one byte.
     private func makeMixed(large: [Int] = []) throws -> TabletHarness {
         let harness = try TabletHarness(seed: 45) {
             ($0.memtableBytes, $0.tableBytes, $0.baseLevelBytes, $0.blockBytes) = (4 << 20, 4 << 20, 16 << 20, 1 << 10)

@@ -2,7 +2,7 @@ import KVStorage
 import KVTabletHarness
 import Testing
 
-/// The values that the writers of tablets keep in the block cache.
+/// Tests `remember` and `recall`, which let a tablet's writer cache values in the block cache.
 struct RememberingTests {
     private let shared = SharedResources(blockCacheBytes: 64 << 10, tablesOpenMax: 8)
 

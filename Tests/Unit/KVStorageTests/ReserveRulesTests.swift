@@ -7,7 +7,7 @@ import Testing
 struct ReserveRulesTests {
     private let mebibyte: UInt64 = 1 << 20
 
-    /// Rules for a disk of 16 GiB, with `held` in reserve.
+    /// Rules for a 16 GiB disk with `held` MiB in reserve.
     private func rules(held: UInt64) -> ReserveRules {
         var rules = ReserveRules(totalBytes: 16 << 30)
         for _ in 0..<held { rules.add(mebibyte) }

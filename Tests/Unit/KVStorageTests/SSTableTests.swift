@@ -255,7 +255,9 @@ struct BlockCacheTests {
 }
 
 struct IndexFencesTests {
-    /// Keys with long shared parts, parts of each other, and ties in the eight bytes that are compared first.
+    /// The keys share long prefixes, and some are prefixes of others.
+    ///
+    /// Many are equal in the eight bytes that are compared first.
     @Test(arguments: [0, 1, 3, 60, 400]) func `fences lead to the same block as the index keys`(count: Int) {
         let randomness = SeededRandomness(seed: UInt64(count) + 1)
         let parts: [[UInt8]] = [
@@ -293,7 +295,7 @@ struct IndexFencesTests {
 
 /// Tests block compression on helper threads.
 struct BlockPipelineTests {
-    /// Takes jobs and never does one.
+    /// A pool that accepts jobs but never runs them.
     private final class Idlers: WorkerPool {
         func submit(_ job: @escaping @Sendable () -> Void) {}
     }

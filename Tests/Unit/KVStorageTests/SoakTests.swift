@@ -49,7 +49,7 @@ struct SoakTests {
             harness.disk.crash(CrashSurvival.allCases[randomness.below(3)])
             if hasLog {
                 let index = Int(try harness.openAndLook().mark.appliedIndex)
-                // A write whose sync failed was refused, and may be there all the same.
+                // A write whose sync failed returned an error, but may still have survived.
                 #expect(index >= written, "life \(life)")
                 if index == written { #expect(try harness.contents() == model, "life \(life)") }
                 harness.stop()

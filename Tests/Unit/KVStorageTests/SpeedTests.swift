@@ -167,7 +167,7 @@ extension SpeedTests {
         )
         options.memtableBytes = 64 << 20
         options.journal = JournalOptions(synchronizes: false)
-        // No flush happens: everything is in the log.
+        // Block the worker pool, so that nothing is flushed and all writes stay in the log.
         let idle = ThreadWorkerPool(name: "idle", count: 1)
         let hold = DispatchSemaphore(value: 0)
         idle.submit { hold.wait() }

@@ -8,7 +8,7 @@ struct Certificates {
 
     static let root = Project.root
 
-    /// Whether the script can work here.
+    /// Whether openssl is installed, which the script needs.
     static let canBeMade = FileManager.default.isExecutableFile(atPath: "/usr/bin/openssl")
 
     init(_ nodes: [String] = ["n1", "n2"]) async throws {

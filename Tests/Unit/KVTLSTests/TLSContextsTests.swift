@@ -99,7 +99,7 @@ struct TLSContextsTests {
         let certificates = try await Certificates()
         defer { certificates.remove() }
         let one = try TLSContexts(certificates.files("n1"), logger: logger)
-        // An address of this machine that no certificate names.
+        // Listen on a loopback address that is not in any certificate.
         let server = try await listen(at: "127.0.0.2") { try one.secureAcceptedPeer($0) }
         #expect(try await call(server) { try one.secureDialedPeer($0, "localhost") } == "hello")
         for name in ["other.example", "127.0.0.2"] {
@@ -230,7 +230,7 @@ struct TLSContextsTests {
         let server = try await listen { try one.secureClients($0) }
         let silent = try await ClientBootstrap(group: group)
             .connect(host: "127.0.0.1", port: server.localAddress?.port ?? 0).get()
-        // Ends only because the server closes.
+        // The client stays silent, so this returns only if the server closes the connection.
         try await silent.closeFuture.get()
         try await server.close()
     }
@@ -253,7 +253,7 @@ struct TLSContextsTests {
         #expect(!contexts.reload())
         #expect(try await call(server, before) == "hello")
 
-        // A certificate whose key is not there yet: half of a renewal.
+        // Simulate a half-finished renewal: the certificate is new, but the key is still the old one.
         try Data(contentsOf: URL(filePath: others.path("n1.pem"))).write(to: URL(filePath: certificates.path("n1.pem")))
         #expect(!contexts.reload())
         #expect(try await call(server, before) == "hello")

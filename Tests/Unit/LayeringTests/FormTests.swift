@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 @Suite struct `form` {
-    /// Files that are longer for a reason; the number is what they may have.
+    /// Files that are exempt from the 600-line limit, each with its own limit.
     static let longFiles: [String: Int] = [:]
 
     @Test func `no file is longer than 600 lines`() throws {
@@ -11,7 +11,7 @@ import Testing
     }
 
     @Test func `no code ends the process in place of an error`() throws {
-        // Written in two parts so that this file does not find itself.
+        // Each pattern is split in two, so that a search for it does not match this file.
         let forbidden = [
             ("try" + "!", "throw, or prove with a precondition"),
             ("fatal" + "Error(", "throw, or use preconditionFailure"),
@@ -64,7 +64,7 @@ import Testing
     }
 
     @Test func `every Swift file belongs to a target of the manifest`() throws {
-        // The fuzzer is a target only if scripts/fuzz asks for it.
+        // Package.swift includes kvfuzz only when scripts/fuzz builds it.
         let folders = try Manifest.shared.get().targets.map(\.path) + ["Tests/Fuzz/kvfuzz"]
         let unbuilt = try Self.all().map(\.path).filter { path in !folders.contains { path.hasPrefix($0 + "/") } }
         #expect(unbuilt == [])
@@ -76,14 +76,14 @@ import Testing
 
     private func isComment(_ line: Substring) -> Bool { line.drop { $0 == " " }.hasPrefix("//") }
 
-    /// Whether the comment above a declaration, or one at the top of its body, gives the reason.
+    /// Whether a declaration has a `SENDABLE:` comment above it or at the top of its body.
     private func hasReason(at index: Int, in lines: [Substring]) -> Bool {
         let body = lines[index..<min(index + 5, lines.count)]
         if body.contains(where: { $0.contains("// SENDABLE:") }) { return true }
         for (steps, line) in lines[..<index].reversed().enumerated() {
             let text = line.drop { $0 == " " }
             if text.contains("SENDABLE:") { return true }
-            // Up over the declaration's own first lines and attributes to its comment, and over all of that.
+            // Keep scanning upward only through comments, attributes and the declaration's own lines.
             let isDeclaration = text.hasPrefix("@") || text.hasSuffix(",") || text.hasSuffix("(") || steps == 0
             guard text.hasPrefix("//") || (isDeclaration && !text.isEmpty) else { return false }
         }

@@ -1,6 +1,6 @@
 /// Reads the import lines of a Swift file.
 enum ImportScanner {
-    /// The module that `line` imports; nil where it imports none.
+    /// The module that `line` imports; nil if the line is not an import.
     static func module(in line: Substring) -> String? {
         var words = line.split(separator: " ")
         while let first = words.first, first.hasPrefix("@") || accessLevels.contains(String(first)) {

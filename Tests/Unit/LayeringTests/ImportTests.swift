@@ -1,9 +1,9 @@
 import Testing
 
 @Suite struct `imports` {
-    /// Modules of the toolchain through which code reaches files, threads and clocks.
+    /// The toolchain modules that give access to files, threads and clocks.
     ///
-    /// All of `Foundation` is not among them: its language tables would add 34 MB to the programs.
+    /// The full `Foundation` is not allowed, because its locale data would add 34 MB to the programs.
     private static let system: Set<String> = ["Glibc", "Dispatch", "FoundationEssentials"]
 
     @Test func `every module imports only what the manifest declares`() throws {
@@ -39,7 +39,7 @@ import Testing
         #expect(upward == [])
     }
 
-    /// The simulator can replace the world only if everything goes through `KVEnvironment`.
+    /// The simulator can fake files, threads and clocks only if all access goes through `KVEnvironment`.
     @Test func `a node and the modules below it do not reach the system`() throws {
         let modules = try Manifest.shared.get().modules
         var (core, open): (Set<String>, [String]) = ([], ["KVNode"])

@@ -5,7 +5,7 @@ import Testing
 struct Manifest: Decodable {
     struct Target: Decodable {
         fileprivate struct Dependency: Decodable {
-            /// The name comes first in both lists.
+            /// `dump-package` encodes each dependency as an array whose first element is the name.
             let target: [String?]?
             let product: [String?]?
         }
@@ -29,7 +29,7 @@ struct Manifest: Decodable {
     static let shared = Result { try evaluate() }
 
     private static func evaluate() throws -> Manifest {
-        // A build or `swift test` may hold the lock of the usual build folder.
+        // Use a scratch folder, because a running build or `swift test` may have locked the usual build folder.
         let scratch = FileManager.default.temporaryDirectory.appending(path: "kv-manifest-\(UUID())")
         defer { try? FileManager.default.removeItem(at: scratch) }
         let (process, output) = (Process(), Pipe())
@@ -37,7 +37,7 @@ struct Manifest: Decodable {
         process.arguments = [
             "swift", "package", "--package-path", SourceTree.root.path, "--scratch-path", scratch.path, "dump-package",
         ]
-        // These variables select a part of the table.
+        // Drop the KV_ variables, which would make Package.swift declare only some of its targets.
         process.environment = ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("KV_") }
         process.standardOutput = output
         try process.run()

@@ -3,12 +3,12 @@ import Foundation
 /// A Markdown page of the manual.
 struct Page {
     struct Link: Equatable {
-        /// From the root of the project.
+        /// Relative to the project root.
         let path: String
         let anchor: String?
     }
 
-    /// From the root of the project.
+    /// Relative to the project root.
     let path: String
     let text: String
 
@@ -21,14 +21,14 @@ struct Page {
         Page(path: path, text: try String(contentsOf: SourceTree.root.appending(path: path), encoding: .utf8))
     }
 
-    /// Its links to files of the project.
+    /// The page's links to files in the project.
     var links: [Link] {
         prose.flatMap { $0.matches(of: #/\]\(([^)#\s]*)(?:#([^)\s]*))?\)/#) }
             .filter { !$0.output.1.contains("://") }
             .map { Link(path: resolve($0.output.1), anchor: $0.output.2.map(String.init)) }
     }
 
-    /// The anchors that GitHub makes of its headings.
+    /// The anchors that GitHub generates for the page's headings.
     var anchors: [String] {
         prose.filter { $0.hasPrefix("#") }.map { line in
             let title = line.drop { $0 == "#" || $0 == " " }.lowercased()
@@ -36,7 +36,7 @@ struct Page {
         }
     }
 
-    /// The cells of each row of its tables.
+    /// The page's table rows, split into cells.
     var rows: [[String]] {
         prose.filter { $0.hasPrefix("| ") }.map { line in
             line.split(separator: "|").map { $0.trimmingCharacters(in: .whitespaces) }

@@ -3,14 +3,11 @@ import KVTestSupport
 
 /// The project's files, for the tests that check layering and style.
 enum SourceTree {
-    /// A file and its lines.
     struct File {
         /// The path from the root of the project.
         let path: String
-        /// Its lines, the first at 0.
         let lines: [Substring]
 
-        /// Whether a tool wrote it.
         var isGenerated: Bool { path.contains("/Generated/") }
     }
 

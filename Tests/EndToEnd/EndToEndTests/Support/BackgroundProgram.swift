@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// A program that runs next to a test; the test kills it when it ends.
+/// A program that runs in the background until the test kills it.
 struct BackgroundProgram {
     let process = Process()
     private let log: URL

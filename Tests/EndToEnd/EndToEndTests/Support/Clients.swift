@@ -1,6 +1,6 @@
 import KVHistoryClient
 
-// The clients of these tests, which the chaos runs use as well.
+// These clients are defined in KVHistoryClient, so that kvchaos can use them too.
 
 typealias Socket = KVHistoryClient.Socket
 typealias RESPConnection = KVHistoryClient.RESPConnection

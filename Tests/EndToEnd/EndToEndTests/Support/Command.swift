@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// A program that ran to its end.
+/// The exit code and output of a finished program.
 struct Command {
     /// How it ended: the exit code, or the signal's number negated.
     let code: Int32
@@ -10,7 +10,7 @@ struct Command {
 
     var text: String { String(decoding: output, as: UTF8.self) }
 
-    /// Both streams and the code, for a message.
+    /// The exit code, standard output and standard error, for failure messages.
     var everything: String { "exit \(code)\n\(text)\n\(errors)" }
 
     /// Requires that the program succeeded, and returns its output.
@@ -24,7 +24,9 @@ struct Command {
         let description: String
     }
 
-    /// Runs a program; one that does not end within `seconds` is killed, and that is an error.
+    /// Runs a program to completion.
+    ///
+    /// If it takes longer than `seconds`, kills it and throws.
     static func run(
         _ program: String,
         _ arguments: [String],
@@ -34,7 +36,8 @@ struct Command {
     ) throws -> Command {
         let folder = try TemporaryFolder()
         defer { folder.remove() }
-        // Files instead of pipes: nothing can block on a full pipe, and a daemon that inherits them holds nothing up.
+        // Use files, not pipes: a full pipe would block the program, and a daemon that inherits a pipe would keep it
+        // open.
         let outputFile = folder.file("out")
         let errorFile = folder.file("err")
         let inputFile = folder.file("in")
@@ -83,7 +86,7 @@ struct TemporaryFolder {
 
 /// Polls for a condition that another process brings about.
 enum Poll {
-    /// Asks again and again; false if `condition` did not hold within `seconds`.
+    /// Polls until `condition` holds; returns false after `seconds`.
     static func until(_ seconds: Double, _ condition: () throws -> Bool) rethrows -> Bool {
         let deadline = ContinuousClock.now + .seconds(seconds)
         while true {

@@ -36,7 +36,9 @@ final class EventSource {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Reads to the end of the page in which `count` keys have changed; returns those keys, sorted.
+    /// Reads events until `count` keys have changed and the current page has ended.
+    ///
+    /// Returns the changed keys, sorted.
     func keys(_ count: Int) throws -> [String] {
         var keys: [String] = []
         let deadline = Date(timeIntervalSinceNow: 60)

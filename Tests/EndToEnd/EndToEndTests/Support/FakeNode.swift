@@ -35,7 +35,7 @@ final class FakeNode: Sendable {
     func stop() { for listener in listeners { listener.stop() } }
 
     private static func serveWeb(_ socket: Socket, _ pages: [String: Page]) {
-        // Ends with the connection.
+        // Serve requests until the connection closes.
         while let request = try? socket.readLine() {
             let parts = String(decoding: request, as: UTF8.self).split(separator: " ")
             guard parts.count == 3 else { return }

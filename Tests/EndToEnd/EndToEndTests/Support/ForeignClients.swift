@@ -3,7 +3,7 @@ import Testing
 
 /// Third-party clients that check protocol compatibility.
 enum ForeignClients {
-    /// The Python of scripts/python-environment; nil if it was not made.
+    /// The interpreter that scripts/python-environment installs; nil if it is missing.
     static let python: String? = {
         let path = Programs.root.appending(path: ".build/python/bin/python3").path
         return FileManager.default.isExecutableFile(atPath: path) ? path : nil
@@ -25,12 +25,12 @@ enum ForeignClients {
     static let redisCLI = Programs.installed("redis-cli")
     static let redisBenchmark = Programs.installed("redis-benchmark")
 
-    /// The script that sends a server commands, and the file of these and their answers.
+    /// The script that runs the Redis examples, and the fixture with their commands and expected replies.
     static let exampleFiles = ["scripts/lib/redis_examples.py", "Tests/Fixtures/redis-examples.txt"].map {
         Programs.root.appending(path: $0).path
     }
 
-    /// Expects that the script got the answers of the file.
+    /// Checks that the example script's output matches the fixture.
     static func expectExamples(_ command: Command) throws {
         try #require(command.code == 0, "\(command.everything)")
         #expect(try command.text == String(contentsOf: URL(filePath: exampleFiles[1]), encoding: .utf8))
@@ -38,7 +38,7 @@ enum ForeignClients {
 }
 
 extension TestCluster {
-    /// The ports of the cluster listeners by node, once every node can redirect clients to all other nodes.
+    /// Waits until all nodes are connected to each other, and returns each node's Redis Cluster port.
     func clusterPorts() throws -> [Int: Int] {
         let areConnected = Poll.until(30) {
             nodes.allSatisfy { node in

@@ -3,7 +3,7 @@ import Foundation
 /// One HTTP request on a connection of its own, and its answer.
 struct HTTPExchange {
     let status: Int
-    /// Names in lower case.
+    /// Header names are lowercased.
     let headers: [String: String]
     let body: [UInt8]
 
@@ -11,7 +11,7 @@ struct HTTPExchange {
 
     /// The body as a JSON object; empty if it is not one.
     var object: [String: Any] {
-        // A body that is not JSON makes the test fail on missing members.
+        // Ignore parse errors, since the test then fails on the missing fields.
         (try? JSONSerialization.jsonObject(with: Data(body))) as? [String: Any] ?? [:]
     }
 

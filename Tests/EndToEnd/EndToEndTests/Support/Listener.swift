@@ -32,7 +32,9 @@ final class TakenPort {
         (descriptor, self.port) = try Self.listen(on: port, backlog: 1)
     }
 
-    /// A descriptor that listens on a port, or on any that is free, and the port.
+    /// Listens on `port`, or on any free port if it is 0.
+    ///
+    /// Returns the descriptor and the actual port.
     static func listen(on port: Int = 0, backlog: Int32) throws -> (descriptor: Int32, port: Int) {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         var address = Socket.loopback(port)
@@ -53,10 +55,9 @@ final class TakenPort {
 
     deinit { close(descriptor) }
 
-    /// The ports of this process, which scripts/test sets as KV_PORTS=FROM-TO.
+    /// The port range that this process may use, which scripts/test passes as KV_PORTS=FROM-TO.
     ///
-    /// They are below those that Linux gives to outgoing connections: one of these could take a stopped node's port for
-    /// good.
+    /// The range is below Linux's ephemeral ports, so an outgoing connection cannot take a stopped node's port.
     private static let choice: Range<Int> = {
         let ends = ProcessInfo.processInfo.environment["KV_PORTS"]?.split(separator: "-").compactMap { Int($0) } ?? []
         return ends.count == 2 ? ends[0]..<ends[1] : 20_000..<32_000

@@ -23,7 +23,7 @@ final class Load: Sendable {
         for client in 0..<clients { Thread.detachNewThread { self.run(client) } }
     }
 
-    /// From the next request on the clients go to these nodes.
+    /// Switches the clients to these ports, starting with their next request.
     func move(to ports: [Int]) {
         state.withLock { $0.ports = ports }
         // Wait until the requests to the previous nodes have finished.
@@ -34,7 +34,7 @@ final class Load: Sendable {
     var requests: Int { state.withLock { $0.requests } }
     var failures: [String] { state.withLock { $0.failures } }
 
-    /// Ends the clients; returns what each key must hold.
+    /// Stops the clients, and returns the expected value of each key.
     func stop() -> [String: String] {
         state.withLock { $0.isStopped = true }
         for _ in 0..<clients { ended.wait() }

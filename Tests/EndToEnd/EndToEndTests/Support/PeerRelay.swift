@@ -8,7 +8,9 @@ import Synchronization
 ///
 /// Traffic in the other direction passes unchanged.
 final class PeerRelay: Sendable {
-    /// The damage done to every `every`th frame that carries log entries.
+    /// How to corrupt frames that carry log entries.
+    ///
+    /// One such frame in `every` is corrupted.
     enum Harm: Sendable {
         case none
         /// Flips a bit, which breaks the frame's checksum.
@@ -24,10 +26,10 @@ final class PeerRelay: Sendable {
     private let seen = Atomic<Int>(0)
     private let harmed = Atomic<Int>(0)
 
-    /// How many frames were harmed so far.
+    /// The number of frames corrupted so far.
     var harmedCount: Int { harmed.load(ordering: .relaxed) }
 
-    /// Listens on a free port and passes on to `target`, until `stop`.
+    /// Listens on a free port, and forwards connections to `target` until `stop` is called.
     init(to target: Int) throws {
         listener = try Listener()
         port = listener.port
@@ -46,7 +48,9 @@ final class PeerRelay: Sendable {
 
     func stop() { listener.stop() }
 
-    /// Longer than any test: a connection ends when one of its ends does.
+    /// The socket timeout in seconds.
+    ///
+    /// It outlasts any test, so a connection ends only when one side closes it.
     private static let patience = 600.0
 
     private static func passBytes(from source: Socket, to sink: Socket) {
@@ -106,7 +110,7 @@ final class PeerRelay: Sendable {
         }
     }
 
-    /// Whether the first byte behind the envelope belongs to a log entry.
+    /// Whether the payload after the envelope starts with a log entry.
     private static func beginsWithEntries(_ envelope: WireEnvelope) -> Bool {
         for message in envelope.messages {
             switch message.body {

@@ -15,7 +15,7 @@ struct ProcessReading: CustomStringConvertible {
             return (Int(line.split(whereSeparator: \.isWhitespace).dropFirst().first ?? "") ?? 0) << 10
         }
         (residentBytes, residentBytesPeak) = try (bytes("VmRSS:"), bytes("VmHWM:"))
-        // After the name, which is in brackets, come the state and eleven other fields.
+        // The user and system times are the 12th and 13th fields after the parenthesized process name.
         let statistics = try String(contentsOfFile: "/proc/\(pid)/stat", encoding: .utf8)
         let fields = statistics[(statistics.lastIndex(of: ")") ?? statistics.startIndex)...].split(separator: " ")
         processorSeconds =
@@ -35,7 +35,7 @@ extension TestCluster {
     func reading(_ id: Int) throws -> ProcessReading { try ProcessReading(processID(id)) }
 }
 
-/// Very many connections to one port of this machine, each a bare descriptor.
+/// A large number of connections to one local port, held as raw descriptors.
 final class ConnectionCrowd {
     private var descriptors: [Int32] = []
 
@@ -85,7 +85,7 @@ final class ConnectionCrowd {
         }
     }
 
-    /// This process may have as many descriptors as the system allows.
+    /// Raises this process's descriptor limit to the hard limit.
     private static func raiseLimit() {
         var limit = rlimit()
         getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)

@@ -25,7 +25,7 @@ enum Programs {
 
     static let toolsExist = [sstdump, walreplay].allSatisfy { FileManager.default.isExecutableFile(atPath: $0) }
 
-    /// The path of a program of the system; nil if it is not installed.
+    /// Looks up a program in PATH; nil if it is not installed.
     static func installed(_ name: String) -> String? {
         let folders = (ProcessInfo.processInfo.environment["PATH"] ?? "/usr/bin:/bin").split(separator: ":")
         return folders.map { "\($0)/\(name)" }.first { FileManager.default.isExecutableFile(atPath: $0) }

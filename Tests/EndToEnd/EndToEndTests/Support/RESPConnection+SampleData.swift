@@ -1,6 +1,6 @@
 import Testing
 
-// Data of every type for the tests of imports, which works with Redis and with a node.
+// Sample data of every type for the import tests. These helpers work against both Redis and kv.
 
 extension RESPConnection {
     /// The first moment of the year 2100, in milliseconds.
@@ -45,7 +45,9 @@ extension RESPConnection {
         }
     }
 
-    /// Stores every type in its compact and in its plain encoding, and a list of two parts.
+    /// Stores a small and a large value of every type, to cover both Redis encodings.
+    ///
+    /// Also stores a list that is long enough to be imported in two parts.
     func fill() throws {
         for count in [3, 600] {
             let members = (0..<count).map { "m\($0)" }.joined(separator: " ")
@@ -58,7 +60,7 @@ extension RESPConnection {
         try run("PEXPIREAT long \(Self.future)", "PEXPIREAT text3 \(Self.future)")
     }
 
-    /// Makes changes that would show if one was lost, repeated or reordered.
+    /// Makes a round of writes, chosen so that losing, repeating or reordering a write changes the final data.
     func change(_ step: inout Int) throws {
         step += 1
         let (a, b) = (step % 7, step % 5)

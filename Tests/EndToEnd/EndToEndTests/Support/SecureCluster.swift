@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// A cluster as config/secure describes it, on free ports, with certificates of scripts/certificates.
+/// A cluster configured from config/secure, on free ports, with certificates from scripts/certificates.
 final class SecureCluster {
     struct Node {
         let id: Int
@@ -106,7 +106,7 @@ final class SecureCluster {
         processes = [:]
     }
 
-    /// Until every node serves and the first administrator is known everywhere.
+    /// Waits until every node is ready and accepts the administrator's login.
     func waitReady() throws {
         let (name, password) = try administrator
         for node in nodes {
@@ -137,14 +137,14 @@ final class SecureCluster {
         return try Command.run("/usr/bin/openssl", ["x509", "-noout", "-serial"], input: shown.output).text
     }
 
-    /// The status of a request by curl.
+    /// Sends a request with curl, and returns the HTTP status.
     func curl(_ id: Int, _ arguments: [String], _ path: String) throws -> String {
         let node = nodes[id - 1]
         let common = ["-s", "-o", "/dev/null", "-w", "%{http_code}", "--cacert", authority, "--max-time", "10"]
         return try Command.run("/usr/bin/curl", common + arguments + ["https://127.0.0.1:\(node.http)\(path)"]).text
     }
 
-    /// The status and text of a request by curl.
+    /// Sends a request with curl, and returns the HTTP status and body.
     func page(_ id: Int, _ arguments: [String], _ path: String) throws -> (status: String, text: String) {
         let node = nodes[id - 1]
         let common = [
@@ -182,7 +182,7 @@ final class SecureCluster {
         }
     }
 
-    /// Writes a file of kvctl's contexts with the cluster and its administrator as the current one.
+    /// Writes a kvctl configuration whose current context logs in to this cluster as the administrator.
     func writeContext(to file: URL) throws {
         let secret = folder.file("administrator-password")
         try Data(administrator.password.utf8).write(to: secret)
@@ -214,7 +214,7 @@ final class SecureCluster {
         return (command.text + command.errors).trimmingCharacters(in: .newlines)
     }
 
-    /// kvctl as the administrator, or as somebody else.
+    /// Runs kvctl as `user`, or by default as the administrator.
     func kvctl(
         _ arguments: [String],
         user: (name: String, password: String)? = nil,

@@ -1,12 +1,12 @@
 import Foundation
 
-/// A disk of a few megabytes that can run full: a file system in memory, mounted on a folder.
+/// A tmpfs of a few megabytes, for tests that fill the disk.
 ///
-/// Only the superuser may mount one.
+/// Mounting it requires root.
 struct SmallDisk {
     let folder: URL
 
-    /// Mounts a disk on a folder, made if absent.
+    /// Mounts the disk on `folder`, creating the folder if needed.
     init(at folder: URL, bytes: Int) throws {
         self.folder = folder
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)

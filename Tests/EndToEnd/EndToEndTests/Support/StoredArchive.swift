@@ -1,12 +1,14 @@
 import Foundation
 import Testing
 
-/// The data folders, configuration files and backup that a release wrote, unpacked and moved to free ports.
+/// An unpacked archive of an earlier release's data folders, configuration files and backup.
+///
+/// The configured ports are replaced with free ones.
 struct StoredArchive {
-    /// The limit of each wait, which only a failing test reaches, even on a busy machine.
+    /// The timeout for each wait; it is generous enough for a busy machine.
     static let waitSecondsMax = 180.0
 
-    /// The archives' files give node N the port `base + N`.
+    /// In the archived configurations, node N uses port `base + N`.
     private enum PortBase: Int, CaseIterable {
         case resp = 7600
         case http = 7700
@@ -16,7 +18,7 @@ struct StoredArchive {
 
     let folder: TemporaryFolder
     private let nodeCount: Int
-    /// The free port that replaces each port of the files.
+    /// Maps each port in the archived configurations to a free port.
     private let ports: [Int: Int]
 
     /// The archives in a folder of ../shared/fixtures, named by their commit; they are too large for the repository.
@@ -86,7 +88,9 @@ struct StoredArchive {
         try body(endpoints)
     }
 
-    /// Writes a node's stored configuration with the free ports, its data folder, and the first `count` founders.
+    /// Rewrites a node's archived configuration to use the free ports and the unpacked data folder.
+    ///
+    /// Only the first `count` initial members are kept.
     private func writeConfiguration(of id: Int, nodeCount count: Int, dataPrefix: String) throws -> URL {
         var text = try String(contentsOf: folder.file("n\(id).yaml"), encoding: .utf8)
             .replacing("data_dir: n\(id)", with: "data_dir: \(folder.file("\(dataPrefix)\(id)").path)")

@@ -4,15 +4,17 @@ import KVTestSupport
 import Testing
 
 extension TestCluster {
-    /// The settings of the layouts: placement on, and in long runs also every group on every node.
+    /// The placement settings to test with.
+    ///
+    /// Long runs also test `all`, which puts every group on every node.
     static let layouts = TestSet.long.cases("placement.replicas=auto", "placement.replicas=all")
 
-    /// Waits until the placement driver is at rest and `condition` holds, and returns that placement.
+    /// Waits until the placement driver is idle and `condition` holds, and returns the placement.
     @discardableResult
     func waitForRest(and condition: (ClusterPlacement) -> Bool = { _ in true }) throws -> ClusterPlacement {
         var last: ClusterPlacement?
         let isReached = Poll.until(90) {
-            // Each request makes the driver collect reports from all nodes.
+            // Poll slowly, because each request makes the driver collect reports from all nodes.
             usleep(200_000)
             last = nodes.lazy.compactMap(\.placement).first
             return last.map { $0.isAtRest && $0.groups.allSatisfy { $0.leader != nil } && condition($0) } ?? false

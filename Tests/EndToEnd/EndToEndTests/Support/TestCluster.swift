@@ -20,7 +20,7 @@ final class TestCluster: Sendable {
     let folder: TemporaryFolder
     private let known: Mutex<[Node]>
 
-    /// All nodes, those that were removed too.
+    /// All nodes, including removed ones.
     var nodes: [Node] { known.withLock { $0 } }
 
     private init(folder: TemporaryFolder, nodes: [Node]) {
@@ -72,7 +72,9 @@ final class TestCluster: Sendable {
         return try decoder.decode(Description.self, from: text).nodes
     }
 
-    /// Starts a further node, or a present one without its data, which waits to be added; returns its peer address.
+    /// Starts a new or wiped node, which waits to be added to the cluster.
+    ///
+    /// Returns the node's peer address.
     func join(_ id: Int) throws -> String {
         let address = try script("join", "\(id)")
         let all = try Self.described(folder)
@@ -159,7 +161,7 @@ final class TestCluster: Sendable {
         kill(try process(id), number)
     }
 
-    /// Changes how many files a node that runs may have open.
+    /// Sets the open-file limit of a running node.
     func limitDescriptors(_ id: Int, to count: Int) throws {
         let limited = try Command.run("/usr/bin/prlimit", ["--pid", "\(try process(id))", "--nofile=\(count):"])
         try #require(limited.code == 0, "\(limited.everything)")
@@ -173,10 +175,10 @@ final class TestCluster: Sendable {
         return pid
     }
 
-    /// SIGKILL to every node that runs, without waiting between them.
+    /// Kills every running node with SIGKILL.
     func killAll() {
         for node in nodes {
-            // A node that does not run has no file, or one whose process is gone.
+            // A stopped node's pid file is missing or stale.
             if let text = try? String(contentsOf: folder.file("n\(node.id).pid"), encoding: .utf8),
                 let pid = Int32(text.trimmingCharacters(in: .whitespacesAndNewlines)), isOurs(pid, node)
             {
@@ -193,7 +195,7 @@ final class TestCluster: Sendable {
         return arguments.contains(node.config)
     }
 
-    /// Waits until all these nodes (all unless given) have applied the same index of the data group.
+    /// Waits until the given nodes, by default all, have the same applied index in the data group.
     func waitCaughtUp(_ ids: [Int]? = nil, within seconds: Double = 60) throws {
         let chosen = nodes.filter { ids?.contains($0.id) ?? true }
         let isEqual = Poll.until(seconds) {

@@ -7,7 +7,9 @@ import Logging
 
 @testable import KVNode
 
-/// The lowest components of node 1 of three, without a `Node` and without running replicas; tests play the peers.
+/// The basic components of node 1 in a three-node cluster, without a `Node` or running replicas.
+///
+/// The tests act as the peers.
 struct ComponentBench {
     let world = SimulatedWorld(seed: 1)
     let transport = RecordingTransport()
@@ -92,7 +94,7 @@ struct ComponentBench {
         parts.host.outbox.flush { _, _ in }
     }
 
-    /// Answers the last question that was sent.
+    /// Replies to the most recently sent peer call.
     func answer(_ payload: [UInt8]) {
         for case (let node, .call(let call)) in transport.sent.suffix(1) {
             calls.receive(PeerCall(.answer, id: call.id, topic: call.topic, payload: payload), from: node)

@@ -49,7 +49,9 @@ struct LifetimeTests {
     }
 }
 
-/// Records the files that are opened after a lock was deallocated, which releases a real lock.
+/// Records any file that is opened after the lock object was deallocated.
+///
+/// A real lock would have been released by then.
 ///
 /// SENDABLE: a simulated world has one thread.
 private final class LockWatchingFileSystem: FileSystem, @unchecked Sendable {

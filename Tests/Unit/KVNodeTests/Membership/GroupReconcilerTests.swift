@@ -6,8 +6,9 @@ import Testing
 @testable import KVNode
 
 extension ControllerState {
-    /// Five nodes that vote in group 0, with group 1 on nodes 1 to 3; replicas have their nodes' numbers, and the next
-    /// is 6.
+    /// Five nodes that vote in group 0, with group 1 on nodes 1 to 3.
+    ///
+    /// Each replica's id equals its node's id, and the next free replica id is 6.
     static func fiveNodes(isPlaced: Bool = true) throws -> ControllerState {
         let replicas = Dictionary(uniqueKeysWithValues: (1...5).map { (ReplicaID($0), NodeID($0)) })
         var plan = ControllerCommand.Plan(

@@ -6,7 +6,7 @@ import Testing
 @testable import KVNode
 @testable import KVRaft
 
-/// Runs the deciding code of one group against random moves, cancellations, old views and late reports.
+/// Tests one group's membership decisions under random moves, cancellations, stale views and late reports.
 struct SealModelTests {
     enum Safeguard: CaseIterable {
         case seal
@@ -25,7 +25,7 @@ struct SealModelTests {
         )
         /// The nodes that take turns as the group's leader.
         var leaders = Array(repeating: (view: 0, seals: Seals()), count: 3)
-        /// A report stays here, so that it can arrive late and twice.
+        /// Reports are never removed, so each can be delivered late or more than once.
         var reports: [ControllerCommand] = []
         let group = GroupID(1)
 

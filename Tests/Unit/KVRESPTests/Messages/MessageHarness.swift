@@ -10,7 +10,7 @@ import Testing
 @testable import KVRESP
 @testable import KVRedisCommands
 
-/// A client of a `RESPHarness` whose input is shown as one line of words, without the lengths of bulk strings.
+/// A `RESPHarness` client that returns replies as one line of words, omitting bulk string lengths.
 struct WordClient {
     let harness: RESPHarness
     let channel: EmbeddedChannel
@@ -50,8 +50,10 @@ extension RESPHarness {
     }
 }
 
-/// A server whose users are `root`, and `app`, which may write `app…` and read `news…`; each password is the name
-/// twice.
+/// A server with the users `root` and `app`.
+///
+/// `app` may write keys that start with `app`, and read keys that start with `news`. Each password is the user's name
+/// repeated twice.
 struct GuardedHarness {
     private struct PlainHasher: PasswordHashing {
         func hash(_ password: [UInt8]) -> String? { String(decoding: password, as: UTF8.self) }

@@ -124,7 +124,8 @@ import Testing
 
     @Test func `a subscriber that does not read is disconnected at the limit, and others go on`() throws {
         let (slow, quick) = (try WordClient(harness, "SUBSCRIBE a"), try WordClient(harness, "SUBSCRIBE a"))
-        // A reply that never comes holds the pushes back, as a full socket would.
+        // A silent peer keeps SUBSCRIBE from completing, so messages queue up for the client as if its socket were
+        // full.
         _ = harness.hub.attach(isPeer: true) {}
         try slow.ask("SUBSCRIBE b")
         let payload = String(repeating: "x", count: 30_000)

@@ -15,7 +15,9 @@ import Testing
         client = try WordClient(harness, "HELLO 3", "SELECT 1", "SET {a}k v", "CLIENT TRACKING ON")
     }
 
-    /// With one key of the same slot, the script runs at the client's node; otherwise it runs at the leader.
+    /// The script runs on the client's node if it declares one key in the slot that it reads.
+    ///
+    /// Otherwise it runs on the leader.
     @Test(arguments: ["0", "1 a", "2 a b"])
     func `the keys that a script reads are tracked, whether or not it declares them`(_ keys: String) throws {
         #expect(try client.ask("\(Self.read) \(keys) {a}k") == "v")

@@ -142,7 +142,7 @@ import Testing
 
     @Test func `keys beyond the limits are invalidated and forgotten`() throws {
         let client = try tracking()
-        // Each of these keys is charged with 147 bytes, so 13 fit.
+        // Tracking each of these keys costs 147 bytes, so only 13 fit in the table.
         let keys = (10..<30).map { "k\($0)" }.joined(separator: " ")
         #expect(try client.ask("MGET \(keys)").matches(of: /invalidate/).count == 7)
         #expect(try client.ask("CONFIG SET tracking-table-max-keys 3").matches(of: /invalidate/).count == 10)

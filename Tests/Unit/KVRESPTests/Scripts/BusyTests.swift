@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVRedisCommands
 
-/// A script waits at the leader, because the service holds its request.
+/// These tests simulate a long-running script by making the fake service hold its reply.
 struct BusyTests {
     private let harness: RESPHarness
     private let other: WordClient

@@ -10,11 +10,13 @@ import Testing
 @testable import KVRESP
 @testable import KVRedisCommands
 
-/// These use sockets, because a long script answers from another thread.
+/// These tests use real sockets, because a long script replies from another thread.
 @Suite(.serialized) struct LongScriptTests {
     private static let endless = "redis.call('SET', KEYS[1], 1) while true do pcall(redis.call, 'PING') end"
 
-    /// A server whose threshold is 1 ms, a client that runs scripts, and another client.
+    /// Runs `body` with two clients of a server whose busy threshold is 1 ms.
+    ///
+    /// The first client runs the scripts.
     private func withClients(
         _ body: (FakeService, RESPServer, LineClient, LineClient) async throws -> Void
     ) async throws {

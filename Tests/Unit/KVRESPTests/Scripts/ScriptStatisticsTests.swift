@@ -8,7 +8,7 @@ struct ScriptStatisticsTests {
 
     init() throws { harness = try RESPHarness() }
 
-    /// A line of INFO without its name and its times.
+    /// The value of the INFO field `name`, without its timings.
     private func shown(_ name: String) throws -> String? {
         let line = try harness.call("INFO", "all").split(separator: "\r\n").first { $0.hasPrefix("\(name):") }
         return line?.dropFirst(name.count + 1).split(separator: ",").filter { !$0.hasPrefix("usec") }.joined(
@@ -48,7 +48,7 @@ struct ScriptStatisticsTests {
         #expect(try !harness.call("INFO", "memory").contains("used_memory_vm_functions:0\r\n"))
         #expect(try harness.call("FUNCTION", "FLUSH", mode) == "+OK\r\n")
         #expect(try harness.call("INFO", "memory").contains("used_memory_vm_functions:0\r\n"))
-        // One library and one Lua state.
+        // An ASYNC flush frees two objects in the background: the library and the Lua state.
         let expected = mode == "ASYNC" ? 2 : 0
         while shared.oversight.lazyFreeing.freedCount < expected {}
         #expect(shared.oversight.lazyFreeing.freedCount == expected)

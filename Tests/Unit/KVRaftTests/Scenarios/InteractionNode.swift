@@ -23,9 +23,9 @@ final class InteractionNode {
         let offer: SnapshotOffer?
         let ticket: UInt64
         var answers: [Message]
-        /// The replica's acknowledgement to itself, of its vote or its own entries.
+        /// The message with which the replica acknowledges its own vote or entries.
         let own: Message?
-        /// Tells how far the log is written.
+        /// The log position that is reported as durable when this write completes.
         let stored: (term: Term, logTerm: Term, index: LogIndex)?
     }
 
@@ -44,7 +44,7 @@ final class InteractionNode {
     var history: [Snapshot]
     var writes: [WriteTask] = []
     var applications: [[Entry]] = []
-    /// Term, vote and commit as they were last handed out.
+    /// The hard state that the core last passed to the host.
     var given: HardState
     /// Reads that may be served once their index is applied.
     var reads: [ReadyRead] = []
@@ -82,7 +82,7 @@ final class InteractionNode {
 
     // MARK: Time and elections
 
-    /// How long a tick takes by the node's clock, which leases look at.
+    /// How far each tick advances the node's clock, which is used for leases.
     static let tickNanoseconds: UInt64 = 1_000
 
     func tick() {
@@ -107,7 +107,8 @@ final class InteractionNode {
 
     func step(_ message: Message) throws {
         let commit = core.commit
-        // Here every answer to a heartbeat may start a probe, not one for each tick.
+        // The scenarios expect that every heartbeat response can start a probe; the core allows only one probe per
+        // tick.
         if message.kind == .heartbeatResponse, let position = core.tracker.position(of: message.from) {
             core.tracker[position].mayProbe = true
         }
@@ -121,7 +122,9 @@ final class InteractionNode {
         resumeProbes(after: commit)
     }
 
-    /// Sends probed followers their missing entries on a commit; the core alone would wait for a proposal or heartbeat.
+    /// If the commit index has advanced, sends missing entries to the followers that are being probed.
+    ///
+    /// The core by itself would wait for a proposal or a heartbeat.
     private func resumeProbes(after commit: LogIndex) {
         guard core.role == .leader, core.commit > commit else { return }
         for position in core.tracker.replicas.indices
@@ -211,7 +214,7 @@ final class InteractionNode {
         return answers
     }
 
-    /// Forgets the log through `index`; returns whether there was any of it.
+    /// Truncates the log through `index`; returns false if it was already truncated that far.
     func compact(through index: LogIndex) -> Bool {
         guard index > truncatedIndex else { return false }
         core.truncateLog(through: index)
@@ -225,7 +228,7 @@ final class InteractionNode {
 
     /// Applies a page of entries; the caller reports that to the core with `applied`.
     func apply(_ page: [Entry]) {
-        // A snapshot that was installed meanwhile may hold them.
+        // Skip entries that a newly installed snapshot already covers.
         for entry in page where entry.index > core.applied {
             if entry.kind == .configuration {
                 let commit = core.commit

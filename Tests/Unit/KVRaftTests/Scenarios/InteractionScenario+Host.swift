@@ -2,9 +2,9 @@ import KVBase
 
 @testable import KVRaft
 
-/// The host of the scenarios' replicas: writes, applies, carries messages, and tells what it did.
+/// Acts as the replicas' host: writes and applies entries, delivers messages, and prints each step.
 extension InteractionScenario {
-    /// Something on its way to a replica.
+    /// A message or a local event that is waiting to be delivered to a replica.
     enum Envelope {
         case message(Message)
         /// A proposal that a follower passes on. The core leaves that to its host.
@@ -40,7 +40,8 @@ extension InteractionScenario {
             do {
                 _ = try node.core.propose([entry])
             } catch RaftError.configurationRefused {
-                // The scenarios' core puts an empty entry in the place of a change that it refuses.
+                // The scenarios expect etcd's behaviour, which replaces a refused configuration change with an empty
+                // entry.
                 _ = try node.core.propose([ProposedEntry(kind: .empty, time: 0, payload: [], group: GroupID(0))])
             }
         } catch RaftError.notLeader(let hint?) {
@@ -181,7 +182,8 @@ extension InteractionScenario {
             if term == node.core.term { transfer(at: node, to: target) }
         case .persisted(_, let task):
             node.persisted(task.ticket)
-            // The leader wrote this before it applied its own removal.
+            // If the leader has applied its own removal since this write, its acknowledgement comes from an unknown
+            // peer.
             if task.own != nil, !node.core.configuration.contains(node.replica) {
                 throw RaftError.unknownPeer(node.replica)
             }

@@ -274,7 +274,7 @@ final class InteractionScenario {
             throw ScenarioError(description: "max inflight messages must be greater than 0")
         }
         if let bytes = block.value("max-committed-size-per-ready").flatMap({ Int($0) }), bytes > 0 {
-            // A page that is full is applied before the next one is given out.
+            // The host must apply a full page before it gets the next page.
             settings.applyPageBytesMax = bytes
             settings.applyingBytesMax = bytes
         }

@@ -3,7 +3,7 @@ import KVBase
 
 @testable import KVRaft
 
-/// Runs the membership scenarios: changes of a configuration, and what becomes of the progress of its replicas.
+/// Runs the membership scenarios, which change a configuration and check each replica's progress.
 struct MembershipScenario {
     private var tracker = ProgressTracker(Configuration(), lastIndex: 0, settings: RaftSettings())
     private var lastIndex: LogIndex = 0
@@ -40,7 +40,7 @@ struct MembershipScenario {
 
 /// Parses and formats the core's state in the scenarios' notation.
 enum ScenarioText {
-    /// `v1 l2 r3 u4`.
+    /// Parses configuration changes such as `v1 l2 r3 u4`.
     static func items(_ lines: [String]) throws(ScenarioError) -> [ConfigurationChange.Item] {
         let steps: [Character: ConfigurationChange.Step] = [
             "v": .addVoter, "l": .addLearner, "r": .remove, "u": .update,
@@ -94,7 +94,7 @@ enum ScenarioText {
         }
     }
 
-    /// `1/11 EntryNormal "text"`.
+    /// Formats an entry as `1/11 EntryNormal "text"`.
     static func entry(_ entry: Entry) -> String {
         let place = "\(entry.term)/\(entry.index)"
         guard entry.kind == .configuration else {
@@ -105,7 +105,7 @@ enum ScenarioText {
         guard let change = try? ConfigurationChange(decoding: entry.payload) else {
             return "\(place) EntryConfChangeV2 ?"
         }
-        // The context holds the text of the change as the scenario gave it, after a mark for the old form.
+        // The context's first byte is 1 for a V1 change. The rest is the change's text from the scenario.
         let text = String(decoding: change.context.dropFirst(), as: UTF8.self)
         let kind = change.context.first == 1 ? "EntryConfChange" : "EntryConfChangeV2"
         return text.isEmpty ? "\(place) \(kind)" : "\(place) \(kind) \(text)"

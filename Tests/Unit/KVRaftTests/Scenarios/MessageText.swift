@@ -13,7 +13,9 @@ enum MessageText {
         .readIndex: "MsgReadIndex", .readIndexResponse: "MsgReadIndexResp",
     ]
 
-    /// The message names of an envelope; a completed write has several, since one envelope holds all its responses.
+    /// The names of the messages in an envelope.
+    ///
+    /// The envelope for a completed write can hold several responses.
     static func kinds(_ envelope: InteractionScenario.Envelope) -> [String] {
         switch envelope {
         case .message(let message): [names[message.kind] ?? ""]

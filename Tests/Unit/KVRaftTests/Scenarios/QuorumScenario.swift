@@ -87,7 +87,9 @@ enum QuorumScenario {
         ]
     }
 
-    /// One line per voter: a bar whose length is the number of voters with a lower index, then its own index.
+    /// Draws one line per voter, with a bar and the voter's index.
+    ///
+    /// The bar's length is the number of voters with a lower index.
     private static func picture(_ quorum: JointQuorum, _ indexes: [ReplicaID: LogIndex]) -> [String] {
         let voters = Set(quorum.incoming.voters + quorum.outgoing.voters).sorted()
         guard !voters.isEmpty else { return [] }

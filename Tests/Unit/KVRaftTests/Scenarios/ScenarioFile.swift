@@ -122,7 +122,7 @@ struct ScenarioFile {
             .map(String.init)
     }
 
-    /// Whether a text is meant as a scenario: it has outputs, or begins with a command.
+    /// Whether a text looks like a scenario: it contains a `----` separator or starts with a known command.
     static func isScenario(_ text: String, commands: Set<String>) -> Bool {
         let lines = lines(text)
         guard !lines.contains(where: isSeparator) else { return true }
@@ -158,7 +158,7 @@ struct ScenarioFile {
         return Argument(key: String(word[..<equals]), values: values)
     }
 
-    /// The file's text with other outputs, one for each block.
+    /// Returns the file's text with each block's expected output replaced by `outputs`.
     func text(with outputs: [[String]]) -> String {
         var changed = lines
         for (block, output) in zip(blocks, outputs).reversed() { changed.replaceSubrange(block.output, with: output) }

@@ -18,15 +18,17 @@ enum ScenarioKind: String, CaseIterable {
 /// Runs one file.
 enum ScenarioRunner {
     struct Outcome {
-        /// The differences that fail the file: any output, or only the outcomes for an interaction.
+        /// The differences that make the file fail.
+        ///
+        /// Interaction scenarios compare only outcomes; other kinds compare all output.
         var differences: [ScenarioDifference] = []
-        /// For an interaction: the number of outputs that differ apart from log lines, and the total.
+        /// For an interaction scenario, how many of its outputs differ, ignoring log lines.
         var structure: (different: Int, all: Int)?
         /// Each command's output, for rewriting the file.
         var outputs: [[String]] = []
     }
 
-    /// The kind of a file in a folder of this name.
+    /// Determines a file's kind from its commands, or else from its folder's name.
     static func kind(of file: ScenarioFile, in folder: String) throws -> ScenarioKind {
         for block in file.blocks {
             if let kind = ScenarioKind.allCases.first(where: { $0.commands.contains(block.command) }) { return kind }

@@ -1,9 +1,9 @@
 import KVBase
 import KVRaft
 
-/// A message as the wire shows it.
+/// Builds and inspects messages by their flat wire fields.
 ///
-/// Scenarios and recorded runs are written in these terms, and a test can build anything that a peer could send.
+/// Scenarios and recorded runs use these fields, and they let a test build any message that a peer could send.
 extension Message {
     init(
         _ kind: MessageKind,

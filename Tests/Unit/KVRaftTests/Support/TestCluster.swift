@@ -33,7 +33,7 @@ final class TestCluster {
 
     subscript(number: UInt64) -> TestHost { hosts[Int(number) - 1] }
 
-    /// The one leader of the highest term, if there is one.
+    /// The running leader with the highest term, if any.
     var leader: TestHost? {
         hosts.filter { !$0.isDown && $0.core.role == .leader }.max { $0.core.term < $1.core.term }
     }
@@ -111,7 +111,7 @@ final class TestCluster {
 }
 
 extension TestHost {
-    /// The other end of a connection closed; returns whether an early campaign is due.
+    /// Reports that the connection to replica `number` has closed, and returns whether to campaign early.
     func hearsClosing(of number: UInt64) -> Bool { core.leaderConnectionClosed(ReplicaID(number)) }
 
     /// Proposes one entry with this text.

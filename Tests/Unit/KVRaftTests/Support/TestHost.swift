@@ -230,7 +230,9 @@ final class TestHost {
         flush()
     }
 
-    /// Loses all unsynced state, except that `kept` pending writes reach the disk unreported.
+    /// Simulates a crash.
+    ///
+    /// The first `kept` pending writes reach the disk without being acknowledged; all other unsynced state is lost.
     func crash(keeping kept: Int) throws {
         for write in writes.prefix(kept) { try disk.write(write.entries, write.hardState) }
         writes = []

@@ -6,7 +6,7 @@ import Testing
 @testable import KVReplication
 
 struct AnswerGateTests {
-    /// A worker that is always ahead of the home scheduler.
+    /// Runs each job inline, so the reads always finish before the home scheduler runs.
     private final class EagerWorker: WorkerPool {
         func submit(_ job: @escaping @Sendable () -> Void) { job() }
     }

@@ -4,7 +4,9 @@ import Testing
 @testable import KVReplication
 
 struct LoopBalanceTests {
-    /// Runs periods in which group `n + 1` works for `loads[n]`; returns each period's loops.
+    /// Simulates periods in which group `n + 1` has the load `loads[n]`.
+    ///
+    /// Returns each group's assigned loop in each period.
     private func seatings(loops: Int, loads: [UInt64], periods: Int = 12) -> [[Int]] {
         var balance = LoopBalance(loopCount: loops)
         let groups = loads.indices.map { GroupID(UInt32($0 + 1)) }

@@ -4,7 +4,7 @@ import Testing
 @testable import KVRaft
 @testable import KVReplication
 
-/// Which replicas could take over, as the leader (replica 1) judges 2 and 3.
+/// Tests how the leader, replica 1, decides whether replicas 2 and 3 could take over.
 struct ReplicaStandingsTests {
     private static let second: UInt64 = 1_000_000_000
     private typealias Shortfall = ReplicaStandings.Shortfall
@@ -23,7 +23,9 @@ struct ReplicaStandingsTests {
         return ReplicaProgress(progress)
     }
 
-    /// Simulates a leader that commits 100 entries a second; replica 2 keeps up, 3 is at `match`, and both respond.
+    /// Simulates a leader that commits 100 entries a second.
+    ///
+    /// Both followers respond. Replica 2 keeps up, and `match` gives replica 3's index at each second.
     private func reign(_ seconds: ClosedRange<UInt64>, match: (UInt64) -> LogIndex) -> [[Shortfall]?] {
         var standings = ReplicaStandings(silenceNanoseconds: Self.second)
         standings.beginReign(at: seconds.lowerBound * Self.second, lastIndex: seconds.lowerBound * 100)

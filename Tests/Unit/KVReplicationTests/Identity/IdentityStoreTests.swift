@@ -70,7 +70,7 @@ struct IdentityStoreTests {
         identity.isFormed = true
         disk.setContent(Array(identity.text.utf8), of: "data/node.yaml")
         let other = ClusterID(high: 1, low: 1)
-        // An older version's identity lacks the cluster's name, which is added if the configuration matches.
+        // Older releases did not store the cluster's name. Opening adds the name if the configuration matches.
         #expect(try open(cluster: other, name: "any").identity == identity)
         #expect(try open(name: "kv").identity.nameDigest == NodeIdentity.digest(ofName: "kv"))
         #expect(try open(cluster: other, name: "kv").identity.cluster == Self.cluster)

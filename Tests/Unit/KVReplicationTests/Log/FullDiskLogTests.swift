@@ -23,7 +23,7 @@ struct FullDiskLogTests {
 
     @Test func `entries go into small segments, a bounded number of them, until the log is truncated`() throws {
         let node = try makeNode(31)
-        // The next whole segment is ready, and there is none after it.
+        // One full-size segment is already prepared. Leave too little space for another.
         node.disk.faults.capacityBytes = node.disk.usedBytes + 40_000
         var last: LogIndex = 0
         for _ in 0..<400 {

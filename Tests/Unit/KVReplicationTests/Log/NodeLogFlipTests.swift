@@ -23,7 +23,7 @@ struct NodeLogFlipTests {
             }
             node.world.run(until: node.world.now + 1_000_000_000)
         }
-        // Everything is proven durable by now: the log went idle.
+        // The log has gone idle, so it has recorded that all entries are durable.
         #expect(node.seen.acknowledged.values.allSatisfy { $0.count == 18 })
         node.kill(.keepAll)
         return node

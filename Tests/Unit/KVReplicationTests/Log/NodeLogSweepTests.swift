@@ -34,7 +34,7 @@ struct NodeLogSweepTests {
                 let term = node.log?.term(GroupID(group), at: through)
                 guard let term, through > truncatedIndex(node, group), node.seen.failures.isEmpty else { continue }
                 let point = TruncationPoint(index: through, term: term)
-                // The manifest is written first; this dictionary simulates it.
+                // A real node first stores the truncation point in its manifest; `truncations` simulates that.
                 node.truncations[GroupID(group)] = point
                 node.onHome { $0.truncatePrefix(GroupID(group), to: point) }
             }
@@ -54,7 +54,7 @@ struct NodeLogSweepTests {
             let entries = try node.entries(group.rawValue)
             let found = Dictionary(uniqueKeysWithValues: entries.map { ($0.index, $0) })
             for (index, entry) in acknowledged where index >= first {
-                // A newer, unacknowledged write of a later term may have replaced it.
+                // An acknowledged entry may have been overwritten by an unacknowledged write from a later term.
                 let isThere = found[index] == entry
                 let isReplaced = (found[index]?.term ?? 0) > entry.term || (entries.last?.term ?? 0) > entry.term
                 #expect(isThere || isReplaced, "\(context): entry \(index) of group \(group) is gone")

@@ -6,9 +6,9 @@ import KVReplication
 import KVSimulation
 import Testing
 
-/// A node with nothing but its log, in virtual time on a simulated disk.
+/// A node that has only a log, running in virtual time on a simulated disk.
 ///
-/// It remembers what was acknowledged, as groups would: entries by group and index, and hard states.
+/// It records the entries and hard states that the log has acknowledged.
 final class LogNode {
     let world: SimulatedWorld
     let disk: SimulatedFileSystem
@@ -76,7 +76,7 @@ final class LogNode {
         pool = world.makeWorkerPool("pool", in: domain)
     }
 
-    /// Runs on the home scheduler, at the next chance.
+    /// Schedules `body` on the home scheduler.
     func onHome(_ body: @escaping (NodeLog) -> Void) {
         guard let log else { return }
         let job = Job(body)

@@ -33,7 +33,7 @@ struct NodeLogTests {
         let node = LogNode(seed: 1)
         try node.start()
         node.append(1, 1...20, state: HardState(term: 3, vote: ReplicaID(2), commit: 7))
-        // The hard state for these entries is written after them.
+        // Append entries of a new term without their hard state, which would normally be written after them.
         node.append(1, 21...25, term: 5)
         node.run()
         for _ in 0..<2 {
@@ -58,7 +58,7 @@ struct NodeLogTests {
         node.run()
         #expect(node.disk.statistics.fileSyncs - before <= 2)
         #expect(node.seen.acknowledged.count == 4)
-        // Idle marks are written without a sync.
+        // The appends are acknowledged in order. The log's idle marker adds no sync to the count above.
         #expect(node.seen.order == [0] + Array(2...40))
     }
 
@@ -206,7 +206,7 @@ struct NodeLogTests {
         node.onHome { $0.truncatePrefix(GroupID(1), to: TruncationPoint(index: 1000, term: 1)) }
         node.run()
         let first = try #require(node.log?.firstIndex(GroupID(1)))
-        // Only whole segments are dropped, of about fifty entries each.
+        // The log drops only whole segments, and each holds about fifty entries.
         #expect(first <= 801 && first > 700)
     }
 

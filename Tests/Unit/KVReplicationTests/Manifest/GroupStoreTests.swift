@@ -61,7 +61,7 @@ struct GroupStoreTests {
             for round in 0..<2 {
                 group.restart(survival)
                 let context = "crash at \(operation), \(survival), opening \(round)"
-                // The second opening comes after a crash in the middle of the first.
+                // In the first round, crash while opening. The second round must recover from that crash too.
                 if round == 0 {
                     group.disk.resetCounters()
                     group.disk.faults.crashAt = 1 + operation % 7
@@ -148,7 +148,7 @@ struct GroupStoreTests {
         let whole = try #require(group.disk.content(of: path))
         let written = whole.lastIndex { $0 != 0 } ?? 0
         #expect(written > 500)
-        // A closed manifest has two end markers, and the first is enough.
+        // A closed manifest has two end markers. Losing only the second is harmless, so those lengths are not tested.
         for length in 1...(isClosed ? whole.count - 1 - LogFormat.chunkHeaderBytes : written) {
             let copy = GroupFixture(seed: 7, disk: group.disk.copy())
             copy.disk.setContent(Array(whole[..<length]), of: path)
@@ -190,7 +190,7 @@ struct GroupStoreTests {
         try group.open()
         for number in 1...6 {
             group.change(to: state(UInt64(number)))
-            // Two changes share a write now and then.
+            // Skip every third wait, so that two changes are batched into one write.
             if number % 3 != 0 { group.world.runUntilIdle() }
         }
         group.world.runUntilIdle()

@@ -6,7 +6,7 @@ import Testing
 @testable import KVReplication
 @testable import KVTransport
 
-/// One transfer between a sender and a receiver over a connection that loses what it is told to lose.
+/// A snapshot transfer over a fake connection that drops the messages chosen by the test.
 ///
 /// SENDABLE: the simulator runs in one thread.
 final class Transfer: @unchecked Sendable {
@@ -22,9 +22,9 @@ final class Transfer: @unchecked Sendable {
     var isDelivered = false
     var failures: [String] = []
     var sentCount = 0
-    /// Whether the chunk with this number, counted over all that were sent, arrives.
+    /// Decides whether the nth chunk sent is delivered; resent chunks count too.
     var arrives: (Int) -> Bool = { _ in true }
-    /// Whether the answer with this number arrives.
+    /// Decides whether the receiver's nth reply is delivered.
     var isHeard: (Int) -> Bool = { _ in true }
     /// Whether table UIDs are left out, as if the sender or the receiver ran an older release.
     var isOneOld = false
@@ -132,7 +132,7 @@ final class Transfer: @unchecked Sendable {
         receiver?.receive(chunk, now: world.now)
     }
 
-    /// Lets time pass, with the ticks that a node would have.
+    /// Advances time, and ticks the sender once a second as a node does.
     func pass(seconds: Int) {
         for _ in 0..<seconds {
             _ = home.schedule(afterNanoseconds: 1_000_000_000) { [self] in sender?.tick(now: world.now) }
@@ -165,7 +165,7 @@ final class Transfer: @unchecked Sendable {
         transfer.start()
         transfer.pass(seconds: 6)
         try transfer.expectWhole()
-        // At most a window is sent again, not the snapshot.
+        // At most one window of 8 chunks is resent, not the whole snapshot.
         #expect(transfer.sentCount <= 22 + 8)
     }
 

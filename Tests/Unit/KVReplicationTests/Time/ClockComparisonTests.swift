@@ -32,7 +32,8 @@ import Testing
     }
 
     @Test func `without a majority nobody can tell`() {
-        // No majority: one of two agrees, two of four agree, one of three is known, or the node is alone.
+        // Cases without a majority: two clocks that differ, four that split evenly, one known clock of three, and a
+        // single node.
         for (clocks, members) in [([0, 20_000], 2), ([0, 1, 20_000, 20_001], 4), ([7], 3), ([7], 1)] as [([Int64], Int)]
         {
             let comparison = compare(clocks, of: members)

@@ -5,7 +5,9 @@ import KVStorage
 import KVTestSupport
 import Testing
 
-/// A random log: entries of a few commands each over few keys, with time that mostly grows.
+/// Generates a random log.
+///
+/// Each entry has a few commands on a small key set, and timestamps occasionally go backward.
 func randomLog(seed: UInt64, entries: Int, shards: UInt32) -> [Entry] {
     var numbers = Numbers(seed: seed)
     var time: UInt64 = 1000

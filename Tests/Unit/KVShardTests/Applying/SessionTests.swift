@@ -247,7 +247,7 @@ extension RequestBatch {
         let found = try SweepBench.sweep(store, at: 2_000)
         #expect(found.operations == [.sweepRecord, .sweepRecord])
         let payload = found.payload
-        // The log's time decides, not the sweeper's.
+        // Expiry is decided by the entry's timestamp, not by the sweeper's clock.
         try bench.apply(payload)
         #expect(store.rows.count == rows)
         bench.time = 2_000

@@ -72,7 +72,7 @@ import Testing
     #expect(try bench.run { $0.put("k", "w", .absent) }.first?.reply.outcome == .conditionFailed)
     bench.time = 1100
     #expect(try bench.run { $0.delete("k") } == [.absent(0)])
-    // A new leader's clock is behind: the shard's time stays.
+    // A new leader's clock is behind, but the shard's time must not go backward.
     bench.time = 500
     #expect(try bench.run { $0.delete("k") } == [.absent(0)])
     #expect(bench.applier[ShardID(0)]?.mark.loggedTime == 1100)

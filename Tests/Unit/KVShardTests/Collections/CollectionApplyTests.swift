@@ -24,7 +24,7 @@ private func members(_ count: Int) -> [String] { (0..<count).map { "member\($0)"
 
     private var pageCount: Int { store.rows.keys.count { $0[0] > TabletRows.userPrefix } }
 
-    /// One round of the collector as the payload of an entry.
+    /// Runs one collector round, and returns the entry payload that removes the orphaned pages.
     private func orphans() throws -> [UInt8] {
         var (collector, entry) = (Collector(), EntryBuilder())
         let shard = try #require(bench.applier[ShardID(0)]).pin()

@@ -6,11 +6,13 @@ import Testing
 
 @testable import KVShard
 
-/// Consecutive commands on one large collection run together; a replica that records events runs them one by one.
+/// Consecutive commands on one large collection are applied as a batch, called a series.
+///
+/// A replica that records events applies them one by one instead.
 struct CommandSeriesTests {
     private let stores = [MemoryRowStore(), MemoryRowStore(), MemoryRowStore()]
 
-    /// The three replicas run series, run single commands, and run series on a worker.
+    /// Creates three replicas: the first batches commands, the second does not, and the third batches them on a worker.
     private func makeReplicas() -> [ApplyBench<MemoryRowStore>] {
         for store in stores { store.change { $0.mark.flags.insert(.keepsHistory) } }
         stores[0].change { $0.remembered = [:] }

@@ -21,7 +21,7 @@ struct TypeCensusTests {
         try run(.sadd, ["s", "a"], shard: 1)
         let counts = try #require(try TypeCensus().afterRound(over: pinned).counts)
         #expect(counts.keys == [.string: 1, .set: 1])
-        // The prefix, the key, the flags, the version and the value.
+        // The row has one byte each for the prefix, the key, the flags, the version and the value.
         #expect(counts.bytes[.string] == 5)
     }
 

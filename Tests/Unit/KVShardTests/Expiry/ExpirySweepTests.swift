@@ -8,7 +8,7 @@ import Testing
 struct ExpirySweepTests {
     private let shards: [ShardStateMachine<Tablet>.Seed]
 
-    /// A shard with 2 MB of keys that expire at 2,000.
+    /// Creates a shard with 2 MB of keys that all expire at 2,000 ms.
     init() throws {
         let store = MemoryRowStore()
         let long = String(repeating: "x", count: 4_000)
@@ -18,7 +18,7 @@ struct ExpirySweepTests {
         shards = [ShardStateMachine(shard: ShardID(0), store: try SweepBench(store).tablet, epoch: Epoch(1)).seed]
     }
 
-    /// Runs rounds while the sweep wants them, and returns how many bytes it has logged.
+    /// Runs all rounds that the sweep requests, and returns the number of bytes that it proposes.
     private func drive(_ sweep: inout ExpirySweep) -> Int {
         var bytes = 0
         while sweep.wantsRound, var round = sweep.beginRound(over: shards) {

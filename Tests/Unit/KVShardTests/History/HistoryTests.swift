@@ -298,7 +298,9 @@ private struct Copy {
         return rows
     }
 
-    /// Reads one page of changes, or lists all keys again; a copy that has caught up must equal the shard.
+    /// Applies one page of changes, or reloads all keys if the history was trimmed.
+    ///
+    /// Once caught up, the copy must equal the shard.
     mutating func follow(_ replica: ApplyBench<MemoryRowStore>, limit: Int) throws {
         let pinned = try replica.pinned()
         guard

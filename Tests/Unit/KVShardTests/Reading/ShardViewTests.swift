@@ -4,7 +4,9 @@ import KVShard
 import Testing
 
 extension ApplyBench {
-    /// Answers a view as the leader would; nil if the read needs the disk or a logged time.
+    /// Runs a read-only transaction as the leader would.
+    ///
+    /// The answer is nil if the read must wait for the disk, or for the time to be logged.
     fileprivate func view(
         wallTime: UInt64? = nil,
         memoryOnly: Bool = false,
@@ -58,7 +60,8 @@ extension ApplyBench {
             }
             var logged = try #require(try bench.run { $0.transaction(.allOrNothing, fill) }.first)
             let (viewed, _) = try bench.view(fill)
-            // A logged transaction reports the shard's revision as its version, but a view reports 0.
+            // A logged transaction reports the shard's revision as its version, but an unlogged read-only one reports
+            // 0.
             if logged.reply.outcome == .done { logged.reply.version = 0 }
             #expect(viewed == logged, "\(steps)")
         }

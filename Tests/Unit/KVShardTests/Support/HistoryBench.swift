@@ -26,7 +26,7 @@ extension ApplyBench {
             .changes(after: position, matching: filter, wantsValues: true, slots: 0...99, budget: &budget)
     }
 
-    /// The events after a position, which must be covered.
+    /// The events after `position`; fails the test if they have been trimmed.
     func events(after position: UInt64 = 0, _ filter: ChangeFilter = .all) throws -> [ChangeEvent] {
         let read = try read(after: position, filter)
         if case .events(let events, _, false) = read { return events }
@@ -50,7 +50,9 @@ extension MemoryRowStore {
 }
 
 extension ChangeEvent {
-    /// Kind, key, and the value or else the type.
+    /// The event's kind, key and value as text.
+    ///
+    /// If there is no value, the type is shown instead.
     var summary: String {
         let state = isSuperseded ? "superseded" : value.map { String(decoding: $0, as: UTF8.self) } ?? type?.name
         return [kind.name, String(decoding: key, as: UTF8.self), state].compactMap { $0 }.joined(separator: " ")

@@ -20,7 +20,7 @@ final class MemoryRowStore: RowStore {
         var writes = 0
         var reads = 0
         var diskReads = 0
-        /// Nil for a store whose cache keeps nothing.
+        /// The values cached by `remember`; nil disables this cache.
         var remembered: [RememberedKey: [UInt8]]?
         /// The state that survives a crash.
         var flushed: (rows: [[UInt8]: [UInt8]], mark: TabletMark) = ([:], TabletMark())
@@ -117,7 +117,7 @@ final class MemoryRowStore: RowStore {
     }
 }
 
-/// A cursor over a copy.
+/// A cursor over a sorted copy of the rows.
 struct MemoryRowCursor: RowCursor {
     private let rows: [(key: [UInt8], value: [UInt8])]
     private var place = -1

@@ -34,7 +34,7 @@ struct SweepBench {
         var operations: [Operation] = []
     }
 
-    /// The first round of a new leader.
+    /// Runs the first sweep round, as a newly elected leader would.
     static func sweep(_ store: MemoryRowStore, at time: UInt64) throws -> Found {
         var bench = try SweepBench(store)
         return try bench.round(at: time)
