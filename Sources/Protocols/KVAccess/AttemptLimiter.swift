@@ -1,7 +1,8 @@
-/// Rate-limits failed logins for each address and each user name: a burst is free, then one attempt per interval.
+/// Rate-limits failed logins by address and by user name.
 ///
-/// The table is bounded, and evicts its oldest entries first. Cached credentials are checked before this limiter, so an
-/// attacker cannot lock out a user who has recently logged in.
+/// After `burst` failures, only one attempt is allowed per interval. The table is bounded, and evicts its oldest
+/// entries first. Cached credentials are checked before this limiter, so an attacker cannot lock out a user who has
+/// recently logged in.
 struct AttemptLimiter {
     struct Settings: Sendable {
         /// The number of failures allowed before the rate limit applies.
@@ -23,7 +24,9 @@ struct AttemptLimiter {
 
     init(_ settings: Settings) { self.settings = settings }
 
-    /// The key under which an address is limited; IPv6 uses the /64 prefix, because one host can own all of it.
+    /// Returns the rate-limiting key for an address.
+    ///
+    /// IPv6 addresses are grouped by their /64 prefix, because one host can own a whole /64.
     static func origin(of address: String) -> String {
         guard address.contains(":"), !address.contains(".") else { return address }
         let before = address.split(separator: "::", maxSplits: 1, omittingEmptySubsequences: false)[0]

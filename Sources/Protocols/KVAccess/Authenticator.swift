@@ -18,8 +18,9 @@ package protocol PasswordHashing: Sendable {
 /// Verified passwords are cached until they change, so that HTTP requests avoid the slow hash. The cache holds only
 /// digests, keyed with a random secret of this process.
 ///
-/// Other passwords are hashed on a pool with a bounded queue, unless the address or name has failed too often. An
-/// unknown name takes equally long. Guessing at a name does not lock out addresses that have no failures.
+/// Uncached passwords are hashed on a thread pool with a bounded queue, unless the address or name has failed too
+/// often. An unknown name takes as long to check as a real one. While an attacker guesses a user's password, the user
+/// can still log in from an address without failures.
 ///
 /// Tokens are long and random, so comparing their digests in constant time suffices. Thread-safe.
 package final class Authenticator: Sendable {
@@ -32,7 +33,7 @@ package final class Authenticator: Sendable {
         package var failuresMax = 10
         /// The time after which one failure is forgotten, in nanoseconds.
         package var failureInterval: UInt64 = 2_000_000_000
-        /// Multiplies a name's failure limit for addresses that have no failures themselves.
+        /// For logins from an address without recent failures, a user name's failure limit is this many times higher.
         ///
         /// An attacker therefore needs at least this many addresses to lock a user out.
         package var newcomerFactor = 10
@@ -51,7 +52,7 @@ package final class Authenticator: Sendable {
         var pending = 0
         /// Digests of recently refused credentials; clients repeat them automatically, and a repeat is not a new guess.
         var refused: Set<[UInt8]> = []
-        /// The verifications in progress by digest, with the additional callers that wait for each.
+        /// Maps the digest of each running verification to the other callers that are waiting for its result.
         var underWay: [[UInt8]: [Completion]] = [:]
 
         /// Whether the rate limits allow this address to try this name.
@@ -96,7 +97,9 @@ package final class Authenticator: Sendable {
     private let key: [UInt8]
     private let settings: Settings
     private let state: Mutex<State>
-    /// A hash to verify against for unknown names, so that they take equally long; created lazily on the pool.
+    /// A dummy hash, so that checking an unknown user takes as long as checking a real one.
+    ///
+    /// It is created lazily on the pool.
     private let decoy = Mutex<String?>(nil)
 
     /// Creates an authenticator for the users in `control`.
@@ -129,7 +132,7 @@ package final class Authenticator: Sendable {
     /// The error does not reveal whether the name or the password was wrong.
     static let refusal = ServiceError(.unauthenticated, "the user name or the password is wrong")
 
-    /// The error for logins before this node has received the users; nil afterwards.
+    /// The login error to return while this node has not received the user table; nil once it has.
     ///
     /// Reporting a wrong password instead would mislead people, and their retries would lock them out.
     private var ignorance: ServiceError? {
@@ -247,7 +250,7 @@ package final class Authenticator: Sendable {
 
     /// Reserves a place in the hashing queue, or joins a running verification of the same credentials.
     ///
-    /// A client that reopens many connections together thus makes only one attempt.
+    /// If a client opens many connections at the same time, they therefore count as one login attempt.
     private func reserve(_ keys: AttemptKeys?, _ digest: [UInt8]? = nil, _ completion: Completion? = nil) -> Reservation
     {
         state.withLock { state in

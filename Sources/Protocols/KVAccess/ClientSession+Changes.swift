@@ -1,7 +1,8 @@
 package import KVRequests
 package import KVService
 
-// A client sees changes only of keys that it may read. This is checked both on the request and on the answer.
+// A client sees changes only for keys that it may read. Permissions are checked when the request arrives, and again
+// before it is answered.
 
 extension ClientSession {
     /// Narrows the query to the client's prefixes, and fails with `permissionDenied` if nothing remains.

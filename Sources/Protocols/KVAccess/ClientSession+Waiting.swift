@@ -1,6 +1,6 @@
 package import KVRequests
 
-// A request that waits is checked when it arrives, and again after every change of users.
+// A blocking request's permissions are checked when it arrives, and again whenever the user table changes.
 
 extension ClientSession {
     package func block(
@@ -31,7 +31,9 @@ extension ClientSession {
         }
     }
 
-    /// Starts a wait, and calls `check` after each change of users until the wait has called `ended`.
+    /// Starts a blocking request, and calls `check` whenever the user table changes.
+    ///
+    /// The checks stop when the request calls `ended`.
     func supervise<Wait: Sendable>(
         _ start: (_ ended: @escaping @Sendable () -> Void) -> Wait,
         check: @escaping @Sendable (Wait) -> Void
@@ -47,7 +49,7 @@ extension ClientSession {
 
     private func refusal(of request: BlockingRequest) -> ServiceError? {
         if case .free = standing { return nil }
-        // Checking `take` suffices, because a source's probe reveals no more than `take` does.
+        // Only each source's `take` request is checked. Its probe request reveals nothing that `take` does not.
         let isAllowed = request.sources.allSatisfy { source in
             source.take.withUnsafeBytes { (try? Request($0, from: .logged)).map(mayDo) ?? false }
         }

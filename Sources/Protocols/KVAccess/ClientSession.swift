@@ -27,7 +27,7 @@ package final class ClientSession: KeyValueService {
 
     /// Creates an unauthenticated session; without `control`, no login is required.
     ///
-    /// A session for one request remembers its first key for the slow log.
+    /// With `isForOneRequest`, the session remembers the request's first key for the slow log.
     package init(_ service: any KeyValueService, _ control: AccessControl?, isForOneRequest: Bool = false) {
         self.isForOneRequest = isForOneRequest
         self.service = service
@@ -92,7 +92,7 @@ package final class ClientSession: KeyValueService {
 
     /// Whether the client may read or write a key.
     ///
-    /// Scripts need this check, because they block the key's group.
+    /// A script's keys must pass this check, because a running script blocks their Raft group.
     package func mayUse(_ key: UnsafeRawBufferPointer) -> Bool {
         guard case .limited(let principal) = standing, principal.mayDo(.read, with: key) else { return mayWrite(key) }
         return true
@@ -277,7 +277,7 @@ package final class ClientSession: KeyValueService {
         service.submit(request.owned(by: name), completion: completion)
     }
 
-    /// Opens a session only in the shard of a key, so that it does not depend on other groups.
+    /// Opens a session only in the key's shard, so that this works even if other Raft groups are unavailable.
     package func openSession(
         _ number: UInt64,
         lifeMilliseconds: UInt64,
@@ -300,7 +300,9 @@ package final class ClientSession: KeyValueService {
 
     package func noteSlow(_ request: ServedRequest) { service.noteSlow(request) }
 
-    /// Reports a slow request; a session for one request supplies the key that it remembered.
+    /// Reports a slow request.
+    ///
+    /// If `key` is nil, the first key that this session saw is used, if it was recorded.
     package func noteSlow(
         _ transport: ServedRequest.Transport,
         _ command: String,

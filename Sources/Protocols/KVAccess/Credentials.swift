@@ -50,7 +50,9 @@ extension Authenticator {
     /// Returns `name` if that user exists, or else `unknown`.
     package func knownName(_ name: String) -> String { control.user(name) == nil ? "unknown" : name }
 
-    /// Verifies an `authorization` field from memory; nil if it is wrong or needs the slow `prove`.
+    /// Verifies an `authorization` header without hashing a password.
+    ///
+    /// Returns nil if the credentials are wrong or not cached.
     package func proven(_ field: String) -> Principal? {
         switch try? Credentials(authorization: field) {
         case .password(let name, let password): provenUser(name, password: password)

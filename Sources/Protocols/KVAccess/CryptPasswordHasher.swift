@@ -1,9 +1,10 @@
 import CLibCrypt
 import KVService
 
-/// Hashes passwords with yescrypt through crypt(3), at 16 MiB and tens of milliseconds for each guess.
+/// Hashes passwords with yescrypt through crypt(3).
 ///
-/// A hash records its method and cost, so hashes with other settings still verify.
+/// Each hash takes 16 MiB and tens of milliseconds to compute. It records its method and cost, so hashes made with
+/// other settings still verify.
 package struct CryptPasswordHasher: PasswordHashing {
     private static let method = "$y$"
     private static let saltBytes = 32
@@ -33,7 +34,7 @@ package struct CryptPasswordHasher: PasswordHashing {
 
     /// Runs crypt(3); nil if it fails.
     ///
-    /// An existing hash also works as `setting`, because it starts with its setting.
+    /// `setting` holds the method, cost and salt. An existing hash can be passed instead, because it starts with them.
     private func compute(_ password: [UInt8], _ setting: [CChar]) -> String? {
         guard !password.contains(0), password.count <= AccessLimits.passwordBytesMax else { return nil }
         let phrase = password.map { CChar(bitPattern: $0) } + [0]

@@ -19,7 +19,9 @@ package final class GRPCListener: Sendable {
     private typealias Server = GRPCServer<HTTP2ServerTransport.Custom<LoopListenerFactory>>
 
     private struct State {
-        /// The servers that are already listening; stopping one any earlier is an error in grpc-swift.
+        /// The servers that have started listening.
+        ///
+        /// In grpc-swift, stopping a server before it listens is an error.
         var listening: [Server] = []
         var isStopped = false
     }

@@ -9,15 +9,17 @@ package struct GRPCSettings: Sendable {
     package var streamsMax = 128
     /// Reading from a pipeline pauses at this many unanswered requests.
     package var pipelineMax = 1_024
-    /// How many bytes of pipelines' answers may wait for their clients, over all connections.
+    /// The limit on pipeline responses that clients have not read yet, in bytes across all connections.
     package var unreadBytesMax = 512 << 20
     /// The most bytes of partly received messages, over all connections.
     package var unfinishedBytesMax = 512 << 20
-    /// The memory for buffers that all listeners of the node share; nil if only this listener's limits apply.
+    /// The buffer budget shared by all of the node's listeners; nil if only this listener's limits apply.
     package var buffers: ByteBudget?
     /// The node's memory for replies; nil if replies never wait for memory.
     package var replies: ReplyBudget?
-    /// The most concurrent health watches, which need no login and could otherwise occupy all connections.
+    /// The limit on concurrent health watches.
+    ///
+    /// They need no login, so without a limit they could occupy all connections.
     package var watchesMax = 1_024
     /// How long a connection may be without a call.
     package var idleTimeout: Duration = .seconds(300)

@@ -5,9 +5,8 @@ import NIOCore
 
 /// Keeps other sites from reading or changing data through a visitor's browser (docs/operations/threat-model.md).
 ///
-/// Requests of other programs, and of the origins in `http.cors_origins`, are not checked. A browser sends
-/// `Sec-Fetch-Site` only over HTTPS and to loopback addresses, so each rule also has a form that works without that
-/// header.
+/// Non-browser clients and the origins in `http.cors_origins` are not checked. A browser sends `Sec-Fetch-Site` only
+/// over HTTPS and to loopback addresses, so each rule has a fallback for requests without that header.
 struct BrowserGuard {
     /// A link on another site may lead to these paths: they change nothing and reveal no key.
     private static let linkablePaths = HTTPServerContext.openPaths.union(["/", "/status", "/metrics", "/openapi.json"])
@@ -26,7 +25,7 @@ struct BrowserGuard {
         isEncrypted = settings.secure != nil
     }
 
-    /// - Throws: 403 if a page of another site may be behind the request.
+    /// - Throws: 403 if the request may come from another site's page.
     func check(_ request: Request, path: String, isLoginRequired: Bool) throws(HTTPFailure) {
         guard request.isFromBrowser, !crossOrigin.admits(request) else { return }
         let isWrite = ![.get, .head, .options].contains(request.method) || Self.writingPaths.contains(path)

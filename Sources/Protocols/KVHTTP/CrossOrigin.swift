@@ -8,7 +8,7 @@ struct CrossOrigin {
 
     init(_ origins: [String]) { self.origins = Set(origins) }
 
-    /// Whether pages of other sites may call at all.
+    /// Whether any cross-origin requests are allowed.
     var isOpen: Bool { !origins.isEmpty }
     /// The `Vary` value with CORS, which keeps caches from serving one origin's response to another.
     static let varies = "Origin"

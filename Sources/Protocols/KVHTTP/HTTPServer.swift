@@ -17,7 +17,9 @@ import Synchronization
 package struct HTTPServer: Service {
     /// Takes the encoded response to a forwarded request.
     package typealias RelayCompletion = @Sendable (Result<[UInt8], ServiceError>) -> Void
-    /// Carries an encoded request to `answerRelayed` on another node; `unavailable` means that nothing has changed.
+    /// Sends an encoded request to `answerRelayed` on another node.
+    ///
+    /// If it fails with `unavailable`, the request had no effect.
     package typealias Relay = @Sendable ([UInt8], NodeID, _ isChange: Bool, @escaping RelayCompletion) -> Void
 
     private let server: HTTPServerContext

@@ -20,21 +20,23 @@ package struct HTTPSettings: Sendable {
     package var writeTimeout: Duration = .seconds(60)
     /// How long a refused body is drained before the connection closes.
     package var lingerTimeout: Duration = .seconds(5)
-    /// The origins whose pages may call from a browser; `*` is any.
+    /// The origins allowed by CORS; `*` allows all.
     package var crossOrigins: [String] = []
-    /// The names, besides `localhost`, under which browsers may reach a listener that has neither TLS nor logins.
+    /// The host names that browsers may use besides `localhost`.
+    ///
+    /// They are checked only if both TLS and login are off.
     package var hostNames: [String] = []
     /// Whether the console and `POST /v1/commands` are served.
     package var servesConsole = true
     /// Enables `GET /put`, `/get` and `/delete`, for load tools that can send only GET.
     package var queryRoutes = false
-    /// How clients reach the other nodes' listeners for HTTP: `http` or `https`.
+    /// The URL scheme for redirects to other nodes: `http` or `https`.
     package var scheme = "http"
-    /// Whether only metrics and health are served, for a listener of their own.
+    /// Whether this listener serves only metrics and health checks.
     package var servesMetricsOnly = false
     /// The most bytes of partly received bodies, over all connections.
     package var bodyBytesTotalMax = 512 << 20
-    /// The memory for buffers that all listeners of the node share; nil if only this listener's limits apply.
+    /// The buffer budget shared by all of the node's listeners; nil if only this listener's limits apply.
     package var buffers: ByteBudget?
     /// The node's memory for replies; nil if replies never wait for memory.
     package var replies: ReplyBudget?

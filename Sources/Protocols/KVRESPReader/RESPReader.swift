@@ -63,7 +63,7 @@ package struct RESPReader {
 
     private enum Step {
         case needsBytes
-        /// Bytes were read, but they complete no value.
+        /// Some bytes were consumed, but no value is complete yet.
         case advanced
         case completed(RESPReply)
     }
@@ -108,7 +108,7 @@ package struct RESPReader {
             replyBytes += buffer.readerIndex - start
             guard replyBytes <= limits.replyBytesMax else { throw .tooLong("reply over \(limits.replyBytesMax) bytes") }
             if case .needsBytes = step { return nil }
-            // A value may fill its aggregate, which then becomes a value of the enclosing aggregate.
+            // If the value completes an aggregate, that aggregate is in turn added to its parent.
             while case .completed(let value) = step {
                 guard let top = aggregates.indices.last else {
                     replyBytes = 0

@@ -11,7 +11,7 @@ package struct DumpPayload: Equatable, Sendable {
         case tooLarge
     }
 
-    /// An entry of a stream that no payload can carry to both old and new servers.
+    /// A stream entry that cannot be encoded in a form that both old and new Redis servers can read.
     package struct UnsafeEntry: Error, CustomStringConvertible {
         let id: StreamID
         let byteCount: Int
@@ -28,7 +28,7 @@ package struct DumpPayload: Equatable, Sendable {
     package static let bytesMax = Limits.valueBytesMax + bytesPerElement
 
     package var type: RedisType
-    /// At least one, and exactly one for a string.
+    /// The value's elements; never empty, and a string has exactly one.
     package var elements: [RedisElement]
 
     package init(_ type: RedisType, _ elements: [RedisElement]) {
@@ -105,7 +105,7 @@ package struct DumpPayload: Equatable, Sendable {
         return Self.withChecksum(bytes)
     }
 
-    /// Completes a payload that ends with its version.
+    /// Appends the checksum to a payload, which must already end with its version.
     package static func withChecksum(_ bytes: consuming [UInt8]) -> [UInt8] {
         let checksum = CRC64.of(bytes[...])
         bytes.append(littleEndian: checksum)

@@ -8,7 +8,7 @@ struct ElementReader {
     private var unitsLeft: UInt64
     private var block: PackedEntries?
     private var stream: StreamReader?
-    /// The base time to which the expiries of unpacked hash fields are relative.
+    /// In the unpacked hash encoding, field expiries are stored relative to this time.
     private var firstExpiry: UInt64 = 0
 
     init(_ type: RedisType, stored: RDBValueType, _ input: inout RDBInput) throws(RDBError) {

@@ -1,7 +1,8 @@
-/// The compression of long strings in RDB files.
+/// Decompresses LZF, which RDB files use for long strings.
 ///
-/// A control byte under 32 announces that many literal bytes plus one. Any other holds 3 bits of length and the high 5
-/// bits of a distance. The length 7 continues in the next byte, and the low bits of the distance come last.
+/// A control byte n below 32 is followed by n + 1 literal bytes. Any other control byte starts a back-reference, and
+/// holds a 3-bit length and the high 5 bits of the distance. If the length is 7, the next byte is added to it. The low
+/// byte of the distance comes last.
 enum LZF {
     /// Nil unless the input is valid and yields exactly `count` bytes.
     static func decompress(_ input: [UInt8], count: Int) -> [UInt8]? {

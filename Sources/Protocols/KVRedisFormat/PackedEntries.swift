@@ -20,7 +20,7 @@ struct PackedEntries {
     private var rest: ArraySlice<UInt8>
     /// The input offset of the block's end, for error messages.
     private let offset: UInt64
-    /// The number of entries that the header states; nil if there are too many for its field.
+    /// The entry count from the header; nil if the count was too large to be stored there.
     private var statedCount: UInt64?
     private var count: UInt64 = 0
     private var integerBytes = 0

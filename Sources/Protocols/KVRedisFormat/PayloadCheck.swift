@@ -1,9 +1,12 @@
 /// Verifies a DUMP payload that arrives in pieces, and finds its version.
 ///
-/// The version is at the end, but decides what the first byte means. So this must run before the value is decoded.
+/// This must run before the value is decoded. The version is stored at the end, but it is needed to interpret the type
+/// byte at the start.
 package struct PayloadCheck {
     private var checksum = CRC64()
-    /// The last bytes so far, which `checksum` does not cover.
+    /// The most recent bytes, which may turn out to be the footer.
+    ///
+    /// They have not been added to `checksum` yet.
     private var footer: [UInt8] = []
     /// The length of the value before the footer.
     package private(set) var valueBytes: UInt64 = 0

@@ -43,8 +43,8 @@ package enum RDBFormat {
 
 /// The version of a file or a payload.
 ///
-/// A new version adds types and opcodes but never changes the old ones, so no version is too new to read.
-/// However, Redis and Valkey have given different meanings to the numbers that each added after version 11.
+/// A new version adds types and opcodes but never changes the old ones, so no version is too new to read. After version
+/// 11, however, Redis and Valkey use the same new numbers for different things.
 package struct RDBVersion: Equatable, Sendable {
     let number: Int
 
@@ -126,7 +126,9 @@ enum RDBValueType: Int {
     }
 }
 
-/// The lengths that stand for special values in a score that is written as text.
+/// A score in text form starts with a length byte.
+///
+/// These lengths are reserved for special values.
 enum RDBTextScore {
     static let notANumber: UInt8 = 253
     static let infinity: UInt8 = 254

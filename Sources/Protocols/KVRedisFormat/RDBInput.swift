@@ -1,6 +1,6 @@
-/// Reads the numbers and strings of the format from pieces of any size.
+/// Reads RDB numbers and strings from input that arrives in chunks of any size.
 ///
-/// Memory grows only with bytes that have arrived, never with a length that the data claims.
+/// It allocates memory only for bytes that have arrived, so a corrupt length cannot exhaust memory.
 struct RDBInput {
     private let source: () throws -> [UInt8]
     private var piece: [UInt8] = []
@@ -83,7 +83,9 @@ struct RDBInput {
         for _ in 0..<count { _ = try readLength() }
     }
 
-    /// The next string; one over `RDBFormat.stringBytesMax` reads as empty and sets `hasSkippedString`.
+    /// Reads the next string.
+    ///
+    /// If it exceeds `RDBFormat.stringBytesMax`, this returns no bytes and sets `hasSkippedString`.
     mutating func readString() throws(RDBError) -> [UInt8] {
         if let string = try readString(bytesMax: UInt64(RDBFormat.stringBytesMax)) { return string }
         hasSkippedString = true

@@ -44,7 +44,7 @@ package struct RedisKey: Equatable, Sendable {
     }
 }
 
-/// Consecutive elements of one value, at least one.
+/// A non-empty chunk of one value's elements.
 package struct RDBPart: Equatable, Sendable {
     package var key: RedisKey
     package var type: RedisType
@@ -60,11 +60,13 @@ package enum RDBItem: Equatable, Sendable {
     case moduleValue(RedisKey, type: String)
     /// A value of Redis's array type.
     case array(RedisKey)
-    /// Extra data of the preceding key that kv cannot store.
+    /// The preceding key has extra data, which kv cannot store.
     case attachment(RedisKey, RDBAttachment)
-    /// A key with a string over `RDBFormat.stringBytesMax`; this replaces the remaining parts of its value.
+    /// The key contains a string longer than `RDBFormat.stringBytesMax`.
+    ///
+    /// No more parts of its value follow.
     case tooLarge(RedisKey)
-    /// Data that the module with this type keeps outside of keys.
+    /// Module data that does not belong to any key.
     case moduleData(type: String)
     case functionLibrary(name: String)
 }
@@ -80,7 +82,7 @@ package enum RDBAttachment: Sendable {
 package struct RDBOrigin: Equatable, Sendable {
     /// Whether a cluster node wrote the file; servers before Redis 7.4 and Valkey 8 do not record this.
     package var isClusterNode = false
-    /// Whether later changes are in other files of an append-only folder.
+    /// Whether this is the base file of an AOF directory, whose other files hold the later changes.
     package var isAppendOnlyBase = false
 
     mutating func note(property name: [UInt8], value: [UInt8]) {
@@ -95,7 +97,7 @@ package struct RDBOrigin: Equatable, Sendable {
 /// Why an RDB file or a DUMP payload cannot be read.
 package enum RDBError: Error, CustomStringConvertible {
     case notRDB
-    /// A record that has no length, so that the reader cannot skip it.
+    /// An unsupported record, which cannot be skipped because its length is unknown.
     case unsupported(String, offset: UInt64)
     case truncated(offset: UInt64)
     case damaged(String, offset: UInt64)

@@ -1,8 +1,8 @@
 /// Reads an RDB file as a series of items, with bounded memory.
 ///
 /// It holds one piece of the input, one packed block, one part of a value, and the pending ids of one consumer group.
-/// The checksum is at the end of the file, so damage can be reported after items that it affected.
-/// Do not use the reader after it has thrown.
+/// The checksum is at the end of the file, so corrupt items may be returned before the damage is detected. Do not use
+/// the reader after it has thrown.
 package struct RDBReader {
     private enum Stage {
         case header
@@ -11,7 +11,7 @@ package struct RDBReader {
         case ended
     }
 
-    /// A value of which more parts follow.
+    /// A value that has been only partly read.
     private struct OpenValue {
         let key: RedisKey
         var elements: ElementReader
@@ -23,7 +23,7 @@ package struct RDBReader {
     private var stage: Stage
     private var database: UInt64 = 0
     private var open: OpenValue?
-    /// The items that follow the open value.
+    /// The items to return after the current value is complete.
     private var attachments: [RDBItem] = []
     /// Details of the file's source; complete only after the whole file has been read.
     package private(set) var origin = RDBOrigin()

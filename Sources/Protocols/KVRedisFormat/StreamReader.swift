@@ -17,7 +17,8 @@ import KVBase
 
 /// Reads the items of one stream, one at a time.
 ///
-/// It holds one node, and the pending entries of one group: their consumers are named only afterwards.
+/// It keeps one stream node in memory. It also keeps the current group's pending entries, because their consumers come
+/// later in the data.
 struct StreamReader {
     private struct Node {
         let firstID: StreamID
@@ -37,7 +38,7 @@ struct StreamReader {
     private var groupsLeft: UInt64?
     private var consumersLeft: UInt64 = 0
     private var ownedLeft: UInt64 = 0
-    /// The number of unread ids that XNACK released in this group; nil until their count has been read.
+    /// How many of this group's XNACK-released ids remain to be read; nil until their count has been read.
     private var releasedLeft: UInt64? = 0
     private(set) var hasIdempotencyIDs = false
     private var group: ArraySlice<UInt8> = []
@@ -49,7 +50,9 @@ struct StreamReader {
         nodesLeft = try input.readLength()
     }
 
-    /// The next item; nil after the last one, after which it must not be called again.
+    /// Returns the next item, or nil at the end.
+    ///
+    /// Do not call this again after it has returned nil.
     mutating func next(_ input: inout RDBInput) throws(RDBError) -> StreamItem? {
         while node != nil || nodesLeft > 0 {
             if node == nil { try openNode(&input) } else if let entry = try readEntry(input) { return entry }
@@ -158,9 +161,10 @@ struct StreamReader {
         return .group(group, lastID: last, readCount: readCount)
     }
 
-    /// The number of entries up to and including `id`, for the oldest format, which stores no read count.
+    /// Counts the entries up to and including `id`.
     ///
-    /// Nil unless `id` is the last entry, the first entry, or before the first.
+    /// The oldest format needs this, because it does not store how many entries a group has read. Returns nil unless
+    /// `id` is the last entry, the first entry, or before the first entry.
     private func entryCount(through id: StreamID) -> Int64? {
         guard let seen, id >= seen.first else { return 0 }
         return id == seen.last ? seen.count : id == seen.first ? 1 : nil

@@ -14,7 +14,7 @@ package struct Script: Sendable {
     package var name: String { isLibrary ? "user_function" : "user_script" }
 }
 
-/// One use of a script.
+/// A request to compile or run a script, with its arguments and limits.
 package struct ScriptJob {
     package enum Task {
         /// Only checks the syntax.
@@ -41,7 +41,9 @@ package struct ScriptJob {
 
 /// The resources that one run may use; a script cannot catch the error for exceeding a limit.
 package struct ScriptLimits: Sendable {
-    /// An instruction of Lua is one step, and library functions count in proportion to their work.
+    /// Each Lua instruction counts as one step.
+    ///
+    /// Library functions are charged in proportion to their work.
     package var stepsMax: Int
     /// Limits processor time, because a single Lua instruction can take long.
     package var millisecondsMax: Int
@@ -53,7 +55,7 @@ package struct ScriptLimits: Sendable {
     package static let brief = ScriptLimits(stepsMax: 2_000_000, millisecondsMax: 250)
     /// For a worker thread.
     package static let full = ScriptLimits(stepsMax: 50_000_000, millisecondsMax: 2_000)
-    /// For a script that has a thread to itself, and that its delegate can cancel.
+    /// For a script that runs on a dedicated thread and can be cancelled.
     package static let cancellable = ScriptLimits(stepsMax: .max, millisecondsMax: 30_000)
 }
 
@@ -62,7 +64,9 @@ package enum ScriptResult: Equatable, Sendable {
     case returned([UInt8])
     /// The source does not compile.
     case malformed(String)
-    /// An error that the script did not catch, beginning with its code; the line is 0 if it is unknown.
+    /// The script raised an uncaught error.
+    ///
+    /// The message starts with the error code, and `line` is 0 if unknown.
     case failed(String, line: Int)
     /// The delegate ended the run.
     case interrupted

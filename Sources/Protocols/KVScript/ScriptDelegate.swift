@@ -20,19 +20,19 @@ package struct ScriptRequest {
     package enum Kind {
         /// Runs the command in `words`.
         case command
-        /// Answers 1 if the user may run the command in the words, and 0 otherwise.
+        /// Returns 1 if the user may run the command in `words`, and 0 otherwise.
         case permission
-        /// Answers the SHA-1 digest of one word.
+        /// Returns the SHA-1 digest of its argument.
         case digest
         case log
-        /// Registers a function: its name, its description, and then its flags.
+        /// Registers a function; the arguments are its name, description and flags.
         case register
     }
 
     package let kind: Kind
     /// The request's arguments, concatenated.
     package let bytes: UnsafeRawBufferPointer
-    /// The size of each word; there is at least one.
+    /// The length of each argument in `bytes`; there is at least one argument.
     package let sizes: UnsafeBufferPointer<Int>
     /// Whether the script has asked for replies in RESP3.
     package let isRESP3: Bool

@@ -1,12 +1,14 @@
 import Synchronization
 
-/// Runs scripts on any thread, in Lua states that it keeps for reuse together with their compiled chunks.
+/// Runs scripts on any thread, using a pool of Lua states that cache compiled code.
 ///
 /// A run leaves nothing in a state that a later script could see. See docs/design/scripts.md.
 package final class ScriptEngine: Sendable {
     /// The pool size; states beyond it are closed after their run.
     static let idleStatesMax = 8
-    /// A state that holds more than this after a run is closed, which also bounds its compiled chunks.
+    /// A Lua state is closed if it uses more memory than this after a run.
+    ///
+    /// This also limits its cache of compiled code.
     static let idleBytesMax = 8 << 20
 
     private let version: String
@@ -15,7 +17,9 @@ package final class ScriptEngine: Sendable {
     /// An engine whose scripts see this version of Redis, such as `7.4.0`.
     package init(redisVersion: String) { version = redisVersion }
 
-    /// Runs a job on the caller's thread; without a delegate, any request interrupts the script.
+    /// Runs a job on the caller's thread.
+    ///
+    /// Without a delegate, the script is interrupted if it calls the server.
     package func run(_ job: ScriptJob, _ delegate: (any ScriptDelegate)? = nil) -> ScriptResult {
         guard let state = idle.withLock({ $0.popLast() }) ?? LuaHandle(redisVersion: version) else {
             return .exceeded(.memory, line: 0)
@@ -33,6 +37,8 @@ package final class ScriptEngine: Sendable {
     /// Closes the states that are not in use.
     package func removeAll() { _ = takeIdleStates() }
 
-    /// Gives up the states that are not in use; each is closed on the thread that releases it.
+    /// Removes and returns the idle Lua states.
+    ///
+    /// Each state is closed on the thread that drops its last reference.
     package func takeIdleStates() -> [any Sendable] { idle.withLock { exchange(&$0, with: []) } }
 }

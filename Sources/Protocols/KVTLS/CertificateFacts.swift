@@ -1,7 +1,9 @@
 import KVListening
 import NIOSSL
 
-/// A certificate's validity period and key usages, which other nodes check besides its CA and names.
+/// A certificate's validity period and key usages.
+///
+/// Other nodes check these in addition to the issuer and the host names.
 struct CertificateFacts: Equatable {
     /// The validity period, in seconds since 1970.
     var begins: Int64
@@ -47,7 +49,8 @@ struct CertificateFacts: Equatable {
         var rest = bytes[offset...]
         // Skips the optional `critical` flag.
         if rest.starts(with: [0x01, 0x01]) { rest = rest.dropFirst(3) }
-        // The list is in an octet string. A few purposes need under 128 bytes, so the length takes one byte.
+        // The list of usages is wrapped in an octet string. It is normally under 128 bytes, so only one-byte lengths
+        // are parsed.
         guard rest.count > 2, rest.first == 0x04, let length = rest.dropFirst().first, length < 128 else { return [] }
         let list = rest.dropFirst(2).prefix(Int(length))
         if list.firstRange(of: anyUsage) != nil { return [] }

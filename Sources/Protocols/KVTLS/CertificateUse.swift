@@ -25,7 +25,7 @@ package struct CertificateUse: Sendable {
 
     var hosts: [String] { Set(clientHosts + [peerHost].compactMap { $0 }).sorted() }
 
-    /// The missing names and purposes of the certificate in `path`.
+    /// Reports each host name and key usage that is missing from the certificate in `path`.
     func defects(_ names: CertificateNames, _ facts: CertificateFacts, path: String) -> [CertificateDefect] {
         let lackingHosts = hosts.filter { !names.covers($0) }.map { host in
             CertificateDefect(
@@ -46,7 +46,9 @@ package struct CertificateUse: Sendable {
 }
 
 extension NIOSSLContext {
-    /// Whether a handshake in memory succeeds with this context at both ends, which verifies its certificate chain.
+    /// Whether this context accepts its own certificate chain.
+    ///
+    /// It runs an in-memory handshake with the context as both client and server.
     var trustsItself: Bool {
         let (client, server) = (EmbeddedChannel(), EmbeddedChannel())
         defer {

@@ -1,7 +1,9 @@
 import KVListening
 import NIOCore
 
-/// Tells a plaintext client in its own protocol that the port needs TLS, because it could not read a TLS alert.
+/// Tells a plaintext client that the port requires TLS.
+///
+/// The error uses the client's own protocol, because the client could not read a TLS alert.
 enum ClearText {
     static let reason = "this port speaks TLS: connect with TLS (https://, redis-cli --tls, kvctl --ca)"
 
@@ -34,10 +36,12 @@ final class FirstBytes: ChannelInboundHandler, RemovableChannelHandler {
     /// Whether any byte has arrived; health checks of load balancers connect and close without sending.
     private var hasHeard = false
     private var isRefused = false
-    /// Whether a close before the handshake needs no error report.
+    /// True if the client sent nothing or was already refused; its disconnect is then not reported as an error.
     var isSettled: Bool { !hasHeard || isRefused }
 
-    /// With `answers`, plaintext clients get a response; otherwise the next handlers get an error.
+    /// If `answers` is true, a plaintext client gets an error response.
+    ///
+    /// Otherwise an error is passed to the next handler.
     init(answers: Bool) { self.answers = answers }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -53,7 +57,8 @@ final class FirstBytes: ChannelInboundHandler, RemovableChannelHandler {
             context.fireErrorCaught(TLSError("the other side sent plaintext, but this port requires TLS"))
             return context.close(promise: nil)
         }
-        // A full close with unread input would discard the response. `HandshakeWatch` closes the rest later.
+        // Close only the output, because a full close with unread input would discard the response. `HandshakeWatch`
+        // closes the connection later.
         context.writeAndFlush(Self.wrapOutboundOut(answer)).assumeIsolated().whenComplete { _ in
             context.close(mode: .output, promise: nil)
         }

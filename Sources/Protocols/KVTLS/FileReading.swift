@@ -1,6 +1,6 @@
 import Glibc
 
-/// The longest file of certificates that is read.
+/// The maximum size of a certificate or key file.
 private let fileBytesMax = 1 << 20
 
 /// Reads a file of certificates or keys.

@@ -40,10 +40,10 @@ package final class TLSContexts: Sendable {
     private let logger: Logger
     private let handshakeTimeout: TimeAmount
 
-    /// Reads the files.
+    /// Reads the certificate files.
     ///
-    /// `node` is this node's id. A renewed certificate is refused if it fits `node` or `use` worse than the current
-    /// one.
+    /// `node` is this node's id. Later reloads check the certificate against `node` and `use`, and refuse it if it has
+    /// new defects.
     /// - Throws: `TLSError` if a file is unusable.
     package init(
         _ files: TLSFiles,
@@ -110,7 +110,7 @@ package final class TLSContexts: Sendable {
     /// Why clients or other nodes would refuse the certificate in use, apart from its dates.
     package var defects: [CertificateDefect] { state.withLock(\.defects) }
 
-    /// The advertised hosts that the certificate in use names.
+    /// The advertised hosts that are covered by the current certificate.
     package var coveredHosts: [String] {
         let lacking = defects.compactMap(\.host)
         return use.hosts.filter { !lacking.contains($0) }
@@ -142,7 +142,7 @@ package final class TLSContexts: Sendable {
         return found
     }
 
-    /// The certificate in use that expires first.
+    /// The earliest expiry among the loaded certificates.
     package var expiry: CertificateExpiry { state.withLock { $0.contexts.expiry } }
 
     /// Adds TLS to a client's connection.
@@ -187,9 +187,9 @@ package final class TLSContexts: Sendable {
         try operations.addHandler(HandshakeWatch(handshakeTimeout, explain: { [self] in explain($0, $1) }))
     }
 
-    /// The node ids in the peer certificate's DNS names `kv-node-NUMBER`; nil if the peer sent no certificate.
+    /// Extracts node ids from the peer's certificate, which lists them as DNS names of the form `kv-node-NUMBER`.
     ///
-    /// Call this on the channel's event loop, after the handshake.
+    /// Returns nil if the peer sent no certificate. Call this on the channel's event loop, after the handshake.
     package func certifiedNodes(_ channel: any Channel) -> [UInt64]? {
         // The lookup fails on a channel without TLS.
         guard let certificate = try? channel.pipeline.syncOperations.nioSSL_peerCertificate() else { return nil }

@@ -51,7 +51,7 @@ final class ConnectionFrames: ChannelDuplexHandler {
     private func pong(_ data: UInt64, _ context: ChannelHandlerContext) {
         var frame = context.channel.allocator.buffer(capacity: FrameHead.bytes + 8)
         frame.writeInteger(UInt32(8) << 8 | UInt32(FrameHead.ping))
-        // If the client is not reading, the library gets the ping and applies its own limit.
+        // If the client is not reading, pass the ping to the HTTP/2 library, which rate-limits pings.
         let isWritable = context.channel.isWritable
         frame.writeInteger(UInt8(isWritable ? 1 : 0))
         frame.writeInteger(UInt32(0))

@@ -2,9 +2,9 @@ import NIOCore
 
 /// Closes a silent connection that has no open call.
 ///
-/// grpc-swift asks an idle client to leave and waits for its answer, so an unresponsive client would stay forever. This
-/// handler comes first in the pipeline, so bytes of any protocol count as activity. Use it only on the channel's event
-/// loop.
+/// grpc-swift closes an idle connection only after the client acknowledges the shutdown, so an unresponsive client
+/// would stay connected forever. This handler comes first in the pipeline, so bytes of any protocol count as activity.
+/// Use it only on the channel's event loop.
 final class ConnectionWatch: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = NIOAny
     typealias InboundOut = NIOAny

@@ -11,7 +11,9 @@ struct LastStreamCorrection {
     /// The remaining payload bytes of the current frame, which must not be parsed as a frame header.
     private var left = 0
 
-    /// Corrects the library's next write, and returns the type of the frame that it starts, or nil inside a frame.
+    /// Inspects an outgoing buffer, and corrects it if it holds a GOAWAY frame.
+    ///
+    /// Returns the frame type, or nil if the buffer continues an earlier frame.
     mutating func correct(_ bytes: inout ByteBuffer) -> UInt8? {
         guard left <= 0 else {
             left -= bytes.readableBytes

@@ -2,7 +2,7 @@ import KVListening
 import KVTelemetry
 import NIOCore
 
-/// Refuses a client that does not speak HTTP/2, for which the library would wait silently.
+/// Refuses clients that do not speak HTTP/2, which would otherwise hang without an error.
 ///
 /// The handler sits between TLS and HTTP/2, and removes itself after the client's preface. Until then it holds back the
 /// server's SETTINGS frame, so that an HTTP/1 client can read the refusal. Use it only on the channel's event loop.

@@ -18,7 +18,7 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
     /// The time between an early error status and the reset of the stream.
     static let refusalGrace = TimeAmount.seconds(2)
 
-    /// How long a client may read nothing while other requests wait for memory.
+    /// If other requests are waiting for memory, a call is ended once its client has stopped reading for this long.
     private static let stallMax = TimeAmount.seconds(2)
     /// A long message is written in pieces of this size, so that a slow reader shows progress.
     private static let pieceBytes = 64 << 10
@@ -231,7 +231,7 @@ struct MessageProgress {
     private var header: UInt64 = 0
     private var headerCount = 0
     private var left = 0
-    /// The greatest length that was announced.
+    /// The largest length seen in a message prefix.
     private(set) var longest = 0
     /// The number of complete messages.
     private(set) var count = 0

@@ -115,7 +115,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
         gathered = []
     }
 
-    /// The caller's session; nil if the credentials cannot be verified from memory.
+    /// The caller's session; nil if the credentials are missing, wrong or not cached.
     private func session(for call: PlainCall) -> ClientSession? {
         let session = ClientSession(server.service, server.authenticator?.control, isForOneRequest: true)
         guard let authenticator = server.authenticator, authenticator.control.isRequired else { return session }
@@ -128,7 +128,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
 
     private func serve(_ call: PlainCall, _ session: ClientSession, _ context: ChannelHandlerContext) {
         var batch = RequestBatch()
-        // grpc-swift's path reports the error for an invalid message.
+        // An invalid message is passed to grpc-swift, which reports the error.
         guard let asked = request(call.method, &batch) else { return passGathered(context) }
         gathered = []
         state = .serving(call, session)
@@ -186,7 +186,9 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
         if eventLoop.inEventLoop { finish(result) } else { eventLoop.execute { [self] in finish(result) } }
     }
 
-    /// Adds the leader's address to the failure, which is rare enough to afford a task.
+    /// Adds the leader's address to the failure.
+    ///
+    /// This is rare, so the cost of a task is acceptable.
     private func addLeader(to failure: GRPCFailure) {
         Task { [self] in
             let addressed = await server.addressed(failure)

@@ -25,7 +25,7 @@ final class PlainPipeline: @unchecked Sendable {
     private var context: ChannelHandlerContext?
     /// Received bytes that do not form a complete message yet.
     private var bytes = ByteBuffer()
-    /// Requests that wait for room.
+    /// Requests that have not been submitted yet because too many are in flight.
     private var waiting: ArraySlice<Kv_V1_PipelineRequest.Call> = []
     /// Answers that wait to be written.
     private var leaving: ArraySlice<Kv_V1_PipelineResponse> = []
@@ -116,7 +116,8 @@ final class PlainPipeline: @unchecked Sendable {
 
     private func writeOn() {
         guard !isWriting, !isFinished else { return }
-        // The answers of one commit arrive one by one. Waiting for the next turn collects them all.
+        // The answers of one commit arrive one by one. Waiting for the event loop's next iteration lets them share a
+        // write.
         switch sink.ready(orWake: { [self] in eventLoop.executeFairly { [self] in writeOn() } }) {
         case .none: break
         case .over(let failure): finish(failure)
@@ -135,7 +136,7 @@ final class PlainPipeline: @unchecked Sendable {
         writeNext()
     }
 
-    /// Writes one message after the other, so that no more than one waits for a client that does not read.
+    /// Writes one message at a time, so that at most one is buffered if the client stops reading.
     private func writeNext() {
         guard let message = leaving.popFirst() else {
             isWriting = false

@@ -82,7 +82,8 @@ struct BatchPlan: Sendable {
         var response = Kv_V1_BatchResponse()
         response.results.reserveCapacity(operations.count)
         if let bytes = reply.value {
-            // The service's own encoding always decodes, and a missing result would show in the count.
+            // Decoding should not fail, because the service encoded these bytes. The check below catches missing
+            // results.
             try? ReplyFormat.decode(bytes) { tag, reply in
                 let index = Int(clamping: tag) - conditionCount
                 guard operations.indices.contains(index) else { return }

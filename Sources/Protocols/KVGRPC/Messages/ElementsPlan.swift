@@ -29,10 +29,12 @@ struct ElementsPlan: Sendable {
         }
     }
 
-    /// Whether the command itself checks that the key is absent, which needs no permission to read.
+    /// Whether this is a replace that requires the key to be absent.
+    ///
+    /// The command checks that condition itself, so the client needs no read permission.
     var onlyCreates: Bool { if case .replace = kind { condition == .absent } else { false } }
 
-    /// Whether the command is sent in a transaction, behind a check of the condition.
+    /// Whether the command is wrapped in a transaction that first checks the condition.
     var isChecked: Bool { condition != .none && !onlyCreates }
 
     /// Extracts the command's reply, which is the transaction's last reply if a condition was checked.

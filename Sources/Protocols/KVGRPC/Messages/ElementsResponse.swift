@@ -4,7 +4,7 @@ import SwiftProtobuf
 
 /// The response to a call on the elements of a collection.
 protocol ElementsResponse: Message {
-    /// Takes the fields from the reply to the call's command.
+    /// Fills in this response from the command's reply.
     mutating func read(_ reply: OwnedReply, _ plan: ElementsPlan) throws(ServiceError)
 }
 
@@ -89,7 +89,9 @@ extension Kv_V1_IncrementElementResponse: ElementsResponse {
 extension CollectionResult {
     fileprivate var count: UInt64 { UInt64(clamping: integer ?? 0) }
 
-    /// The elements of a range or a pop, in which a sorted set has a score after each member.
+    /// Converts the result of a range or a pop to elements.
+    ///
+    /// For a sorted set, each member is followed by its score.
     fileprivate func elements(of type: ValueType) -> [Kv_V1_Element] {
         let (values, width) = (values ?? [], type == .sortedSet ? 2 : 1)
         return stride(from: 0, through: values.count - width, by: width).map { index in
@@ -109,7 +111,7 @@ extension Kv_V1_Element {
 }
 
 extension [Kv_V1_Element] {
-    /// An upper bound of the elements' size, in a message and in a request to the service.
+    /// An upper bound on the elements' encoded size, both as protobuf and as a service request.
     var byteCount: Int { reduce(0) { $0 + 40 + $1.member.count + $1.value.count } }
 }
 

@@ -4,7 +4,7 @@ import KVBase
 import KVRequests
 import SwiftProtobuf
 
-/// Why a call is answered with an error: a status, a reason for programs, a message for people.
+/// A call's error, with a gRPC status, a machine-readable reason and a human-readable message.
 struct GRPCFailure: Error, Equatable {
     /// The delay that clients are advised to wait before a retry.
     static let retryMilliseconds: UInt64 = 1_000
@@ -104,7 +104,7 @@ struct GRPCFailure: Error, Equatable {
         return RPCError(GoogleRPCStatus(code: code, message: message, details: details))
     }
 
-    /// The error in the form for a pipeline's answer.
+    /// The error, converted for use in a pipeline response.
     var inPipeline: Kv_V1_Error {
         var error = Kv_V1_Error()
         error.code = Int32(code.rawValue)

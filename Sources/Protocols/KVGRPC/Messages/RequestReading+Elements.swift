@@ -94,7 +94,7 @@ extension RequestReader {
         if message.hasCondition { plan.condition = try condition(message.condition) }
         let elements = try elements(message.elements, of: plan.type)
         if try end(message.end, isAllowed: plan.type == .list, "a list") == .first {
-            // LPUSH puts each element before the previous one.
+            // LPUSH reverses the order of its elements, so they are passed in reverse.
             return try write((.lpush, elements.reversed().map(\.member)), message.key, plan, to: &batch, tag: tag)
         }
         let load = CollectionLoad(plan.type, elements, mode: .extend, expiry: .keep)

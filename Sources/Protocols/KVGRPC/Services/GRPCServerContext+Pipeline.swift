@@ -8,7 +8,7 @@ import NIOCore
 // the fast path without tasks.
 
 extension GRPCServerContext {
-    /// How many bytes of answers may wait before a pipeline is ended.
+    /// A pipeline is ended if its unread answers exceed this many bytes.
     private static let answerBytesMax = 64 << 20
 
     func makePipelineSink(for session: ClientSession) -> PipelineSink {
@@ -96,7 +96,7 @@ struct PipelineInput {
     private var batch = RequestBatch()
     private var nextTag: UInt64 = 0
 
-    /// With `redirects`, a follower names the leader instead of forwarding a request.
+    /// If `redirects` is true, a follower redirects the client to the leader instead of forwarding requests.
     init(_ reader: RequestReader, _ session: ClientSession, into sink: PipelineSink, redirects: Bool) {
         self.reader = reader
         self.session = session
@@ -104,7 +104,7 @@ struct PipelineInput {
         batch.redirects = redirects
     }
 
-    /// Submits requests, for which there must be room.
+    /// Submits requests; the caller must have checked that the sink has room for them.
     mutating func submit(_ calls: ArraySlice<Kv_V1_PipelineRequest.Call>) {
         let now = NIODeadline.now()
         var noted: [(tag: UInt64, PipelineSink.InFlight)] = []

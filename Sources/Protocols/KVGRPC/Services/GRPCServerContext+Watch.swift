@@ -23,14 +23,17 @@ extension GRPCServerContext {
         }
     }
 
-    /// Sends pages until the follower is stopped; a write returns only when the client has room for it.
+    /// Sends pages of changes until `follower` is stopped.
+    ///
+    /// Each write waits for flow control.
     private func send(_ follower: ChangeFollower, to writer: RPCWriter<Kv_V1_WatchResponse>) async throws {
         do {
             while !follower.isStopped { try await send(try await follower.next(), to: writer) }
         } catch let error as ChangeFailure {
             var failure = GRPCFailure(error.error)
             if let oldest = error.oldest?.text {
-                // Many client libraries make the details of an error hard to read.
+                // Send the oldest position as a message too, because many client libraries make error details hard to
+                // read.
                 var message = Kv_V1_WatchResponse()
                 message.compacted.oldest = oldest
                 try await writer.write(message)

@@ -14,7 +14,7 @@ struct OneCall: Sendable {
     let deadline: NIODeadline?
     let metadata: Metadata
 
-    /// The failure for a call that ended unanswered, through its deadline, a disconnect or a shutdown.
+    /// The error for a call that was cut short by its deadline, a disconnect or a shutdown.
     var endedEarly: GRPCFailure {
         if let deadline, NIODeadline.now() >= deadline { return .deadline(isWrite: method.isWrite) }
         return .endedEarly
@@ -34,7 +34,7 @@ struct OneCall: Sendable {
         }
     }
 
-    /// Whether a follower should name the shard's leader instead of forwarding the request.
+    /// Whether a follower should redirect the client to the shard's leader instead of forwarding the request.
     var redirects: Bool {
         get throws(GRPCFailure) {
             switch metadata.first("kv-redirect") {

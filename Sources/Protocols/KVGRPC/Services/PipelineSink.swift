@@ -4,8 +4,8 @@ import Synchronization
 
 /// Tracks a pipeline's requests in flight and its unwritten answers.
 ///
-/// The stream's reader asks for room before it submits, which limits both together to `countMax`. The writer takes all
-/// available answers. Either side can ask to be woken when it has work again. Thread-safe.
+/// Their total is limited to `countMax`, so the stream's reader must call `room` before it submits. The writer takes
+/// all available answers. Either side can ask to be woken when it has work again. Thread-safe.
 final class PipelineSink: ReplySink {
     /// Called once, on any thread, when the waiting side should try again.
     typealias Wake = @Sendable () -> Void
@@ -40,7 +40,7 @@ final class PipelineSink: ReplySink {
         var isStopped = false
         /// Whether the writer has stopped for good.
         var isAbandoned = false
-        /// Whether the answers that the client has not read exceed their limit.
+        /// Whether the client has left too many bytes unread.
         var isUnread = false
         var failure: (any Error)?
 

@@ -4,9 +4,11 @@ import GRPCProtobuf
 import KVBase
 import SwiftProtobuf
 
-/// Server reflection, which describes the services to tools by their compiled proto descriptors.
+/// Implements gRPC server reflection from the compiled proto descriptors.
 final class ReflectionService: RegistrableRPCService, Grpc_Reflection_V1_ServerReflection.ServiceProtocol {
-    /// The service's older name, with the same messages, which some tools still ask for.
+    /// The service's older name, which some tools still use.
+    ///
+    /// Its messages are the same.
     private static let olderService = "grpc.reflection.v1alpha.ServerReflection"
 
     private let server: GRPCServerContext

@@ -2,10 +2,10 @@ import KVAccess
 import KVRequests
 import NIOCore
 
-/// Adds the slow requests of one call to the node's list.
+/// Adds a call's slow requests to the node's slow log.
 struct SlowCalls: Sendable {
     let session: ClientSession
-    /// The threshold for a slow request; 0 turns the list off.
+    /// The threshold for a slow request; 0 turns the slow log off.
     let slowNanoseconds: UInt64
 
     func note(_ command: @autoclosure () -> String, since started: NIODeadline) {

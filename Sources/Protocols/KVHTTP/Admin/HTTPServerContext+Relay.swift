@@ -30,7 +30,8 @@ extension HTTPServerContext {
         do throws(HTTPFailure) {
             return try await route(request, context, target, &endpoint)
         } catch let refusal {
-            // A snapshot is read from the node that took it, so its client has to choose that node.
+            // Snapshot requests are not forwarded to the leader, because the client must download the snapshot from the
+            // node that took it.
             guard refusal.code == ServiceError.Code.notLeader.rawValue, endpoint != .snapshots,
                 let leader = refusal.leader.flatMap({ UInt64($0) })
             else { throw refusal }

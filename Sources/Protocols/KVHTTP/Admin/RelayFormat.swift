@@ -1,14 +1,14 @@
 import KVBase
 
-// An administrator's request and its response between two nodes. docs/formats/peer-call.md
+// An admin request that one node forwards to another. See docs/formats/peer-call.md.
 
 struct RelayedRequest: Equatable {
     var method: String
     /// The path and the query.
     var target: String
-    /// The user whom the first node has authenticated; empty if that node requires no login.
+    /// The user that the forwarding node authenticated; empty if that node requires no login.
     var user: String
-    /// The version of the credentials that the first node has checked.
+    /// The version of the user's credentials on the forwarding node.
     var credentialVersion: UInt64 = 0
     var address: String
     var requestID: String

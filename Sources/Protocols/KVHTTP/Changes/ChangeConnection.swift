@@ -7,7 +7,7 @@ import NIOCore
 final class ChangeConnection: ChannelInboundHandler, @unchecked Sendable {
     typealias InboundIn = NIOAny
 
-    /// How long a stream's client has to read the last event when the node stops.
+    /// When the node stops, an event stream's client gets this long to read the last event.
     private static let stopGrace = TimeAmount.seconds(1)
 
     private let eventLoop: any EventLoop
@@ -24,7 +24,7 @@ final class ChangeConnection: ChannelInboundHandler, @unchecked Sendable {
         try? await channel?.pipeline.handler(type: ChangeConnection.self).get()
     }
 
-    /// Registers the current request's follower, so that it can be stopped; thread-safe.
+    /// Registers the request's `ChangeFollower`, so that a disconnect or shutdown can stop it; thread-safe.
     func serve(_ follower: ChangeFollower, isStream: Bool) {
         eventLoop.execute { [self] in
             (self.follower, self.isStream) = (follower, isStream)

@@ -51,7 +51,8 @@ extension HTTPServerContext {
         do throws(ChangeFailure) {
             first = .success(try await follower.next())
         } catch {
-            // After an error status, a browser's EventSource neither shows the body nor reconnects.
+            // These errors are sent as events, because after an HTTP error a browser's EventSource neither shows the
+            // body nor reconnects.
             guard error.error.isRetryable || error.error.code == .compacted else { throw HTTPFailure(error) }
             first = .failure(error)
         }
@@ -126,7 +127,7 @@ extension HTTPServerContext {
 extension ChangeQuery {
     fileprivate static let parameters: Set = ["prefix", "key", "from", "keys_only", "database"]
 
-    /// Reads the parameters that the stream and the page share.
+    /// Parses the parameters common to `/v1/changes` and `/v1/changes/page`.
     init(_ target: Target, lastEventID: String?) throws(HTTPFailure) {
         let key = target.bytes("key")
         guard key != [] else { throw .badRequest("'key' is empty; leave it out to watch all keys") }
@@ -142,7 +143,7 @@ extension ChangeQuery {
             databases: databases
         )
         self.init(filter, wantsValues: !(try target.flag("keys_only")))
-        // A browser reconnects with the same URL, whose position is outdated by then.
+        // `Last-Event-ID` overrides `from`, because a browser reconnects with the original URL.
         guard let text = lastEventID?.isEmpty == false ? lastEventID : target.text("from") else { return }
         do throws(ServiceError) { start = try Start(parsing: text) } catch { throw HTTPFailure(error) }
     }

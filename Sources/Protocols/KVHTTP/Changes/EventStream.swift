@@ -99,7 +99,7 @@ struct EventStream: Sendable {
     }
 }
 
-/// Hands a value over once, so that a long stream does not keep its first page.
+/// Holds a value until it is taken, so that a long-lived stream does not keep its first page in memory.
 private final class OwnedOnce<Value: Sendable>: Sendable {
     private let value: Mutex<Value?>
 

@@ -20,7 +20,7 @@ final class ConnectionPersistence: ChannelDuplexHandler {
     private var words: CircularBuffer<String?> = []
     /// Whether the last request used HTTP/1.0.
     private var isOldClient = false
-    /// Whether the request that is arriving needs another protocol.
+    /// Whether the current request demands a switch to another protocol.
     private var wantsOther = false
     /// Whether reading has stopped for good.
     private var isDeaf = false
@@ -48,14 +48,16 @@ final class ConnectionPersistence: ChannelDuplexHandler {
         switch Self.unwrapOutboundIn(data) {
         // Skips interim responses such as 100, because the final one still follows.
         case .head(var head) where head.status.code >= 200:
-            // Setting HTTP/1.0 turns off chunked encoding, which such a client lacks. Closing then ends the stream.
+            // HTTP/1.0 clients do not support chunked encoding. Answering in HTTP/1.0 turns it off, and closing the
+            // connection marks the end of the stream.
             if isOldClient, head.headers["Content-Type"] == [EventStream.contentType] { head.version = .http1_0 }
             if let word = words.popFirst() ?? nil, !head.headers.contains(name: "Connection") {
                 head.headers.add(name: "Connection", value: word)
             }
             return context.write(Self.wrapOutboundOut(.head(head)), promise: promise)
         case .end where isDeaf && words.isEmpty:
-            // Reading has stopped, so the server would never notice the client's close.
+            // Close the connection here: reading has stopped, so the server would never notice the client
+            // disconnecting.
             let isWritten = promise ?? context.eventLoop.makePromise()
             isWritten.futureResult.assumeIsolated().whenComplete { _ in context.close(promise: nil) }
             return context.writeAndFlush(data, promise: isWritten)

@@ -1,11 +1,10 @@
 import NIOCore
 import NIOHTTP1
 
-/// Closes idle connections and those with a stalled request, but never while the client waits for a response.
+/// Closes connections that are idle or have a stalled request, but never while the client waits for a response.
 ///
-/// It also delays other handlers' closes until all responses are sent, so that long ones are not cut off.
-/// `StalledReader` ends that delay if the client stops reading. `PlainRequestHandler` bypasses both handlers, and
-/// notifies them directly.
+/// If another handler closes the connection, the close is delayed until all responses are sent. `StalledReader` ends
+/// that delay if the client stops reading. `PlainRequestHandler` bypasses both handlers, and notifies them directly.
 ///
 /// Use it only on the channel's event loop.
 final class IdleConnection: ChannelDuplexHandler {

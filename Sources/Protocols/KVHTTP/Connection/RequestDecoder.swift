@@ -74,7 +74,9 @@ enum ProtocolChange {
     case none
     /// An optional upgrade; NIO's decoder stops after the request.
     case offered
-    /// `CONNECT`, or headers that NIO's decoder may interpret differently; nothing is read after the request.
+    /// The request is a `CONNECT`, or has ambiguous upgrade headers.
+    ///
+    /// Nothing is read after it.
     case demanded
 }
 

@@ -72,7 +72,8 @@ extension CommandSeries {
             else { throw .badRequest("an entry of 'watch' must have a 'key', and a 'version' as a string of digits") }
             return Watched(name: try Self.bytes(key), version: version)
         }
-        // A command outside the transaction would run even if the version check failed.
+        // With `watch`, all commands must be in one transaction. Any command outside it would run even if a watched key
+        // had changed.
         let names = self.commands.map { String(decoding: $0[0].prefix(8), as: UTF8.self).uppercased() }
         let isOneTransaction =
             names.first == "MULTI" && names.firstIndex { $0 == "EXEC" || $0 == "DISCARD" } == names.count - 1

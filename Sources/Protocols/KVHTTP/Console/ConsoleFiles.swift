@@ -31,9 +31,9 @@ enum ConsoleFiles {
         return files
     }()
 
-    /// The file that a request asks for; nil if there is none.
+    /// Responds with the requested console file; nil if there is none.
     ///
-    /// Only a browser gets the page, because programs may rely on the error that `/` gives them.
+    /// At `/`, only browsers get the console. Other clients get an error, which they may rely on.
     static func response(to request: Request, path: String) -> Response? {
         guard request.method == .get || request.method == .head else { return nil }
         let name: String

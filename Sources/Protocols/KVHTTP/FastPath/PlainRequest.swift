@@ -30,7 +30,9 @@ struct PlainRequest {
     private(set) var authorization: String?
 
     private static let beginning = "/v1/kv/"
-    /// The `Connection` value of the upgrade offer that Java's client always sends, and that is ignored.
+    /// Java's client always offers an HTTP/2 upgrade with this `Connection` value.
+    ///
+    /// The offer is ignored.
     private static let offer = "upgrade, http2-settings"
 
     /// Returns nil if the request is invalid or does not qualify for the fast path.
@@ -69,7 +71,7 @@ struct PlainRequest {
             default: return nil
             }
         }
-        // On the normal path, `HostField` reports the error.
+        // A missing or repeated `Host` takes the normal path, where `HostField` reports the error.
         guard hosts == 1 else { return nil }
         guard operation == .put ? (0...limits.valueBytesMax).contains(length ?? -1) : (length ?? 0) == 0 else {
             return nil

@@ -11,8 +11,8 @@ import Synchronization
 /// It directly follows the decoder, and writes each response in one piece, bypassing the encoder and the other
 /// handlers. It therefore notifies `IdleConnection` and `StalledReader` itself.
 ///
-/// It takes a request only if it arrived in one read and no other is in flight, which leaves slow bodies and response
-/// order to Hummingbird. Further input is held until the response is written.
+/// It handles a request only if the request arrived in one read and no other is in flight. It thus never has to wait
+/// for a slow body or to order responses. Further input is held until the response is written.
 ///
 /// SENDABLE: only the channel's event loop uses the state, except for `request`, which is constant while a reply is
 /// pending.
@@ -29,7 +29,9 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         case error(any Error)
     }
 
-    /// Reading pauses at this many held request parts, which is at most 1 MiB.
+    /// Reading pauses when this many request parts are buffered.
+    ///
+    /// Together they take at most 1 MiB.
     private static let heldMax = 16
     /// How much memory a connection keeps for its next request, in bytes.
     private static let keptBytesMax = 4_096
@@ -59,7 +61,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
 
     /// The number of requests that were passed on and are not answered yet.
     private var passed = 0
-    /// Whether the connection closes after the last request that was passed on.
+    /// Whether a request that went to Hummingbird will close the connection.
     private var isLast = false
     /// The last verified `Authorization` field, and the generation of the user table for which it is valid.
     private var proven: (field: [UInt8], generation: UInt64)?

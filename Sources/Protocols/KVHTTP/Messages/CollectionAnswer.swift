@@ -105,7 +105,7 @@ extension JSONText {
 }
 
 extension HTTPFailure {
-    /// A session answered with the reply that it stored for an earlier request.
+    /// The error for a reused sequence number, which made the session replay the reply to a different request.
     static let sequenceReused = HTTPFailure.badRequest(
         "nothing was changed: the session already used this sequence number for a different request"
     )

@@ -23,11 +23,11 @@ struct CollectionOperation {
         /// The number of elements after the command.
         case count
         case removed
-        /// The sum of an increment.
+        /// The new value after an increment.
         case number
     }
 
-    /// The most elements that one operation names, pops, or asks for in a page.
+    /// The maximum number of elements in one request, pop or page.
     static let elementsMax = 10_000
     static let pageElementsDefault = 100
     /// The latest expiry of a hash's field, in milliseconds since 1970.
@@ -38,7 +38,9 @@ struct CollectionOperation {
     let arguments: [[UInt8]]
     let shape: Shape
 
-    /// Reads an operation; `otherFields` are those that the caller reads.
+    /// Parses an operation.
+    ///
+    /// The fields in `otherFields` are accepted but left to the caller.
     init(_ kind: Kind, key: [UInt8], _ fields: RequestFields, otherFields: Set<String> = []) throws(HTTPFailure) {
         let reader = Reader(key: key, fields: fields, otherFields: otherFields)
         switch kind {
@@ -122,7 +124,7 @@ private struct Reader {
         let type = try type(to: "add")
         try check(type == .list ? ["type", "elements", "end"] : ["type", "elements"])
         let elements = try elements(of: type)
-        // LPUSH puts each element before the previous one.
+        // LPUSH reverses the order of its elements, so they are passed in reverse.
         if try isAtFirstEnd() == true {
             return CollectionOperation(.lpush, [key] + elements.reversed().map(\.member), .count)
         }
@@ -133,7 +135,7 @@ private struct Reader {
     func remove() throws(HTTPFailure) -> CollectionOperation {
         let type = try type(to: "remove")
         try check(["type", "elements"])
-        // Only the members count, so the elements are read like those of a set.
+        // Removal needs no values or scores, so the elements are parsed as set members.
         let members = try elements(of: .set).map(\.member)
         guard type == .list else {
             return CollectionOperation(type == .hash ? .hdel : type == .set ? .srem : .zrem, [key] + members, .removed)

@@ -10,7 +10,7 @@ struct HTTPFailure: Error {
     var isRetryable = false
     /// The leader's node, if known.
     var leader: String?
-    /// With `compacted`, the oldest position of the change stream.
+    /// For a `compacted` error, the oldest position still available in the change stream.
     var oldest: String?
     /// Additional response headers.
     var headers: [(HTTPField.Name, String)] = []

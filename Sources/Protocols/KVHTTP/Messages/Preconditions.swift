@@ -43,7 +43,7 @@ func unsent(_ version: UInt64, _ headers: HTTPFields) throws(HTTPFailure) -> HTT
     return .notModified
 }
 
-/// Whether a list of entity tags has this one, or is `*`.
+/// Whether `list` contains `tag` or is `*`.
 private func lists(_ list: String, _ tag: String) -> Bool {
     // Splitting may break up a tag that contains a comma or a space, but our own tags contain neither.
     list == "*" || list.split { $0 == "," || $0 == " " || $0 == "\t" }.contains { $0 == tag }

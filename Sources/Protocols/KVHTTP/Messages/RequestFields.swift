@@ -43,7 +43,9 @@ struct RequestFields {
         return bytes
     }
 
-    /// Reads required bytes; base64 and text may both be present if they agree, so that a response can be sent back.
+    /// Reads a required field, given as base64 or as text.
+    ///
+    /// Both forms may be present if they agree, so that a client can reuse an element from a response.
     func requiredBytes(_ name: String) throws(HTTPFailure) -> [UInt8] {
         if let encoded = try text(name), let plain = try text(name + "Utf8") {
             guard Base64.decode(encoded) == Array(plain.utf8) else {

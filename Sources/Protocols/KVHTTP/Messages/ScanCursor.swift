@@ -4,7 +4,9 @@ import KVBase
 struct ScanCursor: Equatable {
     /// The direction of the scan that issued the cursor.
     var isReversed: Bool
-    /// Whether the scan resumes at `key` instead of after it, as it does after an empty first page.
+    /// Whether the scan resumes at `key` instead of after it.
+    ///
+    /// This is needed if the first page was empty.
     var isInclusive: Bool
     var key: [UInt8]
 

@@ -3,7 +3,9 @@ import KVListening
 
 /// A request's path and query, with its own parser because keys are arbitrary bytes and may contain slashes.
 struct Target {
-    /// More than any route accepts; it bounds the quadratic check for duplicates.
+    /// Limits the cost of the quadratic check for duplicates.
+    ///
+    /// No route accepts this many parameters.
     private static let parametersMax = 32
 
     /// The path as it was sent.
@@ -53,7 +55,7 @@ struct Target {
         bytes(name).map { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// A parameter as a switch; its bare name, without `=`, turns it on.
+    /// Reads a Boolean parameter; a name without `=` means true.
     func flag(_ name: String) throws(HTTPFailure) -> Bool {
         guard let parameter = parameters.first(where: { $0.name == name }) else { return false }
         guard let value = parameter.value else { return true }

@@ -54,11 +54,11 @@ extension HTTPServerContext {
 }
 
 extension OwnedReply {
-    /// The replies to a transaction's requests, without the first `start` of them.
+    /// Returns the replies to a transaction's requests, from index `start` on.
     func transactionReplies(from start: Int) -> [OwnedReply] {
         var replies: [OwnedReply] = []
         (value ?? []).withUnsafeBytes { bytes in
-            // The service's own encoding is always readable. A missing reply would show in the count.
+            // Decoding should not fail, because the service encoded these bytes. Callers check for missing replies.
             try? ReplyFormat.decode(bytes) { tag, reply in
                 if tag >= start { replies.append(OwnedReply(copying: reply)) }
             }

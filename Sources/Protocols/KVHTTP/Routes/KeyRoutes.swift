@@ -72,7 +72,8 @@ extension HTTPServerContext {
             }
         }
         guard reply.outcome != .conditionFailed else { throw preconditionFailed(reply) }
-        // The key is known to be new only if it had to be absent, or if the requested previous value is missing.
+        // The key is known to be new in two cases: the condition required it to be absent, or the client asked for the
+        // previous value and there was none.
         let isNew = condition == .absent || (returnsPrevious && reply.value == nil)
         var body = JSONText()
         body.object {

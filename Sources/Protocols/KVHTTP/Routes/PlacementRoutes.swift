@@ -6,15 +6,15 @@ import KVService
 
 // The routes behind `kvctl placement`, `kvctl group move` and `kvctl member drain`.
 //
-//     GET    /admin/v1/placement         the nodes of each group, and the work of the driver; any node answers
-//     GET    /admin/v1/placement/plan    all steps until the driver is at rest
-//     POST   /admin/v1/placement         {"change", …, "dryRun"}: records an order, and answers with the resulting plan
+//     GET    /admin/v1/placement         the nodes of each group, and the placement progress; any node answers
+//     GET    /admin/v1/placement/plan    all remaining placement steps
+//     POST   /admin/v1/placement         {"change", …, "dryRun"}: records a change, and returns the resulting plan
 
-/// The values of `change` in an order about placement.
+/// The allowed values of `change` in `POST /admin/v1/placement`.
 enum PlacementOrder: String, CaseIterable {
     case on, pause, resume, divide, move, pin, unpin, addGroup, removeGroup, drain, cancelDrain
 
-    /// The fields that the order takes besides `change` and `dryRun`.
+    /// The fields that this change accepts besides `change` and `dryRun`.
     var fields: [HTTPServerContext.AdminBody.CodingKeys] {
         switch self {
         case .on: [.replicas]

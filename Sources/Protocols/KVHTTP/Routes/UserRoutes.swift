@@ -185,7 +185,7 @@ private struct UserChange {
         return Response(status: .noContent)
     }
 
-    /// The slow hash of the body; nil for an empty one.
+    /// Hashes the password in the request body; nil if the body is empty.
     private func passwordHash() async throws(HTTPFailure) -> String? {
         let password = try await readBody(
             request,
