@@ -33,10 +33,10 @@ struct ClientTimeouts {
         }
     }
 
-    /// The metric label if a client has read nothing for too long, or nil.
+    /// Returns the timeout's metric label if the client has stopped reading for too long; otherwise nil.
     func exceeded(stalledFor time: UInt64) -> String? { write > 0 && time >= write ? "slow_reader" : nil }
 
-    /// The metric label if a client has sent no complete command for too long, or nil.
+    /// Returns the timeout's metric label if the client has gone too long without completing a command; otherwise nil.
     func exceeded(by activity: ClientActivity, lastStallAt: UInt64, now: UInt64) -> String? {
         guard !activity.isWaiting else { return nil }
         func elapsed(since start: UInt64) -> UInt64 { now - min(now, max(start, activity.answeredAt, lastStallAt)) }
@@ -54,7 +54,9 @@ struct ClientTimeouts {
     }
 }
 
-/// Measures how long a client with a full socket has read nothing, in nanoseconds of uptime.
+/// Measures how long a client has left its full socket unread.
+///
+/// Times are nanoseconds of uptime.
 struct WriteProgress {
     /// When a check last found the socket full.
     private(set) var lastStallAt: UInt64 = 0
@@ -62,7 +64,9 @@ struct WriteProgress {
 
     mutating func noteWritable() { stall = nil }
 
-    /// Returns the time since the waiting output last shrank, so that a slow reader does not time out.
+    /// Records that the socket is full, and returns how long the client has made no progress.
+    ///
+    /// The time restarts whenever the pending output shrinks, so a slow reader does not time out.
     mutating func noteStall(waitingBytes: Int, now: UInt64) -> UInt64 {
         let since = stall.map { waitingBytes < $0.waitingBytes ? now : $0.since } ?? now
         (stall, lastStallAt) = ((since, waitingBytes), now)

@@ -108,7 +108,8 @@ final class RESPConnection: ChannelDuplexHandler, SessionTransport {
     /// A full socket alone is not congestion, because many clients send a whole pipeline before they read.
     func isCongested(adding bytes: Int) -> Bool {
         let backlog = session.backlog
-        // A channel stays writable up to a mebibyte, which is too much if a thousand clients stall.
+        // A channel stays writable until it holds 1 MiB. With many stalled clients that adds up, so pause earlier if
+        // memory is short.
         if backlog.queuedBytes > 0, shared.settings.replies?.unread.isHalfUsed == true { return true }
         guard !backlog.isWritable else { return false }
         return backlog.unreadBytes + bytes >= shared.settings.unreadBytesMax || shared.unreadBytes.isHalfUsed

@@ -36,13 +36,16 @@ package final class RESPServer: Sendable {
         unexpectedTLS = UnexpectedTLS.Notice(logger, "resp.tls")
     }
 
-    /// A runner for the scripts that any node's listener sends to this node's leaders; it never uses the event loop's
-    /// thread.
+    /// Creates the runner for scripts that are sent to this node as a group's leader.
+    ///
+    /// The scripts never run on `eventLoop`.
     package func makeScriptRunner(_ eventLoop: any EventLoop) -> any ProgramRunner {
         shared.makeScriptRunner(eventLoop)
     }
 
-    /// A runner for commands that arrive over another protocol; they count as clients of this listener.
+    /// Creates a runner for Redis commands that arrive over HTTP.
+    ///
+    /// Each request counts as a client of this listener.
     package func makeCommandRunner(_ eventLoop: any EventLoop) -> any CommandRunner {
         shared.makeCommandRunner(eventLoop)
     }
@@ -130,7 +133,8 @@ package final class RESPServer: Sendable {
                 connection?.noteQueued(bytes: $0)
             } evicts: { [shared, weak connection] in
                 guard budget.needsRoom else {
-                    // The client may still be sending its pipeline, which was paused during a shortage.
+                    // Wake the session: it may have been paused while memory was short, with its client still sending a
+                    // pipeline.
                     connection?.session.markDirty()
                     return false
                 }

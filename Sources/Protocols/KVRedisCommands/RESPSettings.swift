@@ -66,7 +66,7 @@ package struct RESPSettings: Sendable {
     package var inlineBytesMax = 64 * 1024
     /// Reading from a client pauses while this many of its requests are unanswered.
     package var requestsInFlightMax = 1_024
-    /// How many bytes of replies a connection writes before others have their turn.
+    /// A connection yields to other connections after writing this many bytes of replies.
     package var turnOutputBytesMax = 1 << 20
     /// Reading from a client pauses while it leaves this many bytes of replies unread.
     package var unreadBytesMax = 64 << 20
@@ -74,11 +74,11 @@ package struct RESPSettings: Sendable {
     package var outputBytesMax = 256 << 20
     /// The limit on unread replies of all clients together; a client that exceeds it is disconnected.
     package var outputBytesTotalMax = 512 << 20
-    /// The memory for buffers that all listeners of the node share; nil if only this listener's limits apply.
+    /// The buffer budget shared by all of the node's listeners; nil if only this listener's limits apply.
     package var buffers: ByteBudget?
     /// The node's memory for replies; nil if replies never wait for memory.
     package var replies: ReplyBudget?
-    /// How many bytes may wait for a subscriber or a tracking client before the next push disconnects it.
+    /// A subscriber or tracking client is disconnected if a push arrives while it has more than this many unread bytes.
     package var pushBytesMax = 32 << 20
     /// How many keys are tracked unless CONFIG SET says otherwise.
     package var trackedKeysMax = 1_000_000
@@ -111,8 +111,9 @@ package struct RESPSettings: Sendable {
         self.now = now
     }
 
-    /// Raises the limits of commands and transactions to `limits.atomic_bytes`; a lower setting leaves them as they
-    /// are.
+    /// Raises the size limits for commands and transactions to match `limits.atomic_bytes`.
+    ///
+    /// It never lowers them.
     package mutating func raiseLimits(toAtomicBytes bytes: Int) {
         queuedBytesMax = max(queuedBytesMax, bytes)
         argumentBytesMax = max(argumentBytesMax, bytes)

@@ -87,7 +87,7 @@ package final class RESPShared: Sendable {
     let heldBytes: ByteBudget
     /// Bytes of replies that wait for clients who do not read.
     package let unreadBytes: ByteBudget
-    /// The room for the unanswered commands of all clients; nil without a memory limit.
+    /// The memory budget for all clients' unanswered commands; nil without a memory limit.
     let pipelineBytes: ByteBudget?
     /// Clients that were disconnected by a timeout, by the kind of timeout.
     package let timeouts: [String: Counter]
@@ -110,7 +110,7 @@ package final class RESPShared: Sendable {
     let loadedScripts = Mutex(LoadedScripts())
     /// Orders the changes to the stored scripts.
     let scriptStoreGate = ScriptGate()
-    /// Scripts that were ended at a limit.
+    /// Counts scripts that were aborted for exceeding a limit.
     let scriptOverruns: Counter
     let dataLimitRefusals: Counter
     let functions = Mutex(KnownCatalog())
@@ -128,7 +128,8 @@ package final class RESPShared: Sendable {
         self.authenticator = authenticator
         self.settings = settings
         heldBytes = ByteBudget(bytesMax: settings.inputBytesTotalMax, partOf: settings.buffers)
-        // `QueuedOutput` charges the reply budget, so that unread replies do not take the room of requests.
+        // If there is a reply budget, `QueuedOutput` charges unread replies to it. They then do not use up the buffer
+        // budget, which requests need.
         unreadBytes = ByteBudget(
             bytesMax: min(settings.outputBytesTotalMax, settings.replies?.unread.bytesMax ?? .max),
             partOf: settings.replies == nil ? settings.buffers : nil
@@ -185,15 +186,19 @@ package final class RESPShared: Sendable {
         }
     }
 
-    /// A runner for the scripts that any node sends to this node's leaders; it never uses the event loop's thread.
+    /// Creates the runner for scripts that are sent to this node as a group's leader.
+    ///
+    /// The scripts never run on `eventLoop`.
     package func makeScriptRunner(_ eventLoop: any EventLoop) -> any ProgramRunner { ScriptRunner(self, eventLoop) }
 
-    /// A runner for commands that arrive over another protocol; they count as clients of this listener.
+    /// Creates a runner for Redis commands that arrive over HTTP.
+    ///
+    /// Each request counts as a client of this listener.
     package func makeCommandRunner(_ eventLoop: any EventLoop) -> any CommandRunner {
         InProcessCommands(shared: self, eventLoop: eventLoop)
     }
 
-    /// Cancels the script on the thread for long scripts, and waits until it has ended.
+    /// Cancels the script that is running on the long-script thread, if any, and waits for it to end.
     package func stopScripts() async { await oversight.busy.stop() }
 
     package func refreshClusterMap() { service.status { [self] in note($0) } }
@@ -286,9 +291,10 @@ package final class RESPShared: Sendable {
     /// The latest map; nil on the plain listener, and before the first refresh.
     var clusterMap: ClusterMap? { settings.isRedirecting ? state.withLock { $0.map } : nil }
 
-    /// Finds the current map; the cluster listener waits up to 200 ms if some slots have no leader.
+    /// Fetches the current cluster map.
     ///
-    /// A handover leaves such a gap for a few milliseconds, and clients reject a map that does not cover all slots.
+    /// If some slots have no leader, the cluster listener retries for up to 200 ms. That happens briefly during a
+    /// leadership transfer, and clients reject a map that does not cover all slots.
     func findMap(on loop: any EventLoop, retries: Int = 20, _ answer: @escaping @Sendable (ClusterMap) -> Void) {
         service.status { [self] status in
             let map = note(status)

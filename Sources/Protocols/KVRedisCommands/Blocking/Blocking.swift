@@ -5,12 +5,14 @@ import KVService
 import NIOCore
 import Synchronization
 
-/// A client's wait for an element or a change.
+/// Manages a client's blocking command, such as BLPOP or KV.CHANGES.
 ///
-/// The node does the waiting; docs/design/scripts.md describes how.
+/// The waiting itself is implemented in the node; see docs/design/scripts.md.
 struct Blocking: CommandHandlers {
     struct State {
-        /// Identifies this client's claims; chosen at random when it first blocks.
+        /// Identifies this client's attempts to pop, so that their outcome can be looked up after a failure.
+        ///
+        /// The id is chosen at random when the client first blocks.
         fileprivate var claim: ClaimStamp?
         fileprivate var sequence: UInt64?
         /// Whether the wait was ended early.
@@ -37,17 +39,17 @@ struct Blocking: CommandHandlers {
     /// The error that answers an interrupted wait; nil for a null reply.
     var interruptionLine: String? { state.errorLine }
 
-    /// Makes an interruption of the wait stop this follower.
+    /// Registers a change stream reader, which is stopped if the wait is interrupted.
     func follow(_ follower: ChangeFollower) {
         if session.reader.inputHasEnded { interrupt(Self.inputEndedLine) }
         if state.isInterrupted { follower.stop() }
         state.follower = follower
     }
 
-    /// Writes a reply that has an element.
+    /// Writes the reply of a blocking command that got an element.
     typealias ElementWriter = @Sendable (_ reply: OwnedReply, _ output: inout ByteBuffer, _ isRESP3: Bool) -> Void
 
-    /// Takes the reply slot of a blocking command; `start` runs when the earlier commands are answered.
+    /// Reserves the reply slot for a blocking command, and calls `start` once all earlier commands are answered.
     func begin(_ start: @escaping (_ sequence: UInt64) -> Void) {
         let sequence = expectCustom(.write)
         (state.sequence, state.isInterrupted, state.errorLine) = (sequence, false, nil)
@@ -96,7 +98,7 @@ struct Blocking: CommandHandlers {
     /// Marks the wait as over; the caller then answers the command.
     func leave(_ sequence: UInt64) {
         (state.sequence, state.follower) = (nil, nil)
-        // The time spent waiting says nothing about the node's speed.
+        // Restart the timer, so that time spent blocked does not count as latency.
         if !session.isClosed, session.replies.contains(sequence) {
             session.replies[sequence].startedAt = loop.turnTime()
         }
@@ -107,9 +109,10 @@ struct Blocking: CommandHandlers {
         leave(sequence)
         switch result {
         case .failure(let error):
-            // The node may still be settling the claim, which a later claim of the same name would overwrite.
+            // Use a new claim id next time. The node may still be looking up this attempt's outcome, which a new
+            // attempt with the same id would overwrite.
             state.claim = nil
-            // A claim stores its reply in one row, so no setting raises this limit.
+            // This limit is not configurable, because the shard must store the reply in a single row.
             let tooLong = "the reply of a blocking command may have at most 16 MiB, so nothing was done: lower COUNT"
             failWait(sequence, error == .repliesTooMuch ? ServiceError(.tooLarge, tooLong) : error)
         case .success(let reply?): finish(sequence) { write(reply, &$0, $1) }
@@ -140,7 +143,9 @@ struct Blocking: CommandHandlers {
         return true
     }
 
-    /// Adds a command on collections to a batch; with `spans`, the leader executor runs it across slots.
+    /// Adds a collection command to a batch.
+    ///
+    /// Set `spans` if its keys are in several slots.
     func addRequest(
         _ command: CollectionCommand,
         _ words: [[UInt8]],

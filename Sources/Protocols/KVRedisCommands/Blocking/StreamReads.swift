@@ -12,16 +12,18 @@ private struct StreamRead: Sendable {
     let spans: Bool
     let group: [UInt8]?
     let milliseconds: UInt64
-    /// The requests that reset the idle time of a consumer that has found nothing.
+    /// Requests that reset the consumer's idle time if the read returns no entries.
     var notes = RequestBatch()
 
-    /// Whether an id stands for the stream's end at the time of the call.
+    /// Whether the id at `index` is `$` or `+`, which refer to the current end of the stream.
     func isRelative(_ index: Int) -> Bool {
         command == .xread && (ids[index] == Array("$".utf8) || ids[index] == Array("+".utf8))
     }
 }
 
-/// XREAD and XREADGROUP with BLOCK: the whole command runs once, and only then does the client wait for each stream.
+/// Handles XREAD and XREADGROUP with BLOCK.
+///
+/// The command first runs without blocking. If it finds nothing, the client waits on each stream.
 struct StreamReads: CommandHandlers {
     let session: RedisSession
 
@@ -94,7 +96,9 @@ struct StreamReads: CommandHandlers {
         }
     }
 
-    /// Continues on the event loop with the replies; the first failure ends the command.
+    /// Submits a batch, and passes its replies to `next` on the event loop.
+    ///
+    /// Any failure ends the command instead.
     private func submit(_ batch: RequestBatch, for sequence: UInt64, _ next: @escaping @Sendable ([OwnedReply]) -> Void)
     {
         let sink = GatheringSink(count: batch.items.count) { results in
@@ -111,19 +115,21 @@ struct StreamReads: CommandHandlers {
 
     // MARK: Idle consumers
 
-    // An XREADGROUP that finds no entry changes no row, and a logged command must have the same effect in all versions.
-    // To update the consumer's last-seen time, it is followed by an XCLAIM of an impossible id.
+    // An XREADGROUP that finds no entry does not update the consumer's last-seen time. That cannot be changed, because
+    // a logged command must have the same effect in all versions. We therefore also send an XCLAIM for the impossible
+    // id 0-0, which does update the time.
 
     /// A tag that matches no reply slot, so the replies are dropped.
     private static let unansweredTag = UInt64.max
 
-    /// Adds the requests that reset a consumer's idle time; none unless XREADGROUP asks only for new entries.
+    /// Adds requests that reset the consumer's idle time, but only for an XREADGROUP whose ids are all `>`.
     static func noteConsumer(_ options: StreamReadOptions, _ arguments: Arguments, in batch: inout RequestBatch) {
         guard let group = options.group,
             options.keys.allSatisfy({ arguments[$0 + options.keys.count + 1].elementsEqual(">".utf8) })
         else { return }
         let rest = [Array(arguments[group + 1]), Array(arguments[group + 2]), Array("0".utf8), Array("0-0".utf8)]
-        // Long names and many keys must not multiply the size of the command.
+        // Each request repeats the group and consumer names, so the number of requests is capped to bound their total
+        // size.
         let countMax = consumerNoteBytesMax / (rest[0].count + rest[1].count + 64)
         for key in options.keys.prefix(countMax) {
             batch.collection(.xclaim, [Array(arguments[key + 1])] + rest, tag: unansweredTag)

@@ -67,10 +67,11 @@ struct ClusterMap: Sendable {
         locations[group]?.nodes.contains(node.description) ?? true
     }
 
-    /// Assigns each node that leads no group to a master whose data it holds.
+    /// Makes each node that leads no group the replica of a master.
     ///
-    /// The best master has the fewest groups that the node lacks, and then the fewest replicas. Nodes are assigned in
-    /// order of id, so that every node computes the same result.
+    /// The node must hold some of that master's data. It prefers the master for which it lacks the fewest groups; ties
+    /// go to the master with fewer replicas. Nodes are assigned in order of id, so that every node computes the same
+    /// result.
     private mutating func assignReplicas() {
         for node in nodes.ordered(by: { $0.id < $1.id }) where !masters.contains(where: { $0.node.id == node.id }) {
             let choices = masters.enumerated().compactMap { index, master in
@@ -85,7 +86,7 @@ struct ClusterMap: Sendable {
         }
     }
 
-    /// The connected replicas of a master that hold all slots of a range.
+    /// Returns the master's replicas that are connected and hold all of `slots`.
     func replicas(of master: Master, holding slots: ClosedRange<Int>) -> [Node] {
         master.replicas.filter { node in
             node.isConnected && status.slotRanges.allSatisfy { !slots.contains($0.first) || holds(node.id, $0.group) }

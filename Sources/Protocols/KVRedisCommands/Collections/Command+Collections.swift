@@ -4,7 +4,7 @@ import KVRequests
 // Commands on collections share one handler, which passes their arguments unchanged to `KVCollections`.
 
 extension Command {
-    /// The entry of a command that `KVCollections` runs; `shape` says how expiry times appear in its reply.
+    /// Creates the table entry for a collection command; `shape` sets the format of expiry times in its reply.
     init(_ command: CollectionCommand, named name: String? = nil, shape: ReplyShape = .result, _ summary: String? = nil)
     {
         let summary = summary ?? command.row.summary ?? ""

@@ -2,9 +2,10 @@ import KVBase
 import KVRequests
 import Synchronization
 
-/// Redis's settings for compact encodings, which limit how large a collection can be and still fit in one row.
+/// Redis's settings for compact encodings, such as `hash-max-listpack-entries`.
 ///
-/// Each request carries the limit, so replicas agree even if their nodes' settings differ.
+/// Here they decide up to what size a collection is stored in a single row. Each request carries the limit, so replicas
+/// agree even if their nodes' settings differ.
 final class PackingLimits: Sendable {
     /// The settings that count elements, in the order of `ValueType`.
     private static let effective = [
@@ -47,7 +48,7 @@ final class PackingLimits: Sendable {
 
     private static func packed(_ settings: [String: Int64]) -> UInt64 {
         effective.reversed().reduce(0) { packed, name in
-            // A negative list size is a limit in bytes in Redis; here it becomes the largest element count.
+            // In Redis, a negative list size selects a limit in bytes. Here it selects the maximum element count.
             packed << 8 | min(UInt64(bitPattern: settings[name] ?? -1), UInt64(CollectionLimits.packedElementsMax))
         }
     }

@@ -1,4 +1,4 @@
-/// The nodes to which a Redis Cluster client sends a command, if one key does not determine the node.
+/// Tells Redis Cluster clients where to send a command that cannot be routed by a single key.
 enum ClusterRouting {
     /// How the client combines the replies.
     enum Merge: String {

@@ -7,19 +7,21 @@ struct Command: Sendable {
         static let fast = Flags(rawValue: 1 << 2)
         static let admin = Flags(rawValue: 1 << 3)
         static let loading = Flags(rawValue: 1 << 4)
-        /// Waits for all earlier writes of the connection, including those of the same burst.
+        /// Waits for all earlier writes of the connection, including those that are batched but not yet submitted.
         static let waitsForWrites = Flags(rawValue: 1 << 5)
         /// Inside MULTI, runs immediately instead of being queued.
         static let transaction = Flags(rawValue: 1 << 6)
         /// Waits until the versions that WATCH asked for are known.
         static let waitsForWatch = Flags(rawValue: 1 << 7)
-        /// Cannot be queued after MULTI, because its reply needs more than one key's shard.
+        /// Cannot be part of a transaction's log entry, because a single shard cannot answer it.
         static let alone = Flags(rawValue: 1 << 8)
         /// Allowed before authentication.
         static let open = Flags(rawValue: 1 << 9)
         /// Has subcommands; set by the initializer.
         static let container = Flags(rawValue: 1 << 10)
-        /// A write command that some arguments turn into a read, so it also waits for earlier writes.
+        /// A write command that only reads with certain arguments.
+        ///
+        /// Like a read, it waits for earlier writes.
         static let mayOnlyRead = Flags(rawValue: 1 << 11)
         /// Runs a script; the second argument is the number of keys that follow.
         static let script = Flags(rawValue: 1 << 12)

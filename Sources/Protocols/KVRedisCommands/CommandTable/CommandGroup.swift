@@ -34,7 +34,7 @@ struct RefusedCommands: Sendable {
     let names: [String]
     let reason: String
 
-    /// Takes names separated by spaces; with a container, they name its subcommands.
+    /// `names` is a space-separated list of commands, or of subcommands if `container` is given.
     init(of container: String? = nil, _ names: String, _ reason: String) {
         let prefix = container.map { "\($0)|" } ?? ""
         self.names = names.split(separator: " ").map { prefix + $0 }

@@ -56,7 +56,7 @@ extension CommandHandlers {
 
     // MARK: Checks of arguments
 
-    /// The most requests that one command may make, because a tag numbers them in 20 bits.
+    /// The maximum number of requests per command; a request's tag has 20 bits for its index.
     private static var partsMax: Int { 1 << 20 }
 
     /// Returns an argument as a key, or throws if it is too long.
@@ -90,7 +90,7 @@ extension CommandHandlers {
         if shared.settings.isRedirecting { throw .crossSlot }
     }
 
-    /// Throws unless each key can get a reply of its own.
+    /// Throws if the command has too many keys to give each one its own request tag.
     func requireTags(for keyCount: Int) throws(RESPError) {
         guard keyCount > Self.partsMax else { return }
         throw .line("ERR a command may read at most \(Self.partsMax) keys; read fewer at a time")

@@ -23,13 +23,13 @@ struct CommandKeys: Sendable {
     let last: Int
     /// The distance between two keys.
     let step: Int
-    /// One use for all keys, or one for each key.
+    /// How the keys are used: either a single entry that applies to all keys, or one entry per key.
     let uses: [Use]
-    /// An option after the key and the value that makes a write return the old value.
+    /// The option that makes this write return the old value, such as GET in `SET key value GET`.
     var readingOption: StaticString?
-    /// The command that finds the keys, if their positions depend on the arguments.
+    /// If the key positions depend on the arguments, this command's syntax is used to find them.
     var movable: CollectionCommand?
-    /// The number of extra arguments in front of the arguments of `movable`, such as the timeout of BLMPOP.
+    /// How many leading arguments to skip before applying the syntax of `movable`; BLMPOP skips its timeout.
     var movableOffset = 0
 
     static let none = CommandKeys(first: 0, last: 0, step: 0, uses: [])

@@ -6,7 +6,7 @@ let commandTable = CommandTable(CommandGroup.all)
 /// Looking up a name of up to 16 letters creates no string. The table is a class, so that holding it costs one retain
 /// instead of one for each array.
 final class CommandTable: Sendable {
-    /// A position in `commands`; one past the last stands for an unknown command.
+    /// An index into `commands`; the value `commands.count` means an unknown command.
     typealias Index = UInt16
 
     /// A power of two; at most half of the buckets are used, so that probes stay short.
@@ -14,7 +14,7 @@ final class CommandTable: Sendable {
     private static let shortNameBytesMax = 16
     private static let nameBytesMax = 32
 
-    /// The part of a command that dispatch reads; copying it needs no reference counting.
+    /// The fields of a command that the dispatcher needs; copying them involves no reference counting.
     struct Entry {
         var arity: Int16
         var flags: Command.Flags
@@ -48,7 +48,9 @@ final class CommandTable: Sendable {
     /// The reason for each refused command, by a name such as `dump` or `client|pause`.
     private let refusals: [String: String]
 
-    /// - Precondition: at most 512 commands, their names 1 to 32 ASCII letters or `._-`, and distinct.
+    /// - Precondition: there are at most 512 commands.
+    ///
+    /// Their names are unique, and consist of 1 to 32 ASCII letters or `._-`.
     init(_ groups: [CommandGroup]) {
         let refused = groups.flatMap(\.refused).flatMap { row in row.names.map { ($0, row.reason) } }
         refusals = Dictionary(uniqueKeysWithValues: refused)

@@ -56,7 +56,7 @@ enum DescribedCommand {
         var isHelp = false
         switch self {
         case .whole:
-            // As in Redis, a container leaves its categories to its subcommands.
+            // As in Redis, a container such as CLIENT reports its categories only on its subcommands.
             if command.runsWithoutSubcommand { found.formUnion(command.categories) }
         case .part(_, let part):
             found.formUnion(command.categories.union(part.categories))
@@ -81,7 +81,9 @@ enum DescribedCommand {
         var step = 1
         /// Whether the argument at `index` is the number of keys that follow it.
         var isCounted = false
-        /// Whether the keys are the first half of the arguments after STREAMS, which is searched from `index`.
+        /// Whether the keys are the first half of the arguments after the word STREAMS.
+        ///
+        /// The search for that word starts at `index`.
         var followsStreams = false
     }
 

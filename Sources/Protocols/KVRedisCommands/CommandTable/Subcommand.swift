@@ -1,4 +1,4 @@
-/// An operation that the first argument of a container command selects, such as CLIENT LIST.
+/// A subcommand of a container command, such as LIST in CLIENT LIST.
 ///
 /// Its name and arity are checked on arrival, so that MULTI refuses a bad subcommand before EXEC.
 struct Subcommand: Sendable {

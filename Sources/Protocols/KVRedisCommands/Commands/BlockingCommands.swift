@@ -2,8 +2,8 @@ import KVBase
 import KVRequests
 import NIOCore
 
-// Each of these commands is LMPOP, ZMPOP or LMOVE that waits. Inside a transaction or a script it does not wait, as in
-// Redis.
+// Each of these commands is a blocking form of LMPOP, ZMPOP or LMOVE. As in Redis, they do not block inside a
+// transaction or a script.
 
 extension CommandGroup {
     static let blockingList = CommandGroup("list", category: .list, commands: listEntries)
@@ -163,7 +163,7 @@ struct BlockingCommands: CommandHandlers {
         session.blocking.addRequest(command, words, to: &batch, spans: spans, tag: tag)
     }
 
-    /// Reads seconds with a fraction as milliseconds; 0 waits without a limit.
+    /// Parses a timeout in fractional seconds, and returns milliseconds; 0 means no timeout.
     private func timeout(_ arguments: Arguments, _ index: Int) throws(RESPError) -> UInt64 {
         guard let seconds = ScoreText.read(arguments[index]) else {
             throw .line("ERR timeout is not a float or out of range")

@@ -19,7 +19,7 @@ struct ClientCommands: CommandHandlers {
         }
         let id = try arguments.integer(2)
         let target = shared.sessions.first { $0.info.id == id && $0.info.names.withLock(\.isBlocked) }
-        // A client library may end the waits of its own user.
+        // Ordinary users may unblock their own connections, because client libraries rely on that.
         guard service.isAdministrator || target == nil || target?.service.name == service.name else {
             throw .line("NOPERM only administrators may unblock the connections of other users")
         }
@@ -53,7 +53,8 @@ struct ClientCommands: CommandHandlers {
         if arguments.matches(1, "REPLY") { throw .line("ERR CLIENT REPLY is not allowed inside MULTI; send it before") }
         try client(arguments)
         guard arguments.matches(1, "TRACKING"), arguments.matches(2, "ON") else { return }
-        // A transaction cannot wait until the leaders report changes, so all cached keys are invalidated once they do.
+        // Tracking takes effect only once the other nodes know about it, and a transaction cannot wait for that.
+        // Changes may be missed until then, so all cached keys are invalidated afterwards.
         shared.messages.hub.whenSettled { [hub = shared.messages.hub] in hub.invalidateAll() }
     }
 

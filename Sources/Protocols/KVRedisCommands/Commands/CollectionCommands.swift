@@ -23,7 +23,7 @@ extension CommandGroup {
 }
 
 extension Command {
-    /// The entries for a group's rows, except for internal commands and subcommands.
+    /// Creates the command table entries for a group, skipping internal commands and subcommands.
     static func all(
         in group: CollectionCommand.Group,
         entry: (CollectionCommand) -> Command = { Command($0) }

@@ -24,7 +24,7 @@ struct ConfigCommands: CommandHandlers {
         return { [shared, loop] in shared.oversight.dataLimit.set(bytes, for: shared, on: loop.eventLoop) }
     }
 
-    /// Answers OK once the new limits are in force, and the other nodes know of the settings that concern them.
+    /// Replies OK once the new limits have taken effect and cluster-wide settings have reached the other nodes.
     private func replyWhenMeasured() {
         let sequence = session.dispatcher.beginExclusive()
         shared.service.status { status in

@@ -153,7 +153,7 @@ struct ConnectionCommands: CommandHandlers {
         session.transaction.reset()
         service.begin(as: nil)
         session.login.startTimeout()
-        // The client library has not changed.
+        // Keep the client library's name and version.
         info.names.withLock { names in
             names = ClientInfo.Names(libraryName: names.libraryName, libraryVersion: names.libraryVersion)
         }
@@ -178,7 +178,7 @@ struct ConnectionCommands: CommandHandlers {
         }
     }
 
-    /// Whether the user `default` accepts any password, as it does in Redis until it has one.
+    /// Whether the user `default` accepts any password, as in a Redis server without a password.
     ///
     /// Programs that are configured with a password therefore work with a server that requires none.
     private var isDefaultOpen: Bool {

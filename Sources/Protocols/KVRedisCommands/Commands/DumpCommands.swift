@@ -4,7 +4,9 @@ import KVRequests
 import NIOCore
 
 extension CommandGroup {
-    /// Commands that exchange whole values in Redis's format, which the engine never sees.
+    /// DUMP and RESTORE.
+    ///
+    /// They convert to and from Redis's format here, so the storage engine never sees that format.
     static let dump = CommandGroup("generic", category: .keyspace, commands: entries)
 }
 
@@ -133,7 +135,7 @@ struct DumpCommands: CommandHandlers {
                 throw .line("ERR the value is too large for RESTORE; raise limits.atomic_bytes, or use kvctl import")
             }
         }
-        // Compression lets a short payload carry a long string.
+        // Check the decoded sizes, because a short payload can decompress to a long string.
         let (longest, limit) = (
             payload.elements.lazy.map { max($0.member.count, $0.value.count) }.max() ?? 0, shared.limits.valueBytesMax
         )

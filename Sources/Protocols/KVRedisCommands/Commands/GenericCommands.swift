@@ -296,7 +296,7 @@ struct GenericCommands: CommandHandlers {
         if isGT && isLT { throw .line("ERR GT and LT options at the same time are not compatible") }
         if isXX && isLT { return .ifSomeAndEarlier }
         if isNX { return .ifNone }
-        // A key without an expiry counts as expiring last, so GT implies XX.
+        // GT implies XX, because a key without an expiry counts as having an infinite TTL.
         if isGT { return .ifLater }
         if isXX { return .ifSome }
         return isLT ? .ifEarlier : .always
@@ -358,21 +358,22 @@ struct GenericCommands: CommandHandlers {
         }
     }
 
-    /// Answers 0, because no replica has the writes of a script that is still running.
+    /// WAIT inside a script returns 0, because the script's writes have not been replicated yet.
     fileprivate func waitInScript(_ arguments: Arguments) throws(RESPError) {
         _ = try arguments.integer(1)
         _ = try arguments.timeout(2)
         reply { output, _ in output.writeNumber(0) }
     }
 
-    /// WAIT: answers with the size of a majority minus the leader, because a majority has every acknowledged write.
+    /// WAIT returns the number of followers in a majority, because every acknowledged write has already reached a
+    /// majority.
     fileprivate func wait(_ arguments: Arguments) throws(RESPError) {
         _ = try arguments.integer(1)
         _ = try arguments.timeout(2)
 
         let sequence = expectCustom()
         shared.service.status { status in
-            // The client may have written to any group, so the smallest one decides.
+            // The client may have written to any group, so use the group with the fewest voters.
             let owners = Set(status.slotRanges.map(\.group.description))
             let voters = status.locations.filter { owners.contains($0.id) }.map(\.voterCount).min()
             let nodes = voters ?? status.peers.count + 1

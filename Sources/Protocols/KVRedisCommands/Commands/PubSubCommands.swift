@@ -15,7 +15,9 @@ extension CommandGroup {
 }
 
 extension Command.Flags {
-    /// Waits for the connection's earlier writes, so that a subscriber can read what a message announces.
+    /// The flags of PUBLISH.
+    ///
+    /// It waits for the connection's earlier writes, so that they are visible when the message arrives.
     static let publishes: Self = [.mayOnlyRead, .waitsForWrites]
 }
 

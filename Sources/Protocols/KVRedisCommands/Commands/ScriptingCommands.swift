@@ -169,9 +169,9 @@ struct ScriptingCommands: CommandHandlers {
         }
     }
 
-    /// Fetches or stores the scripts of a command that was just queued, because EXEC cannot wait for that.
+    /// Fetches or stores the scripts that a queued command needs, because EXEC cannot wait for that.
     ///
-    /// Returns whether it will answer the command.
+    /// Returns true if it takes over sending the QUEUED reply.
     func prepareScripts(forQueued name: String, _ arguments: Arguments) -> Bool {
         var queued: ScriptStore.Completion { replyLater { $0.writeSimple("QUEUED") } }
         if name.hasPrefix("evalsha"), scriptStore.leased(arguments.digest(1)) == nil {
@@ -190,8 +190,9 @@ struct ScriptingCommands: CommandHandlers {
 
     private var scriptStore: ScriptStore { ScriptStore(session: session) }
 
-    /// Holds back later commands until the returned completion answers this one; an error also fails an open
-    /// transaction.
+    /// Returns a completion that answers the current command.
+    ///
+    /// Later commands wait until it is called. An error also makes an open transaction fail.
     private func replyLater(_ write: @escaping @Sendable (inout ByteBuffer) -> Void) -> ScriptStore.Completion {
         let sequence = session.dispatcher.beginExclusive()
         return { error in

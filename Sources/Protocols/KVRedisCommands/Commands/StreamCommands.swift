@@ -41,7 +41,9 @@ private func readOptions(_ command: CollectionCommand, _ arguments: Arguments) t
     }
 }
 
-/// A command whose subcommands are commands of the engine, each with its key first.
+/// Builds XGROUP or XINFO.
+///
+/// Each subcommand is a collection command whose first argument is the key.
 private func container(_ name: String, _ flags: Command.Flags, _ summary: String) -> Command {
     let parts = CollectionCommand.Group.stream.rows.filter { $0.name.hasPrefix(name + "|") }
     let keys = CommandKeys.second(flags == .write ? .update : .read)

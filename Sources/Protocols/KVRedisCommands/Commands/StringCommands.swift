@@ -214,7 +214,8 @@ struct StringCommands: CommandHandlers {
         let parts = (arguments.count - 1) / 2
         for part in 0..<parts { _ = try key(arguments, 2 * part + 1) }
         try requireOneSlotIfRedirecting(arguments, step: 2)
-        // A script's requests are authorized one by one, and `redis.pcall` would keep those that pass.
+        // In a script, check all keys first. Each write is authorized separately, so under `redis.pcall` an MSET could
+        // otherwise apply partly.
         guard
             !session.destination.capturesOneCommand
                 || (0..<parts).allSatisfy({ service.mayWrite(arguments[2 * $0 + 1]) })

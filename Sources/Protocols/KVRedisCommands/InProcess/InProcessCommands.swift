@@ -8,7 +8,7 @@ import NIOCore
 ///
 /// Permissions, limits, transactions, scripts and the audit log are therefore the same as for any Redis client.
 struct InProcessCommands: CommandRunner {
-    /// The most bytes that the replies of one series may have.
+    /// The limit on the total size of the replies to one `CommandSeries`.
     static let replyBytesMax = 8 << 20
     static let timeoutSeconds: Int64 = 30
 
@@ -81,7 +81,7 @@ struct InProcessCommands: CommandRunner {
         return .success(replies)
     }
 
-    /// Why a command cannot run in a connection that ends with the request; nil if it can.
+    /// Explains why a command cannot run over HTTP, which has no lasting session; nil if it can run.
     private func refusal(of words: [[UInt8]]) -> String? {
         func word(_ bytes: [UInt8]) -> String { String(decoding: bytes.prefix(32), as: UTF8.self).uppercased() }
         let name = words.first.map(word) ?? ""

@@ -4,7 +4,7 @@ import NIOCore
 
 /// Reads this server's own RESP3 output back into values.
 struct ReplyReader {
-    /// Scripts can nest tables more deeply than a reader should recurse.
+    /// Limits recursion, because a script can return very deeply nested tables.
     static let depthMax = 64
 
     /// All replies in `bytes`; nil if one is incomplete, malformed or nested too deeply.
@@ -14,7 +14,7 @@ struct ReplyReader {
         var replies: [CommandReply] = []
         while buffer.readableBytes > 0 {
             guard let reply = try? reader.next(&buffer) else { return nil }
-            // A push answers no command.
+            // Pushes are invalid here, because every reply must belong to a command.
             if case .push = reply { return nil }
             replies.append(converted(reply))
         }

@@ -12,7 +12,8 @@ final class TentativeSelection: Sendable {
 
 /// Selects a client's database, and runs handlers in it.
 ///
-/// Handlers know nothing of databases: outside database 0, their key arguments are first replaced by stored keys.
+/// Handlers know nothing of databases. Outside database 0, their key arguments get the database's prefix before they
+/// run.
 struct Databases: CommandHandlers {
     struct State {
         fileprivate var tentativeSelection: TentativeSelection?
@@ -82,7 +83,9 @@ struct Databases: CommandHandlers {
         return indices.ordered()
     }
 
-    /// Parses a database number; the cluster listener allows only 0, and names `refusal` in its error.
+    /// Parses a database number.
+    ///
+    /// The cluster listener allows only 0; `refusal` is the command name to show in that error.
     func namedDatabase(_ arguments: Arguments, _ index: Int, refusal: String) throws(RESPError) -> Database {
         let number = try arguments.databaseIndex(index)
         guard number == 0 || !shared.settings.isRedirecting else {

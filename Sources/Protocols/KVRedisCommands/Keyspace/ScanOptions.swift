@@ -6,7 +6,7 @@ struct ScanOptions: Sendable {
     var count = 10
     /// The page size, capped because an event loop handles the page.
     var limit: Int { min(count, 10_000) }
-    /// The types that TYPE allows; none if it names a type that this server lacks.
+    /// The types that pass the TYPE filter; empty if the filter names an unknown type.
     var types = ValueType.allCases
 
     init(_ arguments: Arguments) throws(RESPError) {

@@ -30,7 +30,7 @@ struct ACLUser {
         }.joined(separator: " ")
     }
 
-    /// Channels are granted by the same prefixes as keys.
+    /// A user's key prefixes also grant access to channels.
     private var channels: String { grants.map { "&" + Self.glob($0.prefix) }.joined(separator: " ") }
 
     /// The user's line in ACL LIST.

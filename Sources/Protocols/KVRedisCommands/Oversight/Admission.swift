@@ -4,12 +4,12 @@
 struct Admission: SessionPart {
     let session: RedisSession
 
-    /// Exactly the words of Redis, because scripts compare the errors that they catch.
+    /// Must match Redis's text exactly, because scripts compare the errors that they catch.
     static let shortDataLimitLine = "OOM command not allowed when used memory > 'maxmemory'."
 
     private static let dataLimitLine = shortDataLimitLine + " Delete keys and run kvctl compact, or raise the limit."
 
-    /// The writes that stay allowed, because clients need them to remove data or to work off a queue.
+    /// These writes are allowed even above `maxmemory`, because clients need them to delete data or drain a queue.
     private static let writesWithoutGrowth = Set(
         """
         blmpop blpop brpop bzmpop bzpopmax bzpopmin del expire expireat flushall flushdb getdel getex hdel hpersist
@@ -18,7 +18,7 @@ struct Admission: SessionPart {
         """.split(whereSeparator: \.isWhitespace).map(String.init)
     )
 
-    /// Applies the restraints to a command.
+    /// Checks a command against busy scripts, CLIENT PAUSE and `min-replicas-to-write`.
     /// - Returns: true if it was refused, false if it must wait, and nil if it may run.
     @inline(never)
     func restrain(_ index: Int, _ arguments: Arguments) -> Bool? {
@@ -67,7 +67,9 @@ struct Admission: SessionPart {
         if grows { throw .line("EXECABORT Transaction discarded because of: \(dataLimitRefusal().text)") }
     }
 
-    /// Whether a script's commands must be checked against `maxmemory`; throws if its shebang line allows writes.
+    /// Whether the script's commands must be checked against `maxmemory`.
+    ///
+    /// Above the limit, this throws instead for a script whose shebang line allows writes.
     func isOverDataLimit(for script: CachedScript, _ flags: ScriptFlags, isReadOnly: Bool) throws(RESPError) -> Bool {
         guard isOverDataLimit, !isReadOnly, flags.isDisjoint(with: [.allowOOM, .noWrites]) else { return false }
         if ScriptHeader.begins(script.source) { throw dataLimitRefusal() }
@@ -76,12 +78,16 @@ struct Admission: SessionPart {
 
     var lacksReplicas: Bool { shared.oversight.restraints.contains(.fewReplicas) }
 
-    /// Whether a command is a write other than a script or a transaction, whose inner commands are checked instead.
+    /// Whether the command is a write.
+    ///
+    /// Scripts and transactions do not count, because their commands are checked one by one.
     func isPlainWrite(_ index: Int) -> Bool {
         shared.table.entries[index].flags.intersection([.write, .script, .transaction]) == .write
     }
 
-    /// Whether a script's writes must be refused for lack of replicas; throws if its shebang line allows writes.
+    /// Whether the script's writes must be refused because too few replicas are reachable.
+    ///
+    /// In that case, this throws instead for a script whose shebang line allows writes.
     func lacksReplicas(for script: CachedScript, _ flags: ScriptFlags, isReadOnly: Bool) throws(RESPError) -> Bool {
         guard lacksReplicas, !isReadOnly, !flags.contains(.noWrites) else { return false }
         if ScriptHeader.begins(script.source) { throw ReplicaMinimum.refusal }
@@ -103,7 +109,9 @@ struct Admission: SessionPart {
         return shared.oversight.pause.holds(session, isWrite: isWrite)
     }
 
-    /// Answers a command with BUSY if the node is busy and Redis would refuse it, and returns whether it did.
+    /// Refuses a command with BUSY while a long script is running, as Redis does.
+    ///
+    /// Returns whether the command was refused.
     private func isRefusedAsBusy(_ index: Int, _ arguments: Arguments) -> Bool {
         guard shared.oversight.restraints.contains(.busyScript), !isAllowedWhileBusy(index, arguments),
             let script = shared.oversight.busy.running
@@ -119,7 +127,7 @@ struct Admission: SessionPart {
         case "auth", "hello", "quit", "reset", "multi", "discard", "watch", "unwatch": true
         case "script": asks("KILL")
         case "function": asks("KILL") || asks("STATS")
-        // A pause would hold the KILL back.
+        // UNPAUSE must be allowed, because a pause would block SCRIPT KILL.
         case "client": asks("UNPAUSE")
         default: false
         }

@@ -27,7 +27,9 @@ final class ClientPause: Sendable {
     var isOn: Bool { current.load(ordering: .relaxed) != Scope.none.rawValue }
     var scope: Scope { Scope(rawValue: current.load(ordering: .relaxed)) ?? .none }
 
-    /// Starts a pause; if there is one already, the greater scope and the later deadline count.
+    /// Starts a pause.
+    ///
+    /// If one is already active, the wider scope and the later deadline win.
     func begin(_ scope: Scope, for duration: TimeAmount, on loop: any EventLoop) {
         let deadline = loop.now + duration
         let timer = loop.scheduleTask(deadline: deadline) { [self] in end(unlessLaterThan: deadline) }

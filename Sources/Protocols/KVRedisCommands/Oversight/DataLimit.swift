@@ -3,9 +3,9 @@ import KVService
 import NIOCore
 import Synchronization
 
-/// The setting `maxmemory`: a limit on the data of this node, above which its Redis clients cannot add more.
+/// Implements `maxmemory`: if this node stores more data than the limit, its Redis clients cannot add more.
 ///
-/// The data is measured once a second, and only while there is a limit. A write reads one flag.
+/// The data is measured once a second, and only while a limit is set. Writes only check a flag.
 final class DataLimit: Sendable {
     static let interval = TimeAmount.seconds(1)
     private static let units: [Substring: UInt64] = [

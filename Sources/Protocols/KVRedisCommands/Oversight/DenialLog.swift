@@ -6,7 +6,7 @@ final class DenialLog: Sendable {
         case auth, command, key
     }
 
-    /// Denials with the same reason, command and user that are less than a minute apart.
+    /// Combines denials that have the same reason, command and user, and are less than a minute apart.
     struct Entry {
         let id: UInt64
         let reason: Reason

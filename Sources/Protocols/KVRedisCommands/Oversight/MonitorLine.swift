@@ -34,7 +34,7 @@ enum MonitorLine {
         return line + "\r\n".utf8
     }
 
-    /// The arguments that may be a user's name or password; in HELLO, all that follow AUTH.
+    /// The positions of the arguments after the word AUTH, which may contain a user name or password.
     private static func secrets(in arguments: Arguments) -> Range<Int> {
         let candidates = 0..<(arguments.matches(0, "HELLO") ? arguments.count : 1)
         return (candidates.first { arguments.matches($0, "AUTH") }.map { $0 + 1 } ?? arguments.count)..<arguments.count

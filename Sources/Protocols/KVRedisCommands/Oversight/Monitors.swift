@@ -2,7 +2,7 @@ import KVBase
 import NIOCore
 import Synchronization
 
-/// The connections that have sent MONITOR, and the lines on their way to them.
+/// The connections that have sent MONITOR, and their pending output.
 final class Monitors: Sendable {
     private struct Inbox {
         let session: RedisSession
@@ -10,7 +10,7 @@ final class Monitors: Sendable {
         var hasOverflowed = false
     }
 
-    /// A monitor is disconnected if more than this waits for its event loop, or for its socket.
+    /// A monitor is disconnected if more than this many bytes are queued for it, either here or at its socket.
     static let backlogBytesMax = 16 << 20
 
     private let monitorCount = Atomic(0)

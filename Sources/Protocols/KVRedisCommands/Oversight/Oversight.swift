@@ -1,4 +1,4 @@
-/// The administrators' tools that span both Redis listeners of a node.
+/// Administrative state that both Redis listeners of a node share, such as pauses, monitors and limits.
 final class Oversight: Sendable {
     let restraints = Restraints()
     let pause: ClientPause

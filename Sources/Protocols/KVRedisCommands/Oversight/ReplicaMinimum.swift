@@ -3,10 +3,10 @@ import KVService
 import NIOCore
 import Synchronization
 
-/// The setting `min-replicas-to-write`: this node refuses its Redis clients' writes while it reaches too few replicas.
+/// Implements `min-replicas-to-write`: refuses Redis writes while too few replicas are reachable from this node.
 ///
 /// Raft needs only a majority, so this lets an operator demand more. The replicas are counted once a second, and only
-/// while there is a minimum.
+/// while a minimum is set.
 final class ReplicaMinimum: Sendable {
     static let setting = "min-replicas-to-write"
     static let interval = TimeAmount.seconds(1)
@@ -27,7 +27,9 @@ final class ReplicaMinimum: Sendable {
     /// 0 for no minimum.
     var count: Int { state.withLock { $0.count } }
 
-    /// The reachable replicas of the group that has fewest; as in Redis, the leader does not count.
+    /// The smallest number of reachable replicas in any group.
+    ///
+    /// As in Redis, the leader is not counted.
     static func reachableCount(_ status: NodeStatus) -> Int {
         let reached = Set(status.peers.filter(\.isConnected).map(\.id) + [status.node])
         let fewest = status.locations.map { $0.nodes.count(where: reached.contains) }.min() ?? reached.count

@@ -1,6 +1,8 @@
 import Synchronization
 
-/// The reasons for which a node holds back or refuses commands, as bits that one atomic load can check.
+/// The conditions that currently make this node delay or refuse commands.
+///
+/// They are stored as bits, so that one atomic load checks them all.
 final class Restraints: Sendable {
     enum Kind: UInt8 {
         case pause = 1
@@ -14,7 +16,7 @@ final class Restraints: Sendable {
 
     func contains(_ kind: Kind) -> Bool { bits.load(ordering: .relaxed) & kind.rawValue != 0 }
 
-    /// The caller must hold the lock of the state from which it computed `isOn`.
+    /// Call this while holding the lock under which `isOn` was computed.
     func set(_ kind: Kind, _ isOn: Bool) {
         if isOn {
             bits.bitwiseOr(kind.rawValue, ordering: .relaxed)

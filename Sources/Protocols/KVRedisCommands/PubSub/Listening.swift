@@ -10,7 +10,9 @@ struct Subscriptions {
 
     func count(of kind: Subscription.Kind) -> Int { counts[kind, default: 0] }
 
-    /// The number in a confirmation: shard channels are counted apart from channels and patterns.
+    /// The subscription count to report in a reply.
+    ///
+    /// Shard channels are counted separately from channels and patterns.
     func confirmedCount(for kind: Subscription.Kind) -> Int {
         kind == .shardChannel ? count(of: kind) : all.count - count(of: .shardChannel)
     }
@@ -27,12 +29,12 @@ struct Subscriptions {
 /// Owned by its connection, and used only on its event loop.
 final class Listening {
     var subscriptions = Subscriptions()
-    /// The subscriptions as they will be if the transaction that is being put together takes effect.
+    /// The subscriptions that the client will have if its current transaction commits.
     var planned: Subscriptions?
 
     /// The user's permissions at the last check, kept to detect revoked ones.
     var readablePrefixes: [[UInt8]] = []
-    /// Whether further commands wait until the other nodes have caught up.
+    /// Whether later commands must wait until the other nodes have received the queued pub/sub updates.
     var holdsCommands = false
 }
 

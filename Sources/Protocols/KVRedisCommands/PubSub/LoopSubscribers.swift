@@ -13,14 +13,17 @@ import NIOCore
 ///
 /// SENDABLE: used only on its event loop, except for the constants.
 final class LoopSubscribers: @unchecked Sendable {
-    /// Lets the outlet's callback reach a `LoopSubscribers` that is initialized after the outlet.
+    /// Breaks an initialization cycle: the outlet's callback needs the `LoopSubscribers`, which is created after the
+    /// outlet.
     ///
     /// SENDABLE: used only on the subscribers' event loop.
     private final class Waker: @unchecked Sendable {
         weak var subscribers: LoopSubscribers?
     }
 
-    /// The subscribers that get a channel's messages in the same form.
+    /// The subscribers of a channel, or of one pattern that matches it.
+    ///
+    /// They all receive the same bytes.
     private struct Audience {
         let pattern: [UInt8]?
         let shares: [SubscriptionIndex<RedisSession>.Share]
@@ -69,7 +72,7 @@ final class LoopSubscribers: @unchecked Sendable {
         guard !isDraining else { return }
         isDraining = true
         defer { isDraining = false }
-        // Publishers on other threads may refill the queue, so even a complete drain needs an end.
+        // The loop is always bounded, because publishers on other threads could keep refilling the queue.
         for _ in 0..<min(batchesMax, center.hub.limits.queueBytesMax / center.hub.limits.batchBytes + 1) {
             guard let batch = center.hub.take(from: outlet) else { return }
             // Decoding cannot fail, because the hub encoded these bytes.
@@ -117,8 +120,8 @@ final class LoopSubscribers: @unchecked Sendable {
         index.visit(channel) { audiences.append(Audience(pattern: $0, shares: $1)) }
         for audience in audiences {
             encoded.append { $0.writeMessage(payload, on: name, kind, matching: audience.pattern) }
-            // Start a run only if it is safe. With two audiences it could reorder a client's messages, and permissions
-            // are checked only once per run.
+            // Batch consecutive messages only if that is safe. With several audiences, batching could reorder a
+            // client's messages. Permissions are checked once per batch, so they must not depend on the payload.
             if audiences.count == 1, KeyspaceChannel.subject(of: name, message: nil) != nil {
                 run = (channel, audience)
             } else {
@@ -132,7 +135,7 @@ final class LoopSubscribers: @unchecked Sendable {
         channel.name.withUnsafeBytes { send(to: audience, about: KeyspaceChannel.subject(of: $0, message: nil) ?? $0) }
     }
 
-    /// Sends the encoded messages to the subscribers that may read their subject.
+    /// Sends the encoded messages to each subscriber that may read `subject`, which is a key or a channel.
     private func send(to audience: Audience, about subject: UnsafeRawBufferPointer) {
         var count = 0
         for share in audience.shares where share.member.service.mayRead(subject) {

@@ -30,14 +30,14 @@ struct Pushes {
     }
 }
 
-/// Places messages and invalidations among a client's replies.
+/// Interleaves pub/sub messages and invalidations with a client's replies.
 ///
-/// A push follows the replies that are due when it arrives. It therefore never lands inside a reply, and an
-/// invalidation never overtakes the value that it is about. Only a blocked command is overtaken, because it may wait
-/// forever.
+/// A push is sent after the replies that were pending when it arrived. It therefore never lands inside a reply, and an
+/// invalidation never arrives before the value that it invalidates. Pushes do not wait for a blocked command, which may
+/// never finish.
 struct PushQueue: SessionPart {
     struct State {
-        /// Pushes that wait for the replies in front of a blocked command.
+        /// Pushes that are held until the commands before a blocked command have been answered.
         fileprivate var heldPushes = ByteBuffer()
     }
 
@@ -71,7 +71,7 @@ struct PushQueue: SessionPart {
         session.markDirty()
     }
 
-    /// Moves held pushes to their place among the replies, if that is known by now.
+    /// Moves the held pushes to the output or the reply queue, unless they still have to wait.
     func releasePushes() {
         guard state.heldPushes.readableBytes > 0 else { return }
         if !hasRepliesDue(before: session.replies.tail) {

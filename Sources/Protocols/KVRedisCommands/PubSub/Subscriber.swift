@@ -76,7 +76,9 @@ struct Subscriber: CommandHandlers {
         return true
     }
 
-    /// Replies once the other nodes know of the changes so far; inside a transaction, it replies immediately.
+    /// Replies once all queued messages and subscription changes have reached the other nodes.
+    ///
+    /// Inside a transaction, it replies immediately.
     func replyWhenSettled(holdingCommands: Bool, _ write: @escaping @Sendable (inout ByteBuffer, Bool) -> Void) {
         session.destination.replyAfterWaiting(write) {
             if holdingCommands { startListening().holdsCommands = true }
@@ -167,7 +169,7 @@ struct Subscriber: CommandHandlers {
     }
 
     private func subscribe(to asked: [Subscription]) throws(ServiceError) {
-        // Many libraries ignore an error while they subscribe again, but all notice a closed connection.
+        // Close the connection too, because many client libraries ignore errors while resubscribing.
         if closeIfCutOff() { throw .cutOff }
         let listening = startListening()
         let added = Array(Set(asked).filter { !listening.subscriptions.all.contains($0) })
@@ -203,14 +205,17 @@ struct Subscriber: CommandHandlers {
         return Subscription(kind, Array(name))
     }
 
-    /// Whether the user may subscribe to a channel; on the channels that carry key names, each message is checked
-    /// instead.
+    /// Whether the user may subscribe to a channel.
+    ///
+    /// Channels whose messages are key names are open to everyone, because each message is checked on delivery.
     func maySee(channel: UnsafeRawBufferPointer) -> Bool {
         channel.elementsEqual(Invalidation.channel.utf8)
             || KeyspaceChannel.subject(of: channel, message: nil).map(service.mayRead) ?? true
     }
 
-    /// Throws if a channel name is longer than the keyspace channel of the longest key.
+    /// Throws if a channel name is too long.
+    ///
+    /// The limit allows for the longest key plus a keyspace notification prefix.
     func checkLength(ofChannel name: UnsafeRawBufferPointer) throws(RESPError) {
         let limit = shared.limits.keyBytesMax + "__keyspace@15__:".utf8.count
         guard name.count <= limit else {
@@ -220,8 +225,8 @@ struct Subscriber: CommandHandlers {
 
     // MARK: Disconnecting
 
-    // Subscribers, tracking clients and monitors cannot detect a missing message. They are therefore disconnected if
-    // they would miss one, because their node is cut off or their user has lost a permission.
+    // Subscribers, tracking clients and monitors cannot detect a missing message, so they are disconnected if they
+    // would miss one. That happens if their node is cut off or their user loses a permission.
 
     var expectsPushes: Bool { isSubscriber || session.tracking.tracker != nil }
 

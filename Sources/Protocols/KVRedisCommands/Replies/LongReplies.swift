@@ -5,10 +5,9 @@ import KVService
 import KVTelemetry
 import NIOCore
 
-/// Replies that come in parts.
+/// Tracks long replies, which are fetched in parts.
 ///
-/// The next part is asked for only when the client has taken the one before, so a reply of any length needs little
-/// memory.
+/// The next part is requested only after the previous one was sent, so a reply of any length needs little memory.
 struct LongReplies {
     struct Part {
         /// The encoded part, held until all earlier replies are written.
@@ -17,12 +16,13 @@ struct LongReplies {
         var next: Int64
     }
 
-    /// A connection has at most this many unanswered commands whose replies can be long, because each first part is
-    /// held.
+    /// The limit on a connection's pending commands that may have long replies.
+    ///
+    /// Each keeps its first part in memory.
     static let commandsMax = 16
 
     var commandCount = 0
-    /// The tag of the next value that a partly sent MGET will write.
+    /// While an MGET reply is being streamed, the request tag of the next value to write.
     var sentTag: UInt64 = 0
     /// Keyed by the command's sequence number.
     private var parts: [UInt64: Part] = [:]

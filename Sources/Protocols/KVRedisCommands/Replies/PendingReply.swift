@@ -14,13 +14,15 @@ enum ReplyShape: UInt8 {
     case number
     /// The length of the value, or 0 if the key is absent.
     case length
-    /// The result tokens of a command on collections; the four expiry shapes also accept such tokens.
+    /// The encoded result of a collection command.
+    ///
+    /// The four expiry shapes below also accept such results.
     case result
     /// Written by `Aggregate.convert` (DUMP, RESTORE).
     case converted
     /// The type's name, or `+none`.
     case type
-    /// Seconds to live, rounded; −1 without expiry, −2 without key.
+    /// The TTL, rounded to seconds; −1 if the key has no expiry, and −2 if it is absent.
     case secondsToLive
     case millisecondsToLive
     /// The expiry in seconds since 1970; −1 if there is none, and −2 if the key is absent.
@@ -73,7 +75,7 @@ final class Aggregate {
     /// For MGET and for EXEC over several slots: the position of each value in `bytes`; a negative count means null.
     var values: [ArgumentRange]
     var bytes: [UInt8] = []
-    /// One more than the highest part that has come.
+    /// The highest part index received so far, plus one.
     var partEnd = 0
     /// MGET: how many values have already been written.
     var sentCount = 0
@@ -93,7 +95,7 @@ final class Aggregate {
     }
 }
 
-/// A command that has not been answered yet, or was answered before its turn.
+/// A command whose reply has not arrived yet, or is waiting for earlier replies.
 struct PendingReply {
     /// Whether a command reads or writes, which decides how later commands are ordered after it.
     enum Access: UInt8 {
@@ -134,7 +136,7 @@ struct PendingReplies {
     private(set) var head: UInt64 = 0
     /// The number that the next command gets.
     private(set) var tail: UInt64 = 0
-    /// Replies that came before their turn, encoded.
+    /// Encoded replies that arrived out of order and are waiting for earlier ones.
     var stash = ByteBuffer()
 
     private static var vacant: PendingReply {
@@ -191,7 +193,9 @@ struct PendingReplies {
         self[sequence].stashCount = stash.writerIndex - offset
     }
 
-    /// Drops sent replies from the stash once they make up over half of it, which bounds a stash that never empties.
+    /// Removes sent replies from the stash once they make up over half of it.
+    ///
+    /// Otherwise a stash that is never empty would grow forever.
     mutating func compactStash() {
         guard stash.writerIndex > 64 * 1024 else { return }
         var live = 0

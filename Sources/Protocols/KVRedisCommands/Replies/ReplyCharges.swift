@@ -13,7 +13,7 @@ final class ReplyCharges: Sendable {
         var isCollecting = false
     }
 
-    /// Even if memory is short, this much may wait behind an unfinished reply.
+    /// Even if memory is short, a client may buffer this many bytes of out-of-order replies.
     private static let aheadBytesMin = 256 << 10
 
     private let budget: ReplyBudget
@@ -28,7 +28,7 @@ final class ReplyCharges: Sendable {
         self.shareBytes = shareBytes
     }
 
-    /// Keeps all charges until `close`, because the output stays in memory.
+    /// Keeps all replies charged to the budget until `close`, for a session that collects its output in memory.
     func collect() { state.withLock { $0.isCollecting = true } }
 
     func demand(for tag: UInt64, bytes: Int) -> ReplyDemand {
@@ -73,7 +73,7 @@ final class ReplyCharges: Sendable {
         state.lowestTag = state.charges.reduce(.max) { min($0, $1.tag) }
     }
 
-    /// Hands over the remaining charges.
+    /// Marks the client as closed, and returns the memory charges that it still holds.
     @discardableResult
     func close() -> [ReplyCharge] {
         state.withLock { exchange(&$0, with: State(isClosed: true)).charges.map(\.charge) }

@@ -84,8 +84,8 @@ extension ByteBuffer {
         }
         if shape == .memory {
             guard reply.outcome != .absent else { return writeNull(isRESP3: isRESP3) }
-            // The sum of the value, the key and an index entry. It wraps, because a KV.SESSION retry can return another
-            // command's reply with any number.
+            // Estimates the size as value + key + index entry. The addition wraps, because a KV.SESSION retry can
+            // replay another command's reply, which may hold any number.
             return writeNumber(reply.integer &+ detail.range.start &+ 64)
         }
         let value = reply.value ?? UnsafeRawBufferPointer(start: nil, count: 0)
@@ -142,7 +142,9 @@ extension ByteBuffer {
 }
 
 extension ReplyShape {
-    /// The number that this shape shows for an expiry; seconds are rounded up from `halfway` milliseconds on.
+    /// Converts an expiry time to this shape's format.
+    ///
+    /// Seconds are rounded up if the remainder is at least `halfway` milliseconds.
     func show(_ expiresAt: UInt64, now: @Sendable () -> UInt64, halfway: Int64 = 500) -> Int64 {
         var milliseconds = Int64(clamping: expiresAt)
         if self == .secondsToLive || self == .millisecondsToLive {
@@ -155,7 +157,9 @@ extension ReplyShape {
 
 private let noSuchKey = "ERR no such key"
 
-/// The reference count in Redis, which shares small integers among all keys and reports the maximum for them.
+/// The reference count that Redis would report.
+///
+/// Redis shares small integers, and reports `Int32.max` for them.
 private func references(_ value: UnsafeRawBufferPointer) -> Int64 {
     decimal(value).map { (0..<10_000).contains($0) } == true ? Int64(Int32.max) : 1
 }

@@ -56,7 +56,9 @@ struct ReplyMailbox: ~Copyable {
     /// Frees the memory of an empty mailbox.
     func free() { state.withLock { if !$0.isHopping { $0 = Letters() } } }
 
-    /// Moves all replies into `spare`, and reuses that value's memory; the next `post` needs a new task.
+    /// Moves all replies into `spare` by swapping buffers.
+    ///
+    /// The next `post` must schedule a new task.
     func take(_ spare: inout Letters) {
         spare.letters.removeAll(keepingCapacity: spare.letters.capacity <= 4_096)
         spare.bytes.removeAll(keepingCapacity: spare.bytes.capacity <= 1 << 20)

@@ -55,7 +55,7 @@ struct ReplyQueue: SessionPart {
         state.pending[sequence].source = (slot, consistency)
     }
 
-    /// Writes in front of the replies to all unanswered commands.
+    /// Writes directly to the output, ahead of all pending replies.
     func writeAhead(_ write: (inout ByteBuffer) -> Void) { write(&state.output) }
 
     /// Sends the output, releases its memory, and continues a long reply.
@@ -65,7 +65,9 @@ struct ReplyQueue: SessionPart {
         if !state.longReplies.isEmpty { continueLongReply() }
     }
 
-    /// Writes before the turn ends, unless a command is running: a failed write would free that command's input.
+    /// Flushes the output without waiting for the end of the event loop's turn.
+    ///
+    /// Does nothing while a command is running, because a failed write would free that command's input.
     func writeOutputEarly() { if !session.reader.isProcessing { writeOutput() } }
 
     private func writeOutput() {
@@ -106,7 +108,7 @@ struct ReplyQueue: SessionPart {
         )
     }
 
-    /// Writes behind the replies to all earlier commands.
+    /// Writes output that must follow the replies to all earlier commands.
     func writeInOrder(_ outcome: OperationOutcome = .ok, write: (inout ByteBuffer) -> Void) {
         if state.pending.isEmpty {
             let start = state.output.writerIndex
@@ -299,7 +301,7 @@ struct ReplyQueue: SessionPart {
 
     // A long reply to MGET is sent as its values arrive, so that it need not fit into memory.
 
-    /// A shorter reply is sent whole, so that a failure can still become an error reply.
+    /// MGET replies up to this size are not streamed, so that a late failure can still be reported as an error.
     private static let wholeValuesBytesMax = 2 << 20
 
     /// Streams the values that have arrived in order; returns false if the reply is not being streamed.
@@ -315,7 +317,7 @@ struct ReplyQueue: SessionPart {
             abandonReply(because: line)
             return true
         }
-        // The values of several groups arrive out of order.
+        // Values from different groups can arrive out of order, so wait until there are no gaps.
         guard aggregate.partEnd == count else { return true }
         state.output.writeValues(of: aggregate, aggregate.sentCount..<count, isRESP3: slot.isRESP3)
         aggregate.bytes.removeAll()
@@ -362,7 +364,7 @@ struct ReplyQueue: SessionPart {
         }
     }
 
-    /// Closes the connection: the length of the reply has been sent, and RESP cannot take it back.
+    /// Closes the connection when a partly sent reply fails, because RESP cannot cancel a reply midway.
     private func abandonReply(because reason: String) {
         guard !session.isAborted else { return }
         shared.logger.warning(
@@ -396,7 +398,7 @@ struct ReplyQueue: SessionPart {
         let offset = state.pending.stash.writerIndex
         state.pending.stash.writeImmutableBuffer(pushes)
         let last = state.pending.tail - 1
-        // Joining the last reply keeps a flood of pushes from taking one slot each.
+        // If possible, append to the last stashed reply, so that each push does not need its own slot.
         if state.pending[last].isDone, state.pending[last].stashOffset + state.pending[last].stashCount == offset {
             state.pending[last].stashCount += pushes.readableBytes
         } else {

@@ -2,17 +2,19 @@ import KVBase
 import KVRequests
 import Synchronization
 
-/// The memory that the answer of one script may take. docs/design/scripts.md
+/// Reserves memory for one script's answer.
 ///
-/// A script's answer is known before its writes take effect. A run whose answer has no room is therefore dropped, and
-/// repeated once that room is reserved.
+/// See docs/design/scripts.md.
+///
+/// The answer is known before the script's writes take effect. If it does not fit into the budget, the run is discarded
+/// and repeated once enough memory is reserved.
 struct AnswerRoom {
-    /// Counts a listener's scripts that are under way at leaders.
+    /// Counts the scripts that this listener has sent to leaders and that have not finished yet.
     final class Senders: Sendable {
         fileprivate let count = Atomic(0)
     }
 
-    /// Shorter answers always have room.
+    /// Answers up to this size need no reservation.
     static let freeBytes = 16 << 10
     /// Neither RESP nor `ScriptReads` starts with this byte.
     private static let marker: UInt8 = 1
@@ -44,7 +46,7 @@ struct AnswerRoom {
         }
     }
 
-    /// Takes room for the answer of a run at this node; returns false if the budget has none.
+    /// Reserves memory for the answer of a local run; returns false if the budget is exhausted.
     mutating func admits(bytes: Int) -> Bool {
         guard let budget, bytes > max(Self.freeBytes, reserved?.bytes ?? 0) else { return true }
         guard budget.bytes < budget.bytesMax else { return false }
@@ -62,7 +64,8 @@ struct AnswerRoom {
         return max(Self.freeBytes, reserved?.bytes ?? 0, (budget.bytesMax - budget.bytes) / (2 * rank * rank))
     }
 
-    /// The room to reserve first, if recent answers did not fit into this offer.
+    /// Returns how many bytes to reserve in advance if the script's answer is expected to exceed `offer`; otherwise
+    /// nil.
     func shortfall(of offer: Int?) -> Int? {
         let expected = script.answerBytes.load(ordering: .relaxed)
         return reserved == nil && expected > offer ?? .max ? expected : nil
@@ -84,7 +87,9 @@ struct AnswerRoom {
         script.answerBytes.store(max(bytes, expected / 2), ordering: .relaxed)
     }
 
-    /// Ends the script, and returns the charge that its reply keeps until it is written.
+    /// Finishes the script's accounting.
+    ///
+    /// The caller must keep the returned charge until the reply is written.
     mutating func end(answerBytes: Int) -> ReplyCharge? {
         if exchange(&rank, with: 0) > 0 { senders.count.subtract(1, ordering: .relaxed) }
         note(bytes: answerBytes)

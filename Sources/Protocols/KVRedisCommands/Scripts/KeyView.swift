@@ -1,9 +1,10 @@
 import KVBase
 import KVRequests
 
-/// Why a script cannot go on with the keys that it has.
+/// Why a script's run was interrupted when it accessed a key.
 enum ScriptInterruption: Error, Equatable {
-    /// The request for this stored key needs the leader: it uses a collection, another slot, or too many keys.
+    /// The script must move to the leader, because this key is a collection, is in another slot, or exceeds the key
+    /// limit.
     case needsLeader([UInt8])
     /// A client of Redis Cluster has used a second slot.
     case crossSlot
@@ -19,9 +20,9 @@ protocol ScriptKeys {
     ///
     /// - Throws: a `ScriptInterruption`, or a `DecodingError` if the bytes are not a request.
     mutating func serve(_ request: UnsafeRawBufferPointer, tag: UInt64, _ replies: inout [UInt8]) throws
-    /// Visits the stored keys in a range in ascending order, until `body` declines one by returning false.
+    /// Visits the stored keys in a range in ascending order, until `body` returns false.
     ///
-    /// A key comes without its type if the script's user may not read it.
+    /// The type is nil if the script's user may not read the key.
     ///
     /// - Throws: a `ScriptInterruption` or a `RESPError`.
     mutating func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws
@@ -29,8 +30,8 @@ protocol ScriptKeys {
 
 /// A script's private copy of its keys: the values that were read, plus the script's own changes.
 ///
-/// A key that was not read is assumed to be absent, as most keys that a script generates are. The commit verifies this
-/// guess, and the script runs again if it was wrong.
+/// A key that was not read is assumed to be absent, because keys that a script generates are usually new. The commit
+/// verifies this guess, and the script runs again if it was wrong.
 ///
 /// Nothing is sent before the script ends. Commands are evaluated by the same code that replicas use.
 struct KeyView: ScriptKeys {
@@ -56,7 +57,9 @@ struct KeyView: ScriptKeys {
     private let slot: Slot?
     private var countMax: Int
 
-    /// An empty view, which assumes unread keys of `slot` to be absent until it holds `countMax` keys.
+    /// Creates an empty view.
+    ///
+    /// Unread keys in `slot` are assumed to be absent, up to a total of `countMax` keys.
     init(time: UInt64, slot: Slot?, countMax: Int) {
         self.time = time
         self.slot = slot
@@ -69,7 +72,9 @@ struct KeyView: ScriptKeys {
     /// The keys to which the script gives a value.
     var keysSet: [[UInt8]] { entries.filter { $0.value.isChanged && $0.value.row != nil }.map(\.key) }
 
-    /// From now on, a key that was not read needs the leader.
+    /// Stops assuming that unread keys are absent.
+    ///
+    /// Accessing one then moves the script to the leader.
     mutating func stopGuessing() { countMax = 0 }
 
     /// Records the result of reading a key.

@@ -16,10 +16,10 @@ final class CachedScript: Sendable {
     let needsLeader = Atomic(false)
     /// Whether a run moved to the leader because it was too long; ignored if long scripts can use a thread.
     let isLong = Atomic(false)
-    /// The room that its next answer probably needs, judged by its recent answers.
+    /// The expected size of the script's next answer, estimated from recent answers.
     let answerBytes = Atomic(0)
 
-    /// Reads the first line, but does not compile the rest.
+    /// Parses the shebang line, if any, but does not compile the script.
     init(_ source: [UInt8], isLibrary: Bool = false) throws(RESPError) {
         guard source.count <= Self.bytesMax else {
             throw .line("ERR the script is over the limit of \(Self.bytesMax) bytes; divide it into several")
@@ -120,7 +120,7 @@ final class ScriptCache: Sendable {
         }
     }
 
-    /// Applies an earlier SCRIPT FLUSH of another listener, and keeps the scripts that were sent since.
+    /// Removes the scripts that were sent before `time`, to apply a SCRIPT FLUSH that ran on another listener.
     func removeAll(sentBefore time: UInt64) {
         state.withLock { state in
             for (digest, entry) in state.scripts where entry.sentAt < time { state.remove(digest) }

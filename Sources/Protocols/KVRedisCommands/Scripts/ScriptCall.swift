@@ -23,7 +23,7 @@ import Synchronization
 final class ScriptCall: @unchecked Sendable {
     private let order: ScriptOrder
     private let session: RedisSession
-    /// A script that begins again draws the same random numbers, and so uses the same keys.
+    /// All retries use the same seed, so that a script with random key names uses the same keys each time.
     private lazy var seed = UInt64.random(in: .min ... .max)
     private let sequence: UInt64
     /// The script's KEYS, with the database's prefix.
@@ -33,9 +33,9 @@ final class ScriptCall: @unchecked Sendable {
     private var room: AnswerRoom
     private var isInGate = false
 
-    /// The commands of the latest run at this node; runs that are repeated must not count.
+    /// Command statistics for the latest local run only, so that retries are not counted twice.
     private var tally = CallTally()
-    /// The run that makes the node busy when the timer fires.
+    /// The current run, and the timer that fires when it exceeds `busy-reply-threshold`.
     private var watch: (script: WatchedScript, timer: Scheduled<Void>)?
 
     init(_ order: ScriptOrder, _ session: RedisSession, _ sequence: UInt64) {
@@ -73,7 +73,7 @@ final class ScriptCall: @unchecked Sendable {
 
     private func enterGate(of slot: Slot) {
         isInGate = true
-        // Deferred, because the previous script runs this closure as it ends; a series of failing scripts would
+        // The previous script calls this closure as it ends. Defer the work, or a series of failing scripts would
         // recurse.
         session.shared.scriptGate.enter(slot) { [self] in
             session.loop.eventLoop.executeFairly { [self] in read(Array(Set(keys))) }
@@ -135,7 +135,8 @@ final class ScriptCall: @unchecked Sendable {
         for (index, key) in keys.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(index)) } }
         // Read from one snapshot, because a run that ends with an error has no commit to validate its reads.
         batch.joinLast(keys.count)
-        // Larger values move the script to the leader, which reads only the keys in use, for one script at a time.
+        // If the values exceed a quarter of the reply budget, the script moves to the leader. The leader needs less
+        // memory, because it runs one script at a time and reads keys on demand.
         let budget = session.shared.settings.replies
         let bytesMax = isUpgraded ? budget.map { $0.bytesMax / 4 } : nil
         submit(batch, bytesMax: bytesMax ?? .max) { [self, empty = emptyView()] replies in
@@ -154,7 +155,7 @@ final class ScriptCall: @unchecked Sendable {
         }
     }
 
-    /// Acts on the end of a run that began with `view`.
+    /// Handles the outcome of a run; `view` holds the keys as they were before the run.
     private func conclude(
         _ outcome: ScriptOutcome,
         of host: ScriptHost<KeyView>,
@@ -197,7 +198,7 @@ final class ScriptCall: @unchecked Sendable {
         var batch = RequestBatch()
         guard let count = view.commit(to: &batch) else { return succeed() }
         if let move = placement.move(forChangedBytes: count) { return moveToLeader(move) }
-        // All slots are equal, so they can be joined.
+        // Joining cannot fail, because all keys are in one slot.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
         if session.subscriber.isListening { session.tracking.trackWrites(to: view.keysSet) }
         submit(batch) { [self] replies in
@@ -223,12 +224,12 @@ final class ScriptCall: @unchecked Sendable {
 
     // MARK: Long runs
 
-    /// Starts the script again on the node's thread for long scripts, and returns false if it cannot have that thread.
+    /// Restarts the script on the long-script thread; returns false if that thread is unavailable.
     private func runOnThread(_ start: KeyView) -> Bool {
         guard let script = beginWatch() else { return false }
 
         var view = start
-        // A wrong guess could keep the script from ending.
+        // Wrongly assuming that a key is absent could make the script loop forever.
         view.stopGuessing()
         let (shared, eventLoop) = (session.shared, session.loop.eventLoop)
         let translator = RedisSession(
@@ -248,10 +249,11 @@ final class ScriptCall: @unchecked Sendable {
             let outcome = host.run(engine, seed: seed)
             eventLoop.execute { [self] in
                 endWatch()
-                // Checked after the watch has ended, so that a script never takes effect after KILL has answered OK.
+                // Check for cancellation after `endWatch`, so that a script never takes effect after KILL has answered
+                // OK.
                 if let line = script.cancellationLine { return fail(line) }
-                // A run that timed out is final. After other limits the leader may succeed, because it counts bytes
-                // differently.
+                // A run that timed out is not retried. If it hit another limit, it may still succeed at the leader,
+                // which counts bytes differently.
                 conclude(outcome, of: host, on: view, isLast: host.isOutOfTime)
             }
         }
@@ -259,7 +261,7 @@ final class ScriptCall: @unchecked Sendable {
         return isStarted
     }
 
-    /// Starts the timer that makes the node busy; returns nil if there is no threshold.
+    /// Starts the timer for `busy-reply-threshold`; returns nil if there is no threshold.
     private func beginWatch() -> WatchedScript? {
         guard let threshold = busy.threshold else { return nil }
         let eventLoop = session.loop.eventLoop

@@ -17,9 +17,11 @@ enum ScriptOutcome {
 
 /// Runs a script once, and serves its commands from `keys`.
 final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
-    /// The cost of a command, without the bytes that it handles.
+    /// The base cost of a Redis command in steps; its bytes are charged separately.
     private static var callSteps: Int { 250 }
-    /// The most deferred actions, such as messages; it bounds a run that has no step limit.
+    /// The limit on deferred actions, such as published messages.
+    ///
+    /// It also applies to runs without a step limit.
     private var actionsMax: Int { settings.stepsMax / Self.callSteps }
     private var settings: ScriptSettings { session.shared.settings.scripts }
 
@@ -38,7 +40,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private var refusesGrowth: Bool
     /// Why the script was interrupted.
     private var earlyEnd: ScriptOutcome?
-    /// The command of the current request, and whether it has passed the checks that come before it runs.
+    /// The current command's index in the table, and whether it was allowed to run.
     private var attempt: (index: Int, isAdmitted: Bool)?
     // All commands share these, to save allocations.
     private var ranges: [ArgumentRange] = []
@@ -91,7 +93,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             + " raise limits.atomic_bytes, or read or return less at a time"
     }
 
-    /// The outcome of an oversized reply if the leader allows longer ones; otherwise nil.
+    /// The outcome that retries the script at the leader after an oversized reply; nil if the leader's limit is no
+    /// higher.
     private var endAtLongReply: ScriptOutcome? {
         limits.replyBytesMax < settings.replyBytesMax ? .exhausted(longReplyLine) : nil
     }
@@ -132,7 +135,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             output.writeError((error as? RESPError)?.text ?? "ERR internal: a command produced an invalid request")
             if earlyEnd != nil { return nil }
         }
-        // The requests and the values that they make are kept until the script ends.
+        // Limit the total size, because requests and written values stay in memory until the script ends.
         guard handledBytes <= 2 * limits.bytesMax else {
             earlyEnd = exhausted(.memory, "\(2 * limits.bytesMax) bytes in its commands and their replies", 0)
             return nil
@@ -193,8 +196,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
                 session.shared.dataLimitRefusals.add()
                 throw RESPError.line(Admission.shortDataLimitLine)
             }
-            // As in Redis, a script may add data after its first write, so that a worker can move a job out of its
-            // queue.
+            // As in Redis, `maxmemory` no longer applies after a script's first write. This lets a worker move a job
+            // from its queue to another key.
             refusesGrowth = false
         }
         attempt = (index, true)
@@ -238,7 +241,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         }
     }
 
-    /// Fills the connection's batch with the requests of a command, and returns how they are answered.
+    /// Adds a command's requests to the session's batch, and returns a `Capture` that describes how to build its reply.
     private func translate(_ index: Int, _ arguments: Arguments, isRESP3: Bool) -> Capture {
         session.pipeline.batch.removeAll()
         session.isRESP3 = isRESP3

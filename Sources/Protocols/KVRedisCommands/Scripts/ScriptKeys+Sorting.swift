@@ -2,9 +2,10 @@ import KVBase
 import KVRequests
 
 extension ScriptKeys {
-    /// Rewrites a SORT of a set with a constant BY pattern into an alphabetic SORT; nil for any other command.
+    /// Rewrites SORT to use ALPHA if the key is a set and the BY pattern has no `*`; otherwise returns nil.
     ///
-    /// A set is unordered, so Redis gives scripts its members in alphabetic order.
+    /// Such a pattern normally skips sorting. Sets are unordered, however, so Redis sorts them alphabetically for
+    /// scripts.
     mutating func orderedSort(
         _ index: Int,
         _ arguments: Arguments,

@@ -7,13 +7,15 @@ import Synchronization
 
 /// Answers KEYS and SCAN for one run of a script.
 struct ScriptListing {
-    /// How many used cursors of a run stay valid; a long loop must not evict the cursors of other clients.
+    /// Only this many of a run's used cursors stay valid, so that a long SCAN loop cannot evict other clients' cursors.
     private static let usedCursorsMax = 2
-    /// The group's writes wait while another node is asked for a cursor, so the questions are few and short.
+    /// Limits on cursor lookups at other nodes.
+    ///
+    /// They are low, because the group's writes are blocked during a lookup.
     private static let questionsMax = 4
     private static let answerMillisecondsMax = 250
 
-    /// Maps each unused cursor of this run to the cursor with which the run began that scan.
+    /// Maps each unused cursor that this run created to the cursor from which its scan started.
     ///
     /// The starting cursor stays valid, because the script may fail or run again.
     private var origins: [UInt64: UInt64] = [:]
@@ -45,7 +47,10 @@ struct ScriptListing {
         }
         let options = try ScanOptions(arguments)
         // An unknown cursor restarts the scan, since SCAN may repeat keys. An error would permanently break a script
-        // that stores its cursor. The empty page moves a script to the leader before `ask` could block an event loop.
+        // that stores its cursor.
+        //
+        // `ask` blocks, so it must not run on an event loop. Requesting an empty page first forces the script to move
+        // to the leader.
         if positions.isForeign(cursor) { _ = try keys.page(in: database, matching: nil, count: 0, bytesMax: bytesMax) }
         let found = positions.isForeign(cursor) ? ask(service, for: cursor) : positions.find(cursor)
         if found == nil, cursor != 0 { hasRestarted = true }
@@ -63,7 +68,9 @@ struct ScriptListing {
         page.write(to: &output)
     }
 
-    /// Waits for the position of another node's cursor; only a worker thread may call it.
+    /// Asks another node for a cursor's position.
+    ///
+    /// This blocks, so call it only on a worker thread.
     private mutating func ask(_ service: any KeyValueService, for cursor: UInt64) -> [UInt8]? {
         guard questionCount < Self.questionsMax else { return nil }
         questionCount += 1

@@ -2,11 +2,10 @@ import KVBase
 import KVRequests
 import KVService
 
-/// Decides where one call of a script runs: on the client's event loop, on the thread for long scripts, or at the
-/// leader.
+/// Decides where one call of a script runs: on the client's event loop, on the long-script thread, or at the leader.
 ///
-/// A script only ever moves in that direction. This type does no I/O; `ScriptCall` carries out its decisions.
-/// The parameter `isUpgraded` says whether the leader is known to accept scripts.
+/// A script can move to a later place in that list, but never back. This type does no I/O; `ScriptCall` carries out its
+/// decisions. The parameter `isUpgraded` says whether the leader is known to accept scripts.
 struct ScriptPlacement {
     /// How often a script may run into a conflicting write before it fails.
     static let triesMax = 1_000
@@ -65,7 +64,7 @@ struct ScriptPlacement {
 
     init(keys: [[UInt8]]) { self.keys = keys }
 
-    /// The place of the first run; `hasThread` says whether long scripts may use the thread.
+    /// Chooses where the script runs first; `hasThread` says whether the long-script thread is enabled.
     mutating func start(_ history: History, isUpgraded: Bool, hasThread: Bool) -> Place {
         guard let first = keys.first else { return .hereWithoutKeys }
         let slot = Slot(key: first)
@@ -78,7 +77,8 @@ struct ScriptPlacement {
     mutating func step(after end: RunEnd, hasGuessed: Bool, isUpgraded: Bool) -> Step {
         switch end {
         case .answered(let hasRoom):
-            // A script that needed the thread may be too long for the leader, so it is not repeated.
+            // A script that ran on the long-script thread commits even if its answer does not fit, because a retry
+            // might exceed the leader's limits.
             if hasRoom || hasHadThread { return .commit }
             guard let first = keys.first else { return .waitForRoom(then: .hereWithoutKeys) }
             guard isUpgraded else { return .commit }
@@ -91,13 +91,13 @@ struct ScriptPlacement {
             if hasGuessed || hasHadThread { return .move(moveForLength()) }
             hasHadThread = true
             return .runOnThread
-        // After a guess, the cause of a failure may be a key that does exist.
+        // If the run assumed that a key was absent, that may have caused the failure. Read the keys and retry.
         case .failed(let line): return hasGuessed ? .readAgain : .fail(line)
         case .exhausted(let line, _): return hasGuessed ? .readAgain : .failAtLimit(line)
         }
     }
 
-    /// The move after a request has failed; nil if the error ends the script.
+    /// Decides whether a failed request moves the script to the leader; nil if the script should fail instead.
     mutating func move(after error: ServiceError) -> Move? {
         if error == GatheringSink.overflow { return moveForLength() }
         // Only the leader runs scripts on collections.
@@ -105,12 +105,14 @@ struct ScriptPlacement {
         return move(to: first, isLong: false)
     }
 
-    /// The move of a script whose changes are too large for one transaction; nil if they fit.
+    /// Moves the script to the leader if its changes are too large for one transaction; nil if they fit.
     mutating func move(forChangedBytes count: Int) -> Move? { count > Limits.valueBytesMax ? moveForLength() : nil }
 
     mutating func moveForLength() -> Move { move(to: keys.first ?? [], isLong: true) }
 
-    /// Counts a commit that found a key changed; returns the error line, or nil if the script should run again.
+    /// Counts a commit conflict.
+    ///
+    /// Returns an error after too many conflicts, or nil if the script should run again.
     mutating func failureAfterConflict() -> String? {
         conflicts += 1
         guard conflicts >= Self.triesMax else { return nil }

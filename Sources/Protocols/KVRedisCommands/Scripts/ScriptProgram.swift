@@ -21,13 +21,15 @@ struct ScriptOrder: Sendable {
     var lacksReplicas = false
     /// Whether the command ends in `_RO`; known only at the client's node.
     var isNamedReadOnly = false
-    /// Set if the answer must name the keys that were read; the number has a meaning only at the client's node.
+    /// Set if the client uses tracking, so that the answer must list the keys that were read.
+    ///
+    /// The value comes from `RecentChanges.mark()`, and is meaningful only on the client's node.
     var trackingMark: UInt64?
 
     var storedKeys: [[UInt8]] { database == .first ? keys : keys.map(database.stored) }
 }
 
-// A script on its way to the leader; it is never stored. docs/formats/collections.md
+// The format in which a script is sent to the leader; it is never stored. docs/formats/collections.md
 //
 //   u8 flags · u8 database · digest · source · function · user · varint credential version · varint key count ·
 //   repeated: key or argument
@@ -54,18 +56,20 @@ struct ScriptProgram {
     let order: ScriptOrder
     /// Nil if the client has not logged in.
     let user: Principal?
-    /// Whether the script gets only an event loop's limits, because it names no key that its user may access.
+    /// Whether the lower `brief` limits apply, because the script names no key that its user may access.
     let isBrief: Bool
-    /// A run with a longer answer has no effect, and is answered with `AnswerRoom.refusal`; nil for no limit.
+    /// The limit on the answer's size, if any.
+    ///
+    /// A run that exceeds it has no effect, and returns `AnswerRoom.refusal`.
     let answerBytesMax: Int?
 
     init(_ order: ScriptOrder, user: Principal?, isBrief: Bool, answerBytesMax: Int? = nil) {
         (self.order, self.user, self.isBrief, self.answerBytesMax) = (order, user, isBrief, answerBytesMax)
     }
 
-    /// Decodes a program, and keeps its script in the cache; returns nil if neither has the source.
+    /// Decodes a program and caches its script; returns nil if the source is neither included nor cached.
     ///
-    /// - Throws: a `DecodingError`, or the `RESPError` of a script with a bad first line.
+    /// - Throws: a `DecodingError`, or a `RESPError` if the script's shebang line is invalid.
     init?(_ bytes: UnsafeRawBufferPointer, _ cache: ScriptCache) throws {
         var reader = ByteReader(bytes)
         let flags = Flags(rawValue: try reader.readByte())
@@ -75,7 +79,8 @@ struct ScriptProgram {
         }
         let (digestBytes, source) = (try reader.readLengthPrefixed(), try reader.readLengthPrefixed())
         let digest = String(decoding: digestBytes, as: UTF8.self)
-        // A digest is longer than any varint.
+        // The unused field may hold the answer's size limit as a varint. A real digest is too long to be mistaken for
+        // one.
         var spare = ByteReader(flags.contains(.hasSource) ? digestBytes : source)
         answerBytesMax = (try? spare.readVarint()).flatMap { spare.isAtEnd ? Int(clamping: $0) : nil }
         let function = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)

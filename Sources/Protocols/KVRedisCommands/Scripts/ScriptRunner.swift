@@ -4,9 +4,9 @@ import KVRequests
 import KVScript
 import NIOCore
 
-/// Runs scripts at the leader, where all keys of the group are at hand and nothing changes meanwhile.
+/// Runs scripts at the leader, which has all of the group's keys and blocks other writes during the run.
 ///
-/// The answer is RESP that the client's node passes on as it is. An empty answer asks for the script's source.
+/// The answer is RESP, which the client's node forwards unchanged. An empty answer asks for the script's source.
 final class ScriptRunner: ProgramRunner {
     private let shared: RESPShared
     private let loop: LoopContext
@@ -47,14 +47,14 @@ final class ScriptRunner: ProgramRunner {
         let settings = shared.settings.scripts
         let host = ScriptHost(program.order, session, keys, program.isBrief ? settings.brief : settings.full)
         let outcome = host.run(scripts.engine, seed: .random(in: .min ... .max))
-        // A run that will be repeated must not count.
+        // A run with an oversized answer will be repeated, so leave it out of the statistics.
         if case .answer(let answer, _) = outcome, answer.count > program.answerBytesMax ?? .max { return outcome }
         shared.count(host.tally)
         return outcome
     }
 }
 
-/// The leader's keys, as far as the script's user may use them.
+/// Gives a script access to the leader's keys, and enforces its user's permissions.
 private struct LeaderKeys: ScriptKeys {
     private let keys: any ProgramKeys
     /// Nil if the user may do everything.

@@ -37,7 +37,7 @@ package struct ScriptSettings: Sendable {
         return limits
     }
 
-    /// The setting that gives a run with these limits more of a resource; nil if none does.
+    /// The name of the setting that would raise this limit; nil if no setting would help.
     func name(for resource: ScriptResource, in limits: ScriptLimits) -> String? {
         switch resource {
         case .steps: limits.stepsMax >= stepsMax ? "limits.script_steps" : nil

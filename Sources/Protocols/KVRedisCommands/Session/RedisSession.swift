@@ -50,7 +50,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     private var ending = Ending.orderly
     private var isDirty = false
 
-    // Only the part that declares a state can see its fields.
+    // Each of these states is private to the `SessionPart` that declares it.
     let readerState: CommandReader.State
     let pipelineState: Pipeline.State
     let repliesState: ReplyQueue.State
@@ -78,7 +78,9 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         statisticsState = ClientStatistics.State(shared.settings)
     }
 
-    /// A session without a client, which only runs commands into a `Capture` and may do so on another thread.
+    /// Creates a session without a client, which only translates commands into requests.
+    ///
+    /// It may be used on another thread.
     convenience init(detachedFrom shared: RESPShared, _ loop: LoopContext, user: Principal?) {
         self.init(shared, loop, ClientInfo(id: 0, remoteAddress: "", localAddress: "", connectedAt: 0, commandCount: 0))
         service.begin(as: user)
@@ -87,7 +89,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     package var eventLoop: any EventLoop { loop.eventLoop }
     package var activity: ClientActivity { statistics.activity }
 
-    /// Whether the client waits for the node, so that its silence is not idleness.
+    /// Whether the client is waiting for the server, in which case the idle timeout does not apply.
     package var isWaiting: Bool {
         !replies.isEmpty || reader.isPaused || login.isAuthenticating || monitoring.isMonitor || isClosing
     }
@@ -109,10 +111,13 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
 
     /// Whether the transport should keep reading.
     ///
-    /// A blocked client is still read, because its disconnect could otherwise stay hidden behind its later commands.
+    /// Reading continues while the client is blocked. Otherwise unread commands could keep us from noticing a
+    /// disconnect.
     package var wantsInput: Bool { !isClosing && (!reader.isPaused || blocking.isBlocked) }
 
-    /// Runs the commands that these bytes complete; a closing session drops the bytes.
+    /// Buffers the input and runs all complete commands.
+    ///
+    /// A closing session discards the input.
     package func receive(_ bytes: ByteBuffer) {
         shared.receivedBytes.add(UInt64(bytes.readableBytes))
         if !isClosing { reader.read(bytes) }
@@ -218,7 +223,9 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         return true
     }
 
-    /// Like `closeForOverflow`, and takes no more commands; for a client that would miss replies or pushes.
+    /// Disconnects a client that would otherwise miss replies or pushes.
+    ///
+    /// Unlike `closeForOverflow`, it also stops accepting commands.
     @discardableResult
     func abandon() -> Bool {
         guard closeForOverflow() else { return false }

@@ -21,7 +21,7 @@ package protocol SessionTransport: AnyObject {
     /// Whether the session should pause, given that it holds `bytes` of output in addition to the backlog.
     func isCongested(adding bytes: Int) -> Bool
 
-    /// Adds bytes to the backlog that were sent while the transport was not writable.
+    /// Records bytes that were sent while the transport was not writable.
     func countUnread(_ bytes: Int)
 
     /// Removes from the backlog the bytes that the client has read meanwhile.
@@ -47,7 +47,9 @@ package struct OutputBacklog {
     package var queuedBytes = 0
 }
 
-/// The facts from which a transport decides on timeouts; times are nanoseconds of uptime.
+/// A client's recent activity, which the transport uses to check timeouts.
+///
+/// Times are nanoseconds of uptime.
 package struct ClientActivity {
     /// When the last complete command arrived, or else when the client connected.
     package let commandAt: UInt64

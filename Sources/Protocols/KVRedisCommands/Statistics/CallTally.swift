@@ -36,7 +36,9 @@ struct CallTally {
         errors[lastWord, default: 0] += 1
     }
 
-    /// Uncounts the latest error if the script returns it, because the script's own reply is counted too.
+    /// Removes the latest error from the tally if the script returns it.
+    ///
+    /// The script's own reply is also counted, so the error would otherwise count twice.
     mutating func passOnError(_ line: some Sequence<UInt8>) {
         guard !lastError.isEmpty, line.starts(with: lastError) else { return }
         errors[lastWord]? -= 1
@@ -46,7 +48,7 @@ struct CallTally {
     private var lastWord: [UInt8] { Array(lastError.prefix { $0 > 0x20 }) }
 }
 
-/// Corrects the metrics for INFO: they omit the commands of scripts, and count rejected commands as calls.
+/// Corrections that INFO applies to the metrics, which omit commands called by scripts and count rejections as calls.
 final class ExtraCalls: Sendable {
     /// By the command's index in the table.
     private let counts = Mutex(Array(repeating: CallCounts(), count: commandTable.commands.count))

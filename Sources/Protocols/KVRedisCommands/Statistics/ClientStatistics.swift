@@ -40,10 +40,12 @@ struct ClientStatistics: SessionPart {
     /// Keeps the latest command out of the slow requests, because it blocks on purpose.
     func excuseLastCommand() { state.times.excuseLast() }
 
-    /// Records a burst of commands; it takes a lock only if the client holds buffers or a transaction.
+    /// Updates the client's activity after a series of commands was read.
+    ///
+    /// It takes a lock only if the client has buffered data or a transaction.
     func noteBurst() {
         state.commandAt = session.dispatcher.current.startedAt
-        // Without a reply, nothing else would stop the timing of these commands.
+        // These commands may produce no output, so schedule the flush that stops their timers.
         if session.replies.isEmpty || session.dispatcher.replyMode != .on { session.markDirty() }
         let usage = info.usage
         usage.command.store(session.dispatcher.current.command, ordering: .relaxed)
@@ -92,7 +94,7 @@ struct ClientStatistics: SessionPart {
         )
     }
 
-    /// Reports the slow commands that were answered, or whose client has given up on them.
+    /// Reports slow commands once they are answered or their client has disconnected.
     func noteAnswers(now: UInt64) {
         state.answeredAt = now
         guard !state.times.isEmpty else { return }

@@ -10,7 +10,7 @@ final class ClientUsage: Sendable {
     let command: Atomic<CommandTable.Index>
     /// The index of the last subcommand within its container command.
     let part = Atomic<UInt8>(0)
-    /// When the last burst came, in nanoseconds of the loop's clock.
+    /// When commands last arrived, in nanoseconds of uptime.
     let burstAt: Atomic<UInt64>
     let outputCapacity = Atomic<Int>(0)
 

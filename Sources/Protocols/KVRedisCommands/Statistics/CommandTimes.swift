@@ -1,7 +1,7 @@
 import KVAccess
 import KVRequests
 
-/// A connection's commands from their arrival until their replies are written, for the node's list of slow requests.
+/// Times a connection's commands from arrival to reply, for the node's slow log.
 struct CommandTimes {
     struct Entry {
         /// The command's first reply slot; its slots end at the next entry's `sequence`.
@@ -12,12 +12,15 @@ struct CommandTimes {
         var waitsOnPurpose = false
     }
 
-    /// The most calls of one command that are listed together, so that one pipeline cannot fill the list.
+    /// At most this many calls of the same command are reported at a time, so that one pipeline cannot flood the slow
+    /// log.
     static let alikeMax = 4
 
     /// Zero if nothing is timed.
     let slowNanoseconds: UInt64
-    /// Only commands without a reply slot can exceed this; they are not timed.
+    /// The maximum number of entries; further commands are not timed.
+    ///
+    /// Only commands that take no reply slot can reach this limit.
     private let countMax: Int
     private var entries: ContiguousArray<Entry> = []
 

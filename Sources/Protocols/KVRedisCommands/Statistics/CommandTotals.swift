@@ -27,7 +27,9 @@ extension RESPShared {
         }
     }
 
-    /// The calls since CONFIG RESETSTAT; the metrics share these counters, so they are never reset themselves.
+    /// The calls since CONFIG RESETSTAT.
+    ///
+    /// This subtracts a baseline, because the counters also feed the metrics and cannot be reset.
     var recentCommandTotals: [CommandTotal] {
         // Read the baseline first, so that the totals are at least as recent.
         let baseline = totalsAtReset.withLock { $0 }

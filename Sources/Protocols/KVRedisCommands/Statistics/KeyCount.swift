@@ -19,7 +19,7 @@ final class KeyCount: Sendable {
     private static let patience = TimeAmount.milliseconds(500)
     private let state = Mutex(State())
 
-    /// Calls back once with a key count from `moment` or later.
+    /// Calls `answer` once, with a key count that is at least as recent as `moment`.
     ///
     /// If counting takes too long, it passes the previous count, or nil if there is none.
     func ask(

@@ -8,12 +8,16 @@ import KVService
 /// A count stays valid until a write is applied. After that, a quick count is repeated on demand. A slow count runs for
 /// at most 1 % of the time, and callers get the previous result meanwhile.
 struct KeyCounting {
-    /// Identifies a state of the data; equal moments have equal counts.
+    /// Identifies a version of the data.
+    ///
+    /// If two values are equal, the key count has not changed between them.
     struct Moment: Equatable, Sendable {
         /// How far each group was applied here.
         var applied: [GroupID: LogIndex] = [:]
         var slots: SlotSet?
-        /// Set if other nodes hold some of the keys: their writes are not seen here, so no two moments are equal.
+        /// The time of the request, set only if some keys are stored on other nodes.
+        ///
+        /// This node cannot see writes to those keys, so every request must count as a new version of the data.
         var askedAt: UInt64?
 
         init(_ groups: [NodeStatus.Group], _ slots: SlotSet? = nil) {
@@ -28,7 +32,7 @@ struct KeyCounting {
         case known(KeyCensus)
         /// The count that is running or starts now.
         case present
-        /// The count after the running one, which may miss the client's writes.
+        /// The next count, because the running count may have missed the client's writes.
         case next
     }
 
@@ -36,7 +40,7 @@ struct KeyCounting {
     static let quickMax: UInt64 = 50_000_000
 
     private(set) var last: (count: KeyCensus, moment: Moment)?
-    /// The moment of the running count; nil if none is running.
+    /// The version of the data that is being counted; nil if no count is running.
     private(set) var present: Moment?
     private var next: Moment?
     private var startedAt: UInt64 = 0
@@ -58,7 +62,7 @@ struct KeyCounting {
         return .present
     }
 
-    /// Ends the running count, whose callers get `last`; `count` is nil after a failure.
+    /// Records the result of the running count in `last`; `count` is nil if counting failed.
     ///
     /// If `present` is set afterwards, the caller must start another count.
     mutating func end(_ count: KeyCensus?, now: UInt64) {

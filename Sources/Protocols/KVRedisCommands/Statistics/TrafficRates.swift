@@ -1,6 +1,8 @@
 import Synchronization
 
-/// The rates of commands and bytes for INFO, averaged between two calls, so that nothing is sampled while nobody asks.
+/// Computes commands and bytes per second for INFO.
+///
+/// The rates are averages since the previous INFO call, so no background sampling is needed.
 final class TrafficRates: Sendable {
     /// Totals, or their growth per second.
     struct Amounts: Equatable {

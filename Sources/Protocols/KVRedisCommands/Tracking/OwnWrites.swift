@@ -1,14 +1,14 @@
-/// For NOLOOP: the events that a client's own writes are certain to cause.
+/// Implements NOLOOP, which suppresses invalidations for a client's own writes.
 ///
-/// Events do not name their writer, so they are counted: if a key has n expected events, its next n events are skipped.
-/// A write by another client adds an event, so an invalidation still follows that write. This works only for successful
-/// commands that always cause their events.
+/// Change events do not name their writer. Instead, if the client's writes will cause n events on a key, the next n
+/// events on that key are skipped. A write by another client adds an event, so it still causes an invalidation. This
+/// works only for successful commands that always cause their events.
 struct OwnWrites {
     /// Further writes are not recorded, and their keys are invalidated like any others.
     static let keysMax = 4_096
 
     private var expected: [[UInt8]: Int] = [:]
-    /// The keys whose events were skipped while one of the writes could still fail.
+    /// Keys whose events were skipped before the client's writes were known to have succeeded.
     private var skipped: Set<[UInt8]> = []
 
     var expectsEvents: Bool { !expected.isEmpty }

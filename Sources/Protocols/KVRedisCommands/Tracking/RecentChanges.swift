@@ -1,8 +1,8 @@
 import KVBase
 
-/// Tells whether a key may have changed since a mark, in constant memory.
+/// Tells whether a key may have changed since a call to `mark()`, in constant memory.
 ///
-/// Keys share buckets, so it can report a change that was another key's. It never misses one.
+/// Keys share hash buckets, so false positives are possible. It never misses a change.
 struct RecentChanges {
     private static let bucketCount = 16_384
 
@@ -22,7 +22,7 @@ struct RecentChanges {
         latest[Self.bucket(of: key)] = count
     }
 
-    /// - Precondition: `mark()` has returned the mark.
+    /// - Precondition: `mark` came from an earlier call to `mark()`.
     func mayHaveChanged(_ key: [UInt8], since mark: UInt64) -> Bool { latest[Self.bucket(of: key)] > mark }
 
     private static func bucket(of key: [UInt8]) -> Int { Int(CRC32C.checksum(key)) % bucketCount }

@@ -1,12 +1,12 @@
 import KVBase
 
-// The keys that a script has read travel in front of its reply; they are never stored. docs/formats/collections.md
+// A script's reply is prefixed with the keys that it read; they are never stored. docs/formats/collections.md
 //
 //   u8 0 · u8 is complete · varint key count · repeated: varint length · key
 
 /// The names of the keys that a script has read, for a client that tracks them.
 struct ScriptReads: Equatable, Sendable {
-    /// If a script reads more than this many bytes of names, its client must forget all keys.
+    /// If the key names exceed this many bytes, the client's whole cache is invalidated instead.
     static let bytesMax = 256 << 10
     private static let keyOverheadBytes = 4
     /// No reply in RESP starts with this byte.
@@ -34,7 +34,9 @@ struct ScriptReads: Equatable, Sendable {
         return bytes + reply
     }
 
-    /// Separates the reads from the reply; they are nil after an error, or if the leader runs an earlier version.
+    /// Splits an answer into the keys that were read and the reply.
+    ///
+    /// `reads` is nil if the script failed or the leader runs an earlier version.
     static func split(_ answer: [UInt8]) throws(DecodingError) -> (reads: ScriptReads?, reply: [UInt8]) {
         guard answer.first == marker else { return (nil, answer) }
         return try answer.withUnsafeBufferPointer { buffer throws(DecodingError) in

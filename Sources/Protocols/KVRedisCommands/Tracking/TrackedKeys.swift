@@ -122,7 +122,9 @@ final class TrackedKeys {
         }
     }
 
-    /// Invalidates a key for its readers and forgets them; spared readers stay, because they may cache their own write.
+    /// Queues an invalidation for each client that has read the key, and stops tracking the key for them.
+    ///
+    /// Clients in `spared` are skipped and stay tracked, because they may have cached their own write.
     private func invalidate(_ key: [UInt8], sparing spared: [Tracker]) {
         guard let all = readers.removeValue(forKey: key) else { return }
         var kept: [Tracker] = []

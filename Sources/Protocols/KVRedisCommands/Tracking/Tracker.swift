@@ -20,13 +20,16 @@ final class Tracker {
     /// Whether the client may have cached something since it was last told to forget everything.
     var mayHaveCached = false
     var ownWrites = OwnWrites()
-    /// The mark in `RecentChanges` at which the current command began, if it runs scripts whose reads are tracked.
+    /// The value of `RecentChanges.mark()` when the current command began; set only for scripts whose reads are
+    /// tracked.
     var scriptMark: UInt64?
     /// The invalidations caused by the current batch of events.
     var due: [Invalidation] = []
     /// For BCAST: the keys of the current batch, by the position of their prefix.
     var changedKeys: [Int: Set<[UInt8]>] = [:]
-    /// Invalidations for another connection; each waits for this connection's replies before `sequence`.
+    /// Invalidations to redirect to another connection.
+    ///
+    /// Each is held until this connection's replies before `sequence` are written.
     var redirected: [(sequence: UInt64, invalidation: Invalidation)] = []
 
     init(_ session: RedisSession, _ options: TrackingOptions) {

@@ -14,7 +14,7 @@ struct Tracking: CommandHandlers {
         nonmutating _modify { yield &session.trackingState }
     }
 
-    /// More redirected invalidations than this are replaced by one for all keys.
+    /// If more than this many redirected invalidations are queued, the client's whole cache is invalidated instead.
     static let redirectedInvalidationsMax = 4_096
 
     /// Nil while tracking is off.
@@ -112,7 +112,9 @@ struct Tracking: CommandHandlers {
         }
     }
 
-    /// Remembers the keys that a command reads, before it is sent; for EXEC, those of the queued commands.
+    /// Starts tracking the keys that a command is about to read.
+    ///
+    /// For EXEC, this covers all queued commands.
     func trackReads(_ index: Int, _ arguments: Arguments) {
         guard let tracker = state.tracker else { return }
         if session.replies.isEmpty { tracker.ownWrites.confirm() }
@@ -162,7 +164,7 @@ struct Tracking: CommandHandlers {
         }
     }
 
-    /// Passes on the invalidations that can no longer overtake a reply.
+    /// Forwards redirected invalidations once the replies that precede them have been written.
     func redirectInvalidations() {
         guard let tracker = state.tracker, !tracker.redirected.isEmpty else { return }
         let ready = tracker.redirected.prefix { !session.pushes.hasRepliesDue(before: $0.sequence) }.map(\.invalidation)
@@ -183,7 +185,9 @@ struct Tracking: CommandHandlers {
         session.pushes.push(notice)
     }
 
-    /// Pushes an invalidation; a RESP2 client gets it only as a subscriber, or it would look like a reply.
+    /// Pushes an invalidation.
+    ///
+    /// A RESP2 client gets it only in subscriber mode, because it would otherwise mistake it for a reply.
     private func deliver(_ invalidation: Invalidation) {
         guard isRESP3 || session.subscriber.isSubscriber else { return }
         let words = isRESP3 ? ["invalidate"] : ["message", Invalidation.channel]
@@ -198,8 +202,9 @@ struct Tracking: CommandHandlers {
         session.pushes.push(message)
     }
 
-    /// After a failed write, invalidates the keys whose events NOLOOP has skipped, since another client may have caused
-    /// them.
+    /// Invalidates the keys whose events were skipped for NOLOOP.
+    ///
+    /// This is needed after a failed write, because those events may then have come from another client.
     func distrustOwnWrites() {
         guard let tracker = state.tracker else { return }
         let keys = tracker.ownWrites.abandon()
@@ -208,8 +213,8 @@ struct Tracking: CommandHandlers {
 
     // MARK: Scripts
 
-    // A script's keys are known only when it has ended. A key that has changed since the script began is then
-    // invalidated behind the reply, and the other keys are remembered.
+    // The keys that a script reads are known only after it ends. Any that changed since the script began are
+    // invalidated right after the reply. The rest are tracked as usual.
 
     /// Returns the reply in a script's answer, and tracks the keys that the script has read.
     func extractReply(in answer: [UInt8], to order: ScriptOrder) -> [UInt8] {
@@ -244,7 +249,9 @@ struct Tracking: CommandHandlers {
         }
     }
 
-    /// The keys that a command reads; a command that can write reads none, as in Redis.
+    /// The keys to track for a command.
+    ///
+    /// As in Redis, only read-only commands are tracked.
     func keysRead(by index: Int, _ arguments: Arguments) -> [[UInt8]] {
         let command = shared.table.commands[index]
         guard command.flags.contains(.readOnly), !command.flags.contains(.transaction),

@@ -43,7 +43,7 @@ struct TrackingOptions {
         }
     }
 
-    /// Checks the options against each other and against those in force, whose prefixes are kept.
+    /// Validates these options, also against the client's current ones, and keeps the current prefixes.
     mutating func follow(_ present: TrackingOptions?) throws(RESPError) {
         let advice = "before disabling tracking for this client, and then re-enabling it with a different mode."
         guard isBroadcast || prefixes.isEmpty else {

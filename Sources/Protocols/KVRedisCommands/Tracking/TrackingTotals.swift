@@ -1,7 +1,7 @@
 import KVTelemetry
 import Synchronization
 
-/// The size of tracking over all event loops of a listener, and its limits.
+/// Totals and limits for CLIENT TRACKING, across all event loops of a listener.
 final class TrackingTotals: Sendable {
     struct Numbers: Sendable {
         var clients = 0

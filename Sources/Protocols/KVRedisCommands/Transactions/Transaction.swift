@@ -152,14 +152,14 @@ struct Transaction: CommandHandlers {
 
     // MARK: Surveys
 
-    // A survey is a command that concerns all shards or the node, such as DBSIZE. It cannot join the log entry of a
-    // transaction. But clients wrap pipelines in MULTI by default, so a transaction of nothing but surveys runs them as
-    // if they had come one by one.
+    // A survey is a command that concerns all shards or the whole node, such as DBSIZE. It cannot be part of a
+    // transaction's log entry. Some clients wrap every pipeline in MULTI, however, so a transaction that contains only
+    // surveys is allowed. They run as separate commands.
 
-    /// How many surveys a transaction may hold; all of them run together.
+    /// The limit on commands such as DBSIZE in one transaction; they all run concurrently.
     static let surveysMax = 16
 
-    /// Whether the transaction so far consists of surveys.
+    /// Whether the queued commands are surveys, such as DBSIZE.
     private var isSurveying: Bool { state.queue?.commands.first.map { isSurvey($0.index) } ?? false }
 
     func isSurvey(_ index: Int) -> Bool {
@@ -167,7 +167,8 @@ struct Transaction: CommandHandlers {
             && Self.surveyNames.contains(shared.table.commands[index].name)
     }
 
-    /// The error if a command cannot join the transaction because it or a queued command is a survey; otherwise nil.
+    /// Returns an error if this command would break the rules for surveys, such as DBSIZE, in a transaction; otherwise
+    /// nil.
     private func refusalAmongSurveys(_ index: Int) -> String? {
         guard let queue = state.queue, isSurvey(index) || isSurveying else { return nil }
         let onlyReads = queue.onlyReads && !shared.table.entries[index].flags.contains(.write)
@@ -180,7 +181,7 @@ struct Transaction: CommandHandlers {
         return "ERR '\(survey)' cannot share a transaction with WATCH or other commands; send it outside MULTI"
     }
 
-    /// Runs the surveys of a transaction, and answers with the array of their replies.
+    /// Runs a transaction that contains only commands such as DBSIZE, and returns their replies as an array.
     private func runSurveys(_ queue: CommandQueue) {
         reply { output, _ in output.writeArrayHead(queue.commands.count) }
         for queued in queue.commands {

@@ -19,7 +19,7 @@ struct TransactionGroup {
         }
     }
 
-    /// Returns the refusal of a key that the transaction cannot use.
+    /// Returns an error if the transaction's keys would span several groups with this key.
     mutating func admit(_ key: UnsafeRawBufferPointer) -> ServiceError? {
         let group = layout.locate(Slot(key: key)).group
         guard watchRefusal == nil, group != first?.group else { return watchRefusal }

@@ -54,7 +54,9 @@ struct Arguments {
         return number
     }
 
-    /// An argument as Redis writes it into errors: up to a zero byte, invalid UTF-8 repaired.
+    /// An argument as text for an error message.
+    ///
+    /// As in Redis, it ends at the first zero byte; invalid UTF-8 is repaired.
     func shown(_ index: Int, bytesMax: Int) -> String {
         String(decoding: self[index].prefix(bytesMax).prefix { $0 != 0 }, as: UTF8.self)
     }

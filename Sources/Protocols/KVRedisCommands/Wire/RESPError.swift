@@ -13,7 +13,7 @@ enum RESPError: Error, Equatable, Sendable {
     /// A full error line without the leading `-`.
     case line(String)
 
-    /// The refusal of something that a higher `limits.atomic_bytes` would allow.
+    /// The error for a request that exceeds `limits.atomic_bytes`.
     static func overAtomicBytes(_ what: String, _ bytesMax: Int) -> RESPError {
         .line("ERR \(what) is over the limit of \(bytesMax) bytes; raise limits.atomic_bytes, or send less at a time")
     }

@@ -71,7 +71,7 @@ extension ByteBuffer {
         writeHead(isRESP3 ? UInt8(ascii: "~") : UInt8(ascii: "*"), Int64(count))
     }
 
-    /// A type's character, a sign and 19 digits, and CRLF.
+    /// The longest header: a type byte, a sign, 19 digits and CRLF.
     private static var headBytesMax: Int { 23 }
 
     private mutating func writeHead(_ type: UInt8, _ number: Int64) {

@@ -44,7 +44,8 @@ struct RequestParser {
     private var argumentCount = -1
     /// The offset at which parsing resumes.
     private var position = 0
-    /// The rest of a command that is being skipped: bytes of the current argument, and further arguments.
+    /// While a command is being skipped: the bytes left in its current argument, and the number of arguments after
+    /// that.
     private var skipping: (bytes: Int, arguments: Int)?
 
     init(_ settings: RESPSettings, valueBytesMax: Int) {
@@ -139,7 +140,8 @@ struct RequestParser {
             }
         }
         let size = min(rest.bytes, bytes.count)
-        // After a wrong length, the rest of a value would otherwise run as commands.
+        // Check the CRLF even while skipping. If the length was wrong, the rest of the value would otherwise run as
+        // commands.
         for (index, byte) in [(rest.bytes - 2, UInt8(ascii: "\r")), (rest.bytes - 1, UInt8(ascii: "\n"))]
         where (0..<size).contains(index) && bytes[index] != byte {
             return .malformed("expected CRLF after a bulk string")

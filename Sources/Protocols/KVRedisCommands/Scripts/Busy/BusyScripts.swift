@@ -2,16 +2,20 @@ import Dispatch
 import NIOCore
 import Synchronization
 
-/// The setting `busy-reply-threshold`, and the scripts of this node's clients that have run for longer.
+/// Implements `busy-reply-threshold`, and tracks the scripts of this node's clients that have exceeded it.
 ///
 /// See docs/design/scripts.md, "Long scripts".
 final class BusyScripts: Sendable {
     static let settings = ["busy-reply-threshold", "lua-time-limit"]
-    /// Only a lower threshold has an effect, because the ordinary limits end a script before this time.
+    /// The default threshold has no effect, because the ordinary limits end a script sooner.
+    ///
+    /// Only lower values matter.
     static let defaultMilliseconds: Int64 = 5_000
 
     private struct State {
-        /// The one script that has the thread, and that can be killed.
+        /// The script that is running on the dedicated thread.
+        ///
+        /// Only this script can be killed.
         var onThread: WatchedScript?
         /// The scripts that have passed the threshold; a connection has at most one.
         var overdue: [ObjectIdentifier: WatchedScript] = [:]
@@ -29,7 +33,7 @@ final class BusyScripts: Sendable {
 
     init(_ restraints: Restraints) { self.restraints = restraints }
 
-    /// Nil if scripts never make the node busy.
+    /// How long a script may run before other clients get BUSY errors; nil if they never do.
     var threshold: TimeAmount? {
         let milliseconds = milliseconds.load(ordering: .relaxed)
         return (1..<Self.defaultMilliseconds).contains(milliseconds) ? .milliseconds(milliseconds) : nil
@@ -42,13 +46,13 @@ final class BusyScripts: Sendable {
     /// The script that KILL and FUNCTION STATS refer to.
     var running: WatchedScript? { state.withLock { $0.running } }
 
-    /// Makes the node busy until `end` is called for the script.
+    /// Makes the node answer other commands with BUSY until `end` is called for this script.
     func markOverdue(_ script: WatchedScript) {
         change { if !script.isCancelled { $0.overdue[ObjectIdentifier(script)] = script } }
     }
 
-    /// Calls `work` on the thread, which is taken until `end` is called for the script.
-    /// - Returns: false if another script has the thread, or if the node is stopping.
+    /// Runs `work` on the dedicated thread, which stays reserved until `end` is called for this script.
+    /// - Returns: false if another script is using the thread, or if the node is stopping.
     func runOnThread(_ script: WatchedScript, _ work: @escaping @Sendable () -> Void) -> Bool {
         let isFree = state.withLock { state in
             guard state.onThread == nil, !state.isStopping else { return false }
@@ -80,7 +84,9 @@ final class BusyScripts: Sendable {
         }
     }
 
-    /// Cancels the script on the thread, and waits for it, because its answer needs a running event loop.
+    /// Cancels the script on the dedicated thread, and waits for it to end.
+    ///
+    /// The event loop must keep running until then to deliver the script's answer.
     func stop() async {
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             let isFree = state.withLock { state in

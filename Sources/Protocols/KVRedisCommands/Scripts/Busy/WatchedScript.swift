@@ -1,7 +1,7 @@
 import NIOCore
 import Synchronization
 
-/// A run of a script that can make its client's node busy.
+/// A script run that is timed against `busy-reply-threshold`.
 final class WatchedScript: Sendable {
     /// Why a run was ended from outside.
     enum Cancellation: UInt8 {
@@ -33,7 +33,9 @@ final class WatchedScript: Sendable {
         }
     }
 
-    /// The error for other clients; libraries recognize it by Redis's first sentence.
+    /// The error that other clients get.
+    ///
+    /// Its first sentence must match Redis's, because client libraries look for it.
     var busyLine: String {
         "BUSY Redis is busy running a script. You can only call \(killCommand), or wait until it ends."
     }

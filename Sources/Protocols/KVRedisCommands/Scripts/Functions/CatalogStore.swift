@@ -29,7 +29,7 @@ private enum CatalogRequest {
 struct CatalogStore: SessionPart {
     let session: RedisSession
 
-    /// How often a change is tried while other clients change the catalog too.
+    /// The maximum number of attempts if other clients change the catalog concurrently.
     private static let catalogTriesMax = 100
 
     typealias CatalogCompletion<Value> = @Sendable (Result<Value, RESPError>) -> Void
@@ -37,7 +37,8 @@ struct CatalogStore: SessionPart {
     /// Finds the current catalog; `next` runs in a later turn of the event loop.
     func readCatalog(_ next: @escaping CatalogCompletion<KnownCatalog>) {
         let failed: CatalogCompletion<KnownCatalog> = { [shared] failure in
-            // While a member runs an earlier version, the read is refused, but then no library can exist.
+            // The read is refused until all members are upgraded. No library can exist before then, so the catalog is
+            // empty.
             next(shared.service.featureLevel < FeatureLevel.applications ? .success(KnownCatalog()) : failure)
         }
         askAboutCatalog(.version, failed) { head in

@@ -9,7 +9,7 @@ import KVBase
 /// All libraries of the cluster, which are stored together in one key.
 struct FunctionCatalog: Equatable, Sendable {
     static let key = Database.system.stored("functions".utf8)
-    /// Every change writes the whole catalog, and every node then reads it.
+    /// The catalog is kept small, because every change rewrites all of it and every node then rereads it.
     static let bytesMax = 2 << 20
     static let librariesMax = 1_024
     private static let format: UInt8 = 1

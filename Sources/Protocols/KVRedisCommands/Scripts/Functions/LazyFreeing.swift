@@ -1,8 +1,9 @@
 import Dispatch
 import Synchronization
 
-/// Frees the libraries and Lua states of FUNCTION FLUSH ASYNC off the event loop; closing a state visits all its
-/// objects.
+/// Frees libraries and Lua states in the background for FUNCTION FLUSH ASYNC.
+///
+/// Closing a Lua state visits all its objects, which would block the event loop.
 final class LazyFreeing: Sendable {
     private let queue = DispatchQueue(label: "lazy-freeing")
     private let objects = Mutex<[any Sendable]>([])
@@ -13,7 +14,9 @@ final class LazyFreeing: Sendable {
 
     func resetCount() { freed.store(0, ordering: .relaxed) }
 
-    /// Takes a closure, so that the caller holds no reference that could be the last one.
+    /// Frees the objects that `take` returns on a background queue.
+    ///
+    /// They come from a closure, so that the caller cannot end up holding the last reference.
     func free(_ take: () -> [any Sendable]) {
         keep(take())
         queue.async { [self] in

@@ -10,10 +10,11 @@ struct LoadedScripts {
     /// The copies are valid until this time, because SCRIPT FLUSH waits for all leases before it answers.
     var leaseEnd = NIODeadline.distantPast
 
-    /// Records the flush time that a read found, and returns whether the copies were dropped.
+    /// Records the time of the last SCRIPT FLUSH as read from the cluster, and returns whether the cache was cleared.
     ///
-    /// `before` is `flushedAt` at the start of that read. An earlier `time` is ignored if another read has finished
-    /// meanwhile. Otherwise it means that the cluster has gone back to older data.
+    /// `before` is the value that `flushedAt` had when the read started. If `time` is older than `flushedAt` and
+    /// another read has updated `flushedAt` meanwhile, this read is stale and is ignored. Otherwise an older `time`
+    /// means that the cluster has gone back to older data.
     mutating func learn(flushedAt time: UInt64, before: UInt64) -> Bool {
         guard time > flushedAt || (time < flushedAt && before == flushedAt) else { return false }
         removeAll()

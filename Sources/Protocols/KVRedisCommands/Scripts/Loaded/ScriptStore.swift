@@ -19,9 +19,11 @@ struct ScriptStore: Sendable {
         var isDamaged = false
     }
 
-    /// How often a change is tried while other listeners change the scripts too.
+    /// The maximum number of attempts if other listeners change the scripts concurrently.
     private static let triesMax = 1_000
-    /// The lease after a failed read, so that scripts rarely wait while the group that stores them is down.
+    /// How long the cache is trusted after a failed read.
+    ///
+    /// This keeps scripts running while the group that stores them is down.
     private static let leaseAfterFailure = TimeAmount.seconds(10)
     private static let damaged = RESPError.line(
         "ERR the loaded scripts cannot be decoded; run SCRIPT FLUSH and load them again"
@@ -32,10 +34,14 @@ struct ScriptStore: Sendable {
     private var shared: RESPShared { session.shared }
     private var eventLoop: any EventLoop { session.loop.eventLoop }
     private var lease: TimeAmount { .milliseconds(shared.settings.scripts.leaseMilliseconds) }
-    /// Below this level no script is stored, and requests for these keys can be refused.
+    /// Whether the cluster's feature level supports stored scripts.
+    ///
+    /// If not, requests for their keys may be refused.
     private var isUpgraded: Bool { shared.service.featureLevel >= FeatureLevel.applications }
 
-    /// The completion for a change that follows an EXEC, whose client has its answer already.
+    /// Logs the failure of a change that ran after EXEC.
+    ///
+    /// The client cannot be told, because it already has its reply.
     func logFailure(_ error: RESPError?) {
         guard let error else { return }
         shared.logger.warning(
@@ -46,7 +52,7 @@ struct ScriptStore: Sendable {
 
     // MARK: Finding
 
-    /// A script that can run without asking the cluster.
+    /// Returns a cached script, or nil if it is missing or the cache's lease has expired.
     func leased(_ digest: String) -> CachedScript? {
         eventLoop.now < shared.loadedScripts.withLock({ $0.leaseEnd }) || !isUpgraded ? shared.script(digest) : nil
     }
@@ -81,10 +87,12 @@ struct ScriptStore: Sendable {
 
     // MARK: Loading
 
-    /// Stores a script; while the feature level cannot rise, only this listener keeps it.
+    /// Stores a script in the cluster.
+    ///
+    /// If the cluster is not fully upgraded, only this listener keeps the script.
     func load(_ script: CachedScript, _ done: @escaping Completion) {
         let end: Completion = { error in done(error == nil || isUpgraded ? error : keepUnstored(script)) }
-        // Most loads repeat an earlier one, and need not wait for their turn.
+        // Most scripts are already stored, so check that before queueing behind other changes.
         read(bucket: ScriptBucket.number(of: script.digest), end) { reading in
             guard reading.bucket.sources[script.digest] != nil else { return loadInTurn(script, end) }
             keep(script, reading)
@@ -92,7 +100,7 @@ struct ScriptStore: Sendable {
         }
     }
 
-    /// Stores a script after the changes that this listener has begun.
+    /// Stores a script once this listener's earlier changes have finished.
     func loadInTurn(_ script: CachedScript, _ done: @escaping Completion) {
         inTurn(done) { store(script, tries: 0, $0) }
     }
@@ -148,7 +156,7 @@ struct ScriptStore: Sendable {
 
     private func flush(tries: Int, _ done: @escaping Completion) {
         read(bucket: nil, done) { reading in
-            // A write would raise the feature level for nothing.
+            // With nothing to flush, skip the write, which would needlessly raise the cluster's feature level.
             guard isUpgraded || reading.summary.size > 0 else { return done(nil) }
             let before = reading.summary.flushedAt
             let summary = ScriptSummary(flushedAt: max(shared.settings.now(), before &+ 1))
@@ -217,7 +225,7 @@ struct ScriptStore: Sendable {
         } catch {
             reading.isDamaged = true
         }
-        // A flush can fall between the two reads.
+        // A SCRIPT FLUSH may have run between the reads of the summary and the bucket.
         if reading.bucket.flushedAt != reading.summary.flushedAt {
             reading.bucket = ScriptBucket(flushedAt: reading.summary.flushedAt)
         }

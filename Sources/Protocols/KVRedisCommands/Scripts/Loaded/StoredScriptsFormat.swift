@@ -43,9 +43,11 @@ extension ScriptSummary {
     }
 }
 
-/// The stored scripts whose digests begin with the same byte; a fixed set of keys can be flushed in one transaction.
+/// The stored scripts whose digests begin with the same byte.
+///
+/// There are only 256 buckets, so SCRIPT FLUSH can delete them all in one transaction.
 struct ScriptBucket: Sendable {
-    /// The bucket counts only if the summary has the same time.
+    /// The bucket is valid only if this equals the summary's `flushedAt`.
     var flushedAt: UInt64 = 0
     var sources: [String: [UInt8]] = [:]
 

@@ -80,7 +80,8 @@ struct Dispatcher: SessionPart {
         if shared.oversight.restraints.isAny, let isTaken = session.admission.restrain(index, arguments) {
             return isTaken
         }
-        // EXEC does not order commands such as DBSIZE, so earlier commands must end before one is queued.
+        // EXEC runs commands such as DBSIZE without waiting for earlier ones. So wait here, before queueing such a
+        // command.
         if session.transaction.isOpen, !session.replies.isEmpty, session.transaction.isSurvey(index) { return false }
         if entry.flags.contains(.write), session.admission.isOverDataLimit,
             session.admission.isRefusedByDataLimit(index, arguments)
@@ -191,7 +192,7 @@ struct Dispatcher: SessionPart {
     private func dispatchSilently(_ arguments: Arguments) -> Bool {
         let mode = state.replyMode
         if mode == .skip { state.replyMode = .on }
-        // Confirmations of subscriptions are pushed like messages, whatever the mode.
+        // Subscription confirmations are always sent, even if CLIENT REPLY has turned replies off.
         let ending = arguments[0].suffix("SUBSCRIBE".utf8.count)
         state.isSilent = !isWord(UnsafeRawBufferPointer(rebasing: ending), "SUBSCRIBE")
         defer { state.isSilent = false }

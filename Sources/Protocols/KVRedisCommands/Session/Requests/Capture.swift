@@ -1,9 +1,9 @@
 import KVRequests
 import NIOCore
 
-/// Records how to answer the commands of EXEC, KV.SESSION or a script, whose requests are not submitted one by one.
+/// Records how to build the replies for commands inside EXEC, KV.SESSION or a script.
 ///
-/// Used only on the thread that runs its session.
+/// The requests of such commands are not submitted individually. Used only on the thread that runs its session.
 final class Capture {
     /// One command.
     struct Part {
@@ -52,7 +52,7 @@ final class Capture {
 }
 
 extension ByteBuffer {
-    /// Writes the reply to a transaction as the replies to its commands.
+    /// Splits a transaction's reply, and writes one reply for each of its commands.
     mutating func write(
         _ reply: borrowing Reply,
         _ capture: Capture,

@@ -4,10 +4,10 @@ import KVRequests
 import KVTelemetry
 import NIOCore
 
-/// Decides where the requests and the reply of a handler go; no other type knows.
+/// Routes a handler's requests and reply, so that handlers need not know whether they run in a transaction.
 ///
 /// Normally a command takes a slot in the `ReplyQueue`, and the `Pipeline` submits its requests. EXEC, KV.SESSION and
-/// scripts instead call `run` with a `Capture`, which records the replies, and then use the requests themselves.
+/// scripts instead call `run` with a `Capture`, which records the replies. They then process the requests themselves.
 struct Destination: SessionPart {
     struct State {
         /// Nil while commands are answered directly.
@@ -30,7 +30,7 @@ struct Destination: SessionPart {
 
     // MARK: Calls of handlers
 
-    /// Takes a slot for a command of one request.
+    /// Reserves the reply slot for a command that makes one request.
     /// - Returns: the tag for that request.
     func expect(_ shape: ReplyShape, _ access: PendingReply.Access) -> UInt64 {
         if let capture = state.capture { return capture.expect(shape, 1, nil) }
@@ -38,8 +38,8 @@ struct Destination: SessionPart {
         return session.replies.takeSlot(shape, access) << 20
     }
 
-    /// Takes a slot for a command of several requests.
-    /// - Returns: the tag for the first; the others follow it.
+    /// Reserves the reply slot for a command that makes several requests.
+    /// - Returns: the first request's tag; the other tags are consecutive.
     func expect(parts: Int, _ shape: ReplyShape, _ access: PendingReply.Access) -> UInt64 {
         if let capture = state.capture { return capture.expect(shape, parts, nil) }
         session.pipeline.countBatched(parts, access)
@@ -48,7 +48,9 @@ struct Destination: SessionPart {
         return sequence << 20
     }
 
-    /// Takes a slot for a command of one request whose shape needs `detail`, and returns the request's tag.
+    /// Reserves the reply slot for a single request, and returns its tag.
+    ///
+    /// `detail` holds the parameters for formatting the reply.
     func expect(_ shape: ReplyShape, _ access: PendingReply.Access, _ detail: Aggregate) -> UInt64 {
         if let capture = state.capture { return capture.expect(shape, 1, detail) }
         let tag = expect(shape, access)
@@ -71,18 +73,24 @@ struct Destination: SessionPart {
         reply(.failed) { output, _ in output.writeError(line) }
     }
 
-    /// Calls `wait`, which must arrange the reply; a captured command cannot wait, so `write` answers it immediately.
+    /// Calls `wait`, which must send the reply later.
+    ///
+    /// Inside a transaction or a script, waiting is impossible, so this replies immediately with `write` instead.
     func replyAfterWaiting(_ write: (inout ByteBuffer, Bool) -> Void, wait: () -> Void) {
         if state.capture == nil { wait() } else { reply(.ok, write) }
     }
 
-    /// Submits the batch's last request separately from all others, unless it is captured.
+    /// Submits the batch's last request on its own.
+    ///
+    /// Does nothing inside a transaction or a script.
     func isolateLast() { if state.capture == nil { session.pipeline.sendLastAlone() } }
 
     /// Notes that a request goes through the log although it only reads.
     func markLoggedRead(_ tag: UInt64) { if state.capture == nil { session.replies[tag >> 20].isLoggedRead = true } }
 
-    /// Lets the reply to the batch's last request arrive in parts, unless it is captured.
+    /// Lets the reply to the batch's last request arrive in parts.
+    ///
+    /// Does nothing inside a transaction or a script.
     func allowLongReply(_ tag: UInt64) {
         if state.capture == nil {
             session.replies.expectParts(
@@ -92,13 +100,17 @@ struct Destination: SessionPart {
         }
     }
 
-    /// Sends the batch's last request to the leader executor; a captured request is only marked as spanning slots.
+    /// Marks the batch's last request as spanning slots, and sends it to the leader executor.
+    ///
+    /// Inside a transaction or a script, the request is only marked.
     func spanSlots() {
         batch.makeLastSpanSlots()
         isolateLast()
     }
 
-    /// Runs an action now or, inside a transaction or a script, once that has taken effect.
+    /// Runs an action now.
+    ///
+    /// Inside a transaction or a script, the action is deferred until the commit.
     func afterCommit(_ action: @escaping @Sendable () -> Void) {
         if let capture = state.capture { capture.actions.append(action) } else { action() }
     }
@@ -114,7 +126,7 @@ struct Destination: SessionPart {
         try submitCapture(capture, from: first, in: nil, mayBeView: false)
     }
 
-    /// Runs a command into a capture; an error becomes the command's reply.
+    /// Runs a command's handler, and records its reply or error in `capture`.
     func run(_ command: CommandQueue.Queued, _ capture: Capture) {
         command.withArguments { run(command.index, $0, capture) }
     }
@@ -130,7 +142,9 @@ struct Destination: SessionPart {
         }
     }
 
-    /// Joins the batch's items from `first` on into one request; with `mayBeView`, pure reads bypass the log.
+    /// Combines the batch's requests from index `first` on into one transaction.
+    ///
+    /// If `mayBeView` is true, a read-only transaction may bypass the log.
     func submitCapture(
         _ capture: Capture,
         from first: Int,
@@ -139,7 +153,8 @@ struct Destination: SessionPart {
     ) throws(RESPError) {
         let count = batch.items.count - first
         guard count > 0 || capture.actions.isEmpty else {
-            // The actions follow the connection's earlier writes, like those of any transaction.
+            // There are no requests, but deferred actions such as PUBLISH must still wait for the connection's earlier
+            // writes.
             let sequence = session.pipeline.expectCustom()
             let detail = Aggregate(parts: 1, keepsValues: false)
             detail.capture = capture
@@ -189,7 +204,7 @@ struct Destination: SessionPart {
         }
         let isView = mayBeView && capture.changesNothing
         let tag = expect(.transaction, isView ? .read : .write, detail)
-        // All slots are equal, so they can be joined.
+        // Joining cannot fail, because all keys are in one slot.
         _ = batch.joinAsTransaction(from: first, flags: isView ? .allOrNothing : [], tag: tag)
         if let stamp { batch.putLastInSession(stamp) }
     }
@@ -212,10 +227,12 @@ struct Destination: SessionPart {
         return true
     }
 
-    /// Adds the joined writes of MSET or DEL; if they are too long to be joined, they become a transaction.
+    /// Adds the writes of MSET or DEL.
+    ///
+    /// If they are too large for one batch, they are sent as a transaction instead.
     func addJoinedWrites(of arguments: Arguments, _ add: () -> Void) throws(RESPError) {
         let bytes = arguments.ranges.reduce(0) { $0 + $1.count }
-        // A request's overhead is below 128 bytes, so a short command fits without a trial encoding.
+        // Each request adds under 128 bytes of overhead, so a short command is known to fit without encoding it first.
         guard state.capture == nil, bytes + 128 * arguments.count > Limits.batchBytesMax else { return add() }
         let (first, whole) = (batch.items.count, Capture())
         whole.isSingle = true

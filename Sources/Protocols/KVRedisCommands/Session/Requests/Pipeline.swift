@@ -36,7 +36,7 @@ struct Pipeline: SessionPart {
     let session: RedisSession
     private var state: State { session.pipelineState }
 
-    /// The most batched requests that a command is compared with.
+    /// Batches with more requests than this are not searched for conflicts with a new command.
     private static let lookedAtMax = 512
 
     /// The requests that have not been submitted yet.
@@ -51,7 +51,9 @@ struct Pipeline: SessionPart {
     /// Whether enough requests were answered for a paused client to continue.
     var mayResume: Bool { state.requestsInFlight <= shared.settings.requestsInFlightMax / 2 || session.replies.isEmpty }
 
-    /// Whether the limits allow another command; at the end of the input, the window is not widened.
+    /// Whether the limits allow another command.
+    ///
+    /// This grows the pipeline window if needed, unless no input is left.
     @inline(__always)
     func hasRoom(isAtEnd: Bool) -> Bool {
         state.requestsInFlight < shared.settings.requestsInFlightMax
@@ -98,14 +100,14 @@ struct Pipeline: SessionPart {
 
     // MARK: Lone commands
 
-    // A command runs alone if it blocks, or if it goes to the leader executor, which does not order it with other
-    // writes.
+    // Two kinds of command run alone: blocking commands, and commands for the leader executor. The executor does not
+    // keep its commands in order with other writes.
 
-    /// Whether a command must not be taken yet, because a lone command is unanswered.
+    /// Whether new commands must wait for an unanswered `LoneCommand`.
     @inline(__always)
     var isTakenByLoneCommand: Bool { state.loneCommand.map { session.replies.contains($0.sequence) } ?? false }
 
-    /// Calls `start` once the command with this reply slot is the oldest.
+    /// Calls `start` once all commands before `sequence` have been answered.
     func runAlone(_ sequence: UInt64, _ start: @escaping () -> Void) {
         submitBatch()
         state.loneCommand = LoneCommand(sequence: sequence, start: start)
@@ -147,7 +149,7 @@ struct Pipeline: SessionPart {
     func turn(of entry: CommandTable.Entry, _ arguments: Arguments) -> Turn {
         if entry.flags.contains(.waitsForWatch), session.transaction.isAskingVersions { return .later }
         if entry.flags.contains(.mayBeLong), !session.replies.hasRoomForLongReply { return .later }
-        // A read-only EXEC goes through the log if writes precede it, and reads need no order among themselves.
+        // A read-only EXEC need not wait. If writes precede it, it goes through the log, which orders it after them.
         if entry.flags.isSuperset(of: [.write, .transaction]), session.transaction.queue?.onlyReads == true {
             return .now
         }
@@ -184,7 +186,9 @@ struct Pipeline: SessionPart {
         return false
     }
 
-    /// Whether the command reads one key that a batched write sets, so that no replica has to read the disk.
+    /// Whether the command reads a single key that the current batch also writes.
+    ///
+    /// Such a read is cheap to send through the log, because no replica has to read the disk for it.
     private func follows(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
         guard entry.flags.contains(.readOnly), entry.flags.isDisjoint(with: [.alone, .mayBeLong]), entry.firstKey == 1,
             entry.lastKey == 1 || arguments.count == 2, entry.accepts(argumentCount: arguments.count),

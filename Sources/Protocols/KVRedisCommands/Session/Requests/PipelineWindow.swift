@@ -1,10 +1,11 @@
 import KVRequests
 
-/// How many unanswered commands a client may have; all clients of a listener share one budget.
+/// Limits how many unanswered commands a client may have, using a memory budget shared by the listener's clients.
 ///
-/// Small replies are not charged individually, so each place in the window is charged as the largest small reply.
+/// Small replies are not charged individually. Instead, the window reserves `ReplyBudget.chargedBytesMin` for each
+/// command beyond `countMin`.
 struct PipelineWindow: ~Copyable {
-    /// Every connection may have this many.
+    /// Every connection may have this many unanswered commands without using the budget.
     static let countMin = 16
 
     private let budget: ByteBudget?
