@@ -15,7 +15,9 @@ import Logging
 final class Administration: @unchecked Sendable {
     /// The longest pause between two join requests of a host.
     private static let callNanosecondsMax: UInt64 = 4_000_000_000
-    /// Long enough for an election and a few moves, and shorter than kvctl's timeout.
+    /// How long a member change waits for shard moves.
+    ///
+    /// This is long enough for an election and a few moves, and shorter than kvctl's timeout.
     private static let shardMovesNanosecondsMax: UInt64 = 3_000_000_000
 
     private let settings: NodeSettings
@@ -100,7 +102,9 @@ final class Administration: @unchecked Sendable {
         }
     }
 
-    /// Waits a bounded time for shard moves that would get a change refused, and keeps the driver from starting more.
+    /// Waits a limited time for the shard moves that block `change` to finish.
+    ///
+    /// The placement driver is paused meanwhile, so that it starts no new moves.
     private func afterShardMoves(blocking change: MemberChange, _ next: @escaping @Sendable () -> Void) {
         let node: NodeID
         switch change {
@@ -122,7 +126,7 @@ final class Administration: @unchecked Sendable {
         _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
         quorumCheck.callRoll { [self] silent in
-            // A follower needs no roll call, because it only redirects to the leader.
+            // A follower only redirects to the leader, so it need not wait for its peers to answer.
             guard groups[.controller]?.isLeader == true else { return true }
             return controllerClient.controllerLoss(silent: silent) == nil
                 && (isAlreadyDone(change) || refusal(of: change, silent: silent) == nil)
@@ -202,7 +206,7 @@ final class Administration: @unchecked Sendable {
                 return new != old || present.incarnation == nil
                     || !(memberList.isAway(new) && (isKnownLost || memberList.hasNewIncarnation(new)))
             }
-            // If the command is repeated after it finished, the new incarnation is running.
+            // If the node is running with its recorded incarnation, this request repeats a finished replacement.
             if new == old, !isKnownLost, !memberList.isAway(old), !memberList.hasNewIncarnation(old) {
                 return nodes[old] != nil
             }

@@ -1,6 +1,6 @@
 import KVBase
 
-/// The voters of one group and their fitness, for judging whether the group can do without a node.
+/// Decides whether a group keeps its majority without a given node, based on the health of its voters.
 struct GroupQuorum {
     enum Fitness: Equatable {
         case fit
@@ -13,7 +13,7 @@ struct GroupQuorum {
     enum Loss {
         /// The voter stops, but remains in the configuration.
         case stopped
-        /// The group shrinks.
+        /// The voter is removed from the configuration, so the group shrinks.
         case removed
         /// The voter works until another node has taken its place.
         case moved

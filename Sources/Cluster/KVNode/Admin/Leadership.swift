@@ -66,7 +66,8 @@ final class Leadership: @unchecked Sendable {
             let led: @Sendable () -> [GroupReplica] = { [self] in
                 let all = groups.sorted.filter { ($0.id == group || group == nil) && $0.isLeader }
                 guard cluster.isPlaced, let node else { return all }
-                // The target takes the groups in which it votes; if there are none, the refusal says so.
+                // Transfer only the groups in which the target votes. If there are none, try all groups, so that the
+                // caller gets an error that explains why.
                 let shared = all.filter { cluster.voterNodes(in: $0).contains(node) }
                 return shared.isEmpty ? all : shared
             }
@@ -80,7 +81,7 @@ final class Leadership: @unchecked Sendable {
             lifecycle.wait(until: clock.monotonicNanoseconds + patience) { [self] in
                 let silent = quorumCheck.poll(call)
                 return led().allSatisfy { group in
-                    // The best successor gets time to answer before another is chosen.
+                    // Give the best successor time to answer before choosing a different node.
                     guard let target = node ?? cluster.successor(of: group) else { return false }
                     return target == settings.node || (cluster.couldLead(target, group) && !silent.contains(target))
                 }
@@ -148,7 +149,7 @@ final class Leadership: @unchecked Sendable {
         }
     }
 
-    /// Waits a bounded time until other nodes lead.
+    /// Waits a limited time for the transfers to finish, and then reports each group's leader.
     private func finish(
         _ asked: [(group: GroupID, target: NodeID)],
         _ completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
@@ -170,7 +171,7 @@ final class Leadership: @unchecked Sendable {
             let until = clock.monotonicNanoseconds + Self.handOverNanosecondsMax
             lifecycle.wait(until: until) { [self] in
                 for group in groups.sorted where group.isLeader && !group.isTransferring {
-                    // A successor that is behind would stall writes, so it catches up first while there is time.
+                    // A lagging successor would stall writes, so let it catch up first while there is time.
                     if let target = cluster.successor(of: group) { handOver(group, to: target) }
                 }
                 return groups.sorted.allSatisfy { isHandedOver($0) || $0.successor(where: cluster.isConnected) == nil }
@@ -192,7 +193,7 @@ final class Leadership: @unchecked Sendable {
         group.stopReason != nil || (!group.isLeader && group.leaderNode != nil)
     }
 
-    /// Hands a group over, unless the target would stall writes or pass the group on.
+    /// Transfers leadership, unless the target would stall writes or would have to give up leadership again.
     func handOverIfFit(_ request: LeadershipRequest) {
         let target = request.target
         let isWanted =

@@ -4,7 +4,10 @@ package import KVBase
 package struct LeadershipRequest: Equatable {
     let group: GroupID
     let target: NodeID
-    /// If not 0, the leader hands over only if it lacks this index of group 0, or is cut off from that group.
+    /// A log index of group 0, or 0 for none.
+    ///
+    /// If it is set, the leader hands over only if its own view may be outdated, for example because it has not applied
+    /// this index or cannot reach group 0.
     let viewIndex: LogIndex
 
     package init(group: GroupID, target: NodeID, viewIndex: LogIndex = 0) {

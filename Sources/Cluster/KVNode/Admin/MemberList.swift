@@ -76,7 +76,7 @@ final class MemberList: @unchecked Sendable {
         if node.replaces != nil { return .catchingUp }
         let isCatchingUp = replicas.contains { replica in
             guard cluster.isPlaced else { return replica.role != (node.isVoter ? "voter" : "learner") }
-            // A replica that moves here is routine work of the driver, and not a change of the member.
+            // Ignore replicas that the placement driver moves here, because such moves are not membership changes.
             let placement = controller.state.groups[replica.ids.group]?[replica.ids.replica]
             return placement?.isArriving == true && placement?.replaces == nil
         }
@@ -119,7 +119,7 @@ final class MemberList: @unchecked Sendable {
         return configuration.isLearner(replica) ? "learner" : "planned"
     }
 
-    /// Whether the member's known incarnation is disconnected.
+    /// Whether the member is disconnected; a host with the same id but another data directory does not count.
     func isAway(_ id: NodeID) -> Bool {
         guard id != settings.node else { return false }
         return controller.state.nodes[id].map {
@@ -141,10 +141,10 @@ final class MemberList: @unchecked Sendable {
         cluster.isPlaced && (isAway(node) || controller.state.nodes[node]?.replaces == leaving)
     }
 
-    /// Refuses a change while a shard moves, or a member other than `node` changes.
+    /// Refuses a change while a shard is moving, or while a member other than `node` has an unfinished change.
     ///
-    /// With placement on, group 0 itself keeps shard moves and replica changes apart, and the driver's work blocks
-    /// nothing.
+    /// With placement on, automatic moves block nothing, because group 0 itself prevents conflicts between shard moves
+    /// and replica changes.
     func refusalOfConcurrentChange(besides node: NodeID?) -> ServiceError? {
         let state = controller.state
         let hasSpareNode = state.voters.count > state.placement?.replicas ?? .max

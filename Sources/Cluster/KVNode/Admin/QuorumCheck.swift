@@ -9,7 +9,7 @@ import KVReplication
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class QuorumCheck: @unchecked Sendable {
-    /// How long a check waits for answers, and for a new leader to learn how far its followers are.
+    /// How long a check waits for peers to answer, and for a new leader to learn its followers' progress.
     private static let checkNanosecondsMax: UInt64 = 1_500_000_000
 
     private let settings: NodeSettings
@@ -40,7 +40,7 @@ final class QuorumCheck: @unchecked Sendable {
         self.reports = reports
     }
 
-    /// Asks the connected peers that the roll call has not asked yet, and returns those that have not answered.
+    /// Probes each connected peer that has not been probed yet, and returns the peers that have not answered.
     func poll(_ call: RollCall) -> Set<NodeID> {
         if settings.plantedBugs.contains(.skipsRollCall) { return [] }
         let silent = cluster.connected.keys.filter { !call.hasAnswer(from: $0) }

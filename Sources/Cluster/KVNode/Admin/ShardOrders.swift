@@ -7,7 +7,7 @@ import KVRequests
 import KVService
 import Logging
 
-/// Checks administrators' orders about groups and shards, and logs them in group 0 for `ShardMover`.
+/// Checks administrators' requests to add groups or move shards, and logs them in group 0 for `ShardMover`.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ShardOrders: @unchecked Sendable {
@@ -63,7 +63,8 @@ final class ShardOrders: @unchecked Sendable {
                     slots: map.slots(of: shard),
                     group: owner.group,
                     epoch: owner.epoch,
-                    // A move lasts until it is settled, so the next order after a `--wait` is not refused.
+                    // Report a move until it is settled. Otherwise `--wait` would return early, and the next command
+                    // could be refused.
                     target: state.moves[shard]?.target ?? (state.unsettledShards.contains(shard) ? owner.group : nil)
                 )
             }
@@ -90,7 +91,7 @@ final class ShardOrders: @unchecked Sendable {
         let state = controller.state
         let isNew =
             state.cluster == nil || state.nodes.contains { $0.value.incarnation == nil && !cluster.isAwaited($0.key) }
-        // With placement on, wait for the driver's commands instead of refusing the request.
+        // With placement on, wait until group 0 has applied its pending commands, instead of refusing the request.
         let isBusy =
             state.placement != nil && groups[.controller].map { $0.isLeader && $0.appliedIndex < $0.lastIndex } == true
         guard !(isNew || isBusy) || patience == 0 || lifecycle.retirement != nil else {
@@ -151,7 +152,7 @@ final class ShardOrders: @unchecked Sendable {
         }
     }
 
-    /// Runs `body` on the home scheduler, with fresh reports about the groups that this node lacks.
+    /// Runs `body` on the home scheduler, after refreshing the reports about groups with no replica on this node.
     private func whenReadyForShardOrder(_ body: @escaping @Sendable () -> Void) {
         home.perform { [self] in
             guard controller.state.placement != nil else { return body() }
@@ -187,11 +188,11 @@ final class ShardOrders: @unchecked Sendable {
         }
         let aim = state.aimedMap ?? map
         let owners = Set(aim.owners.map(\.group))
-        // If the request is a repeat, the answer is the moves that have not finished.
+        // A repeated request is answered with the moves that are still in progress.
         let underWay = state.moves.ordered { $0.key < $1.key }.map {
             ShardReassignment($0.key, from: map.owner(of: $0.key).group, to: $0.value.target)
         }
-        // Shards are spread within each set of groups on the same nodes.
+        // Shards are balanced separately within each set of co-located groups.
         let sets = state.groupsByNodes
         let spreads: [(among: Set<GroupID>, over: Set<GroupID>)]
         switch change {

@@ -1,7 +1,7 @@
 import KVBase
 import KVEnvironment
 
-/// The questions that this node has asked and that have no answer yet.
+/// Tracks the calls to other nodes that are still waiting for an answer.
 struct OpenCalls {
     struct Call {
         let target: NodeID
@@ -20,7 +20,7 @@ struct OpenCalls {
     private var waitCounts: [NodeID: Int] = [:]
     private var lastID: UInt64
 
-    /// `firstID` is random, so that an answer to an earlier process matches no call.
+    /// `firstID` must be random, so that a late answer from before a restart cannot match a new call.
     init(firstID: UInt64) { lastID = firstID }
 
     /// The id for a new call to a node; nil if too many calls are open.

@@ -197,7 +197,7 @@ final class PeerCalls: @unchecked Sendable {
         )
     }
 
-    /// Keeps a refused message for `resendWaits` if it belongs to a blocked client.
+    /// Saves a message that the transport refused, if it belongs to a blocked client; `resendWaits` retries it.
     func noteUnsent(_ call: PeerCall, to node: NodeID) {
         if UnsentWaits.concerns(call), canCall(node) { unsentWaits.append(call, for: node) }
     }

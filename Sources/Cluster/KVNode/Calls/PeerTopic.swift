@@ -8,17 +8,17 @@ enum PeerTopic: UInt32 {
     case leaders = 1
     /// A scan or a count over some shards.
     case shardQuery = 2
-    /// A command that reports a completed step, for the leader of group 0 to propose.
+    /// Asks the leader of group 0 to propose a command that records a completed step.
     case fact = 10
     /// A request to hand over the leadership of a group.
     case leadership = 11
     /// The voters of group 0.
     case introduction = 12
-    /// A question for a node's report about its disk and the groups that it leads.
+    /// Asks a node to report on its disk and on the groups that it leads.
     case report = 20
-    /// A question to the leader of group 0 for the status of placement.
+    /// Asks the leader of group 0 for the placement status.
     case placement = 21
-    /// An administrator's HTTP request that another node has accepted.
+    /// An administrator's HTTP request, forwarded by the node that received it.
     case relay = 26
     /// The state of a replica, for the recovery of its group.
     case survivingReplica = 30
@@ -30,24 +30,26 @@ enum PeerTopic: UInt32 {
     case wait = 40
     /// The cancellation of a `wait`.
     case withdraw = 41
-    /// A count by database over some shards.
+    /// Asks for the number of keys in each database, over the given shards.
     case census = 60
     /// A read of some shards' changes.
     case changes = 70
     /// A request for a node's `HistoryReport`.
     case histories = 78
-    /// An order to the leader of group 0 to set the retention of changes.
+    /// Asks the leader of group 0 to set the change stream's retention.
     case retention = 79
-    /// A question for a node's health and counters, for the console.
+    /// Asks for a node's health and counters, which the console shows.
     case summary = 80
-    /// An order to fetch and serve a request that is too long for one message.
+    /// Tells the receiver to fetch and run a request that is too long for one message.
     case longRequest = 90
     /// A request for one part of a long request or reply.
     case messagePart = 91
 }
 
 extension PeerTopic {
-    /// Whether an answer takes time in proportion to the data; the timeout then limits only the receiver's silence.
+    /// Whether the time to answer grows with the amount of data.
+    ///
+    /// Such a call times out only if the receiver stops reporting that it is still working.
     var isLengthy: Bool { self == .shardQuery || self == .census || self == .relay || self == .longRequest }
 }
 

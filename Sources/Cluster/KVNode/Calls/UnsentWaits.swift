@@ -2,10 +2,10 @@ import DequeModule
 import KVBase
 import KVTransport
 
-/// The messages of blocked clients that did not fit into a peer's queue, in their order.
+/// Holds blocked clients' messages that did not fit into a peer's send queue, so that they can be resent in order.
 ///
-/// Other calls time out within seconds and are then repeated. A wait is open for a minute, so its messages are sent
-/// again.
+/// Other calls do not need this, because they time out within seconds and are then retried. A blocked client's call
+/// stays open for a minute.
 struct UnsentWaits {
     /// Beyond this many bytes for one peer, a message is lost and its client waits until its call times out.
     static let bytesMax = 64 << 20
@@ -18,7 +18,7 @@ struct UnsentWaits {
     }
 
     var isEmpty: Bool { queues.isEmpty }
-    /// In a repeatable order.
+    /// The peers with unsent messages, in a deterministic order.
     var nodes: [NodeID] { queues.keys.ordered() }
 
     func first(for node: NodeID) -> PeerCall? { queues[node]?.calls.first }

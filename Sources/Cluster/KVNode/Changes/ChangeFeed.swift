@@ -4,7 +4,7 @@ import KVRequests
 
 /// A node's state for serving the change stream. docs/design/changes.md
 final class ChangeFeed {
-    /// The read by which this node follows one group.
+    /// The repeated read that fetches one group's new changes for this node.
     struct Round {
         let id: UInt64
         let shards: [ShardID]
@@ -19,7 +19,7 @@ final class ChangeFeed {
     var wantedAt: UInt64 = 0
     var counts = ChangeCounts()
 
-    /// In the order of their arrival, so that a simulated run repeats exactly.
+    /// The open queries in arrival order, which keeps simulations deterministic.
     var sortedQueries: [OpenChangeQuery] { queries.values.ordered { $0.id < $1.id } }
 
     var measured: ChangeCounts {
@@ -34,9 +34,9 @@ final class ChangeFeed {
 package struct ChangeCounts: Sendable {
     package var openQueries = 0
     package var tailBytes = 0
-    /// Events in the pages that this node answered.
+    /// The number of events that this node has returned to clients.
     package var events: UInt64 = 0
-    /// Reads made for individual queries, not counting the shared reads that fill the tails.
+    /// The number of reads made for individual queries; excludes the shared reads that fill each `ChangeTail`.
     package var reads: UInt64 = 0
     /// Queries that were answered with `compacted`.
     package var compacted: UInt64 = 0

@@ -19,7 +19,7 @@ final class ChangeFetch: @unchecked Sendable {
     private var found: [ShardID: ShardChanges] = [:]
     private var openAnswers = 0
     private var failure: ServiceError?
-    /// When retries end; set after the first round.
+    /// The time at which to stop retrying; set after the first round.
     private var deadline: UInt64?
 
     /// Starts a fetch on the home scheduler; `completion` runs there, and never before this call returns.
@@ -56,7 +56,7 @@ final class ChangeFetch: @unchecked Sendable {
         let patience =
             changeReader.settings.leaderWaitNanoseconds + part.holdMilliseconds * 1_000_000 + Self.answerNanosecondsMax
         changeReader.calls.call(source, .changes, part.encoded, timeoutNanoseconds: patience) { [changeReader] result in
-            // The stream cannot be on while a member is too old to know the topic.
+            // `badRequest` means that the peer is too old to support the change stream, so the stream must be off.
             if case .failure(let error) = result {
                 return reply(.failure(error.code == .badRequest ? .changesOff : error))
             }

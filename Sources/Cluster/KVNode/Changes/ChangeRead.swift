@@ -1,17 +1,17 @@
 import KVBase
 import KVRequests
 
-/// A read of some shards' changes that one node is asked to run on its own replicas.
+/// Asks one node to read the changes of some shards from its local replicas.
 struct ChangeRead: Sendable, Equatable {
     struct Start: Sendable, Equatable {
         var shard: ShardID
-        /// The changes after this revision are wanted.
+        /// The read returns the changes after this revision.
         var after: UInt64 = 0
         /// A revision that the caller believes the shard has reached; a replica that is behind catches up first.
         var reached: UInt64 = 0
     }
 
-    /// In the order in which the shards get their share of `bytesMax`.
+    /// The starting point in each shard; shards use up `bytesMax` in this order.
     var starts: [Start]
     var filter = ChangeFilter.all
     /// The limit per shard; 0 asks only for the oldest and newest revisions.
@@ -32,13 +32,13 @@ struct ChangeRead: Sendable, Equatable {
 /// One shard's part of the answer to a `ChangeRead`.
 struct ShardChanges: Sendable, Equatable {
     var shard: ShardID
-    /// The oldest revision after which all changes are kept.
+    /// The shard still has every change after this revision.
     var floor: UInt64
     /// The revision of the replica that answered.
     var newest: UInt64
-    /// `events` are all matching changes from the start through this revision.
+    /// The last revision that was read; `events` contains every matching change up to and including it.
     var through: UInt64
-    /// Whether changes after the start are gone, so that none were read.
+    /// Whether some of the requested changes were already deleted, in which case nothing was read.
     var isCompacted = false
     var events: [ChangeEvent] = []
 }

@@ -9,14 +9,14 @@ import KVStorage
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ChangeReader: @unchecked Sendable {
-    /// Receives the changes of the shards that this node can serve now, on any thread.
+    /// Called on any thread with the changes that were read; shards that this node cannot serve now are omitted.
     typealias ChangesReply = @Sendable (Result<[ShardChanges], ServiceError>) -> Void
     private struct ServedShard {
         let start: ChangeRead.Start
         let group: GroupReplica
         let history: ShardHistory
     }
-    /// A read at the end of a local replica's history, which is answered when that replica applies an entry.
+    /// A long-polling read that found no new changes, and waits until the local replica applies an entry.
     private struct HeldRead {
         let group: GroupID
         let timer: any ScheduledJob
@@ -66,7 +66,8 @@ final class ChangeReader: @unchecked Sendable {
         let owners = Set(known.map { cluster.shardMap.owner(of: $0).group }).ordered().compactMap { groups[$0] }.filter(
             cluster.mayRead
         )
-        // A replica that seems to be behind must catch up before it reports a wrong position or a disabled stream.
+        // A lagging replica could wrongly report that the position is invalid or the stream is off, so let it catch up
+        // first.
         let isBehind = served(read, by: owners).contains { !$0.history.isOn || $0.history.revision < $0.start.reached }
         guard read.isLinearizable || isBehind else { return holdWhileQuiet(read, at: owners, reply) }
         ParallelBarriers.wait(for: owners, nanoseconds: settings.leaderWaitNanoseconds, on: home) {
@@ -117,7 +118,7 @@ final class ChangeReader: @unchecked Sendable {
 
     private func readHistories(_ read: ChangeRead, from replicas: [GroupReplica], _ reply: @escaping ChangesReply) {
         let all = served(read, by: replicas)
-        // While the shards are still starting their histories, the caller asks again.
+        // Omit shards that have not started recording changes yet. The caller will ask for them again.
         let shards = all.filter(\.history.isOn)
         guard shards.count == all.count || controller.state.retention.isOn else { return reply(.failure(.changesOff)) }
         let ends = shards.map {
@@ -167,7 +168,7 @@ final class ChangeReader: @unchecked Sendable {
 
     func resumeHeldReads() { for id in heldReads.keys.ordered() { resumeHeldRead(id) } }
 
-    /// A new number for a query, a round or a held read.
+    /// Returns a new id for a query or a read.
     func makeID() -> UInt64 {
         lastID += 1
         return lastID

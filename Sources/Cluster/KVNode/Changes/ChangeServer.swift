@@ -6,18 +6,18 @@ import KVService
 
 /// Answers clients' queries of the change stream.
 ///
-/// While queries wait, the node follows every group with one held read. It reads each changed key once, and wakes only
-/// the queries that the key concerns.
+/// While queries are waiting, the node keeps one long-polling read open per group. It reads each changed key once, and
+/// wakes only the queries that match the key.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ChangeServer: @unchecked Sendable {
-    /// The memory limit for the tails of all shards together.
+    /// The total memory limit for caching the shards' latest changes.
     private static let tailBytesMax = 8 << 20
-    /// How long the groups are still followed after the last query, to bridge the pauses of slow consumers.
+    /// How long the node keeps polling the groups after the last query, because a slow consumer may return.
     private static let lingerNanoseconds: UInt64 = 15_000_000_000
-    /// The interval between linearizable rounds, which detect a replica that is cut off.
+    /// How often a group is polled with a linearizable read, which detects a replica that is cut off.
     private static let confirmNanoseconds: UInt64 = 1_000_000_000
-    /// The pause between rounds, which batches the changes of a busy group into fewer reads.
+    /// The pause between two reads of a group, so that a busy group's changes are fetched in batches.
     private static let roundPauseNanoseconds: UInt64 = 1_000_000
 
     let identity: NodeIdentity
@@ -78,7 +78,7 @@ final class ChangeServer: @unchecked Sendable {
         }
     }
 
-    /// The shards that can have a key that matches, ascending.
+    /// The shards that may contain matching keys, in ascending order.
     func shards(matching filter: ChangeFilter) -> [ShardID] {
         guard filter.prefixes.isEmpty, !filter.keys.isEmpty else { return cluster.allShards }
         return Set(filter.keys.map { cluster.shardMap.shard(of: Slot(key: $0)) }).ordered()
@@ -95,7 +95,7 @@ final class ChangeServer: @unchecked Sendable {
 
     // MARK: Following the groups
 
-    /// Starts a read for each group that has none running, or stops following if there were no recent queries.
+    /// Starts polling each group that is not being polled yet, or stops all polling if there were no recent queries.
     func followChanges() {
         let now = clock.monotonicNanoseconds
         if changeFeed.queries.values.contains(where: \.mayWait) { changeFeed.wantedAt = now }
@@ -180,7 +180,7 @@ final class ChangeServer: @unchecked Sendable {
 
     /// Fails the queries that wait for these shards.
     private func failRound(of shards: [ShardID], _ error: ServiceError) {
-        // The next query that waits starts following again.
+        // This also stops polling the groups. The next query that waits restarts the polling.
         guard error.code != .changesOff else { return endWatches(with: error) }
         let lost = Set(shards)
         let failed = changeFeed.sortedQueries.filter { $0.shards.contains(where: lost.contains) && $0.wake() }

@@ -6,7 +6,7 @@ struct ChangeSources {
 
     private var failedAt: [GroupID: [NodeID: UInt64]] = [:]
 
-    /// The first candidate without a recent failure; if all have one, the candidate whose failure is oldest.
+    /// Returns the first candidate that has not failed recently, or else the candidate that failed longest ago.
     func choose(from candidates: [NodeID], for group: GroupID, now: UInt64) -> NodeID? {
         guard let failures = failedAt[group] else { return candidates.first }
         return candidates.first { node in failures[node].map { now - $0 >= Self.avoidedNanoseconds } ?? true }

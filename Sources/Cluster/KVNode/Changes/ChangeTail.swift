@@ -23,7 +23,7 @@ struct ChangeTail {
         (start, head, self.confirmedAt) = (revision, revision, confirmedAt)
     }
 
-    /// Adds all changes after `head` through a revision, and forgets the oldest beyond `bytesMax`.
+    /// Appends events and advances `head` to `through`, then drops the oldest events until the rest fit in `bytesMax`.
     mutating func append(_ events: [ChangeEvent], through: UInt64, bytesMax: Int) {
         head = max(head, through)
         guard !events.isEmpty else { return }

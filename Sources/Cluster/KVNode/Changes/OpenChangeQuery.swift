@@ -3,23 +3,25 @@ import KVEnvironment
 import KVRequests
 import KVService
 
-/// One `ChangeQuery` from its arrival at a node to its answer.
+/// Tracks one `ChangeQuery` from its arrival until it is answered.
 ///
-/// The query skips whatever the tails show to be of no interest, and reads the rest from replicas. When nothing is left
-/// to read, it waits. While it waits, no change in a tail after its position matches, so the tails' heads are its
-/// position.
+/// The query uses each shard's `ChangeTail` to skip changes that do not match, and reads the rest from replicas. When
+/// nothing is left to read, it waits. Any matching change wakes it, so a waiting query's position is always the head of
+/// each tail.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class OpenChangeQuery: @unchecked Sendable {
     private enum Phase { case new, working, waiting, answered }
 
-    /// An empty page claims that nothing has changed, so it needs tails that were confirmed within this time.
+    /// The maximum age of the last linearizable read when an empty page is returned.
+    ///
+    /// An empty page tells the client that nothing has changed, so it must not rely on stale data.
     private static let staleNanosecondsMax: UInt64 = 3_000_000_000
-    /// The limit on reads for a page that already has events; the extra reads fill it from the busy shards.
+    /// Limits the reads that are made to fill up a page that already has some events.
     private static let fillingReadsMax = 3
 
     private(set) var id: UInt64 = 0
-    /// The shards that can have a matching key; the revisions of other shards stay unchanged in the position.
+    /// The shards that may contain matching keys; the query advances its position only in these shards.
     private(set) var shards: [ShardID] = []
     private let changeServer: ChangeServer
     private let feed: ChangeFeed
@@ -30,7 +32,7 @@ final class OpenChangeQuery: @unchecked Sendable {
     /// The revision that each shard had when this query last read it.
     private var newest: [ShardID: UInt64] = [:]
     private var fillingReads = 0
-    /// The memory for the page; a query that waits for changes has none.
+    /// The memory reserved for the page; nil while the query waits for changes.
     private var reserved: ReplyCharge?
     private var timer: (any ScheduledJob)?
     private var isTimeUp: Bool
@@ -85,7 +87,9 @@ final class OpenChangeQuery: @unchecked Sendable {
         if wake() { proceed() }
     }
 
-    /// Stops waiting, and returns false if the query was not waiting; otherwise, call `proceed` or `fail` next.
+    /// Ends the wait, and returns whether the query was waiting.
+    ///
+    /// If the result is true, the caller must call `proceed` or `fail` next.
     func wake() -> Bool {
         guard phase == .waiting else { return false }
         phase = .working
@@ -96,7 +100,7 @@ final class OpenChangeQuery: @unchecked Sendable {
         return true
     }
 
-    /// Reads, waits or answers.
+    /// Takes the query's next step: reads more changes, waits for new changes, or answers the client.
     func proceed() {
         guard phase == .working else { return }
         let behind = skipQuietChanges()
@@ -121,14 +125,14 @@ final class OpenChangeQuery: @unchecked Sendable {
 
     // MARK: Deciding
 
-    /// Moves the position along the tails, and returns the shards that must be read from a replica.
+    /// Skips cached changes that do not match, and returns the shards that must still be read from a replica.
     private func skipQuietChanges() -> [ShardID] {
         shards.filter { shard in
             if let tail = feed.tails[shard] {
                 draft.position[shard] = tail.skip(from: draft.position[shard], for: filter)
                 if draft.position[shard] == tail.head { return draft.position[shard] < reached(shard) }
             }
-            // Until a tail or a replica confirms the position, it may be compacted or lie in the future.
+            // Read the shard at least once to validate the position, which may be compacted or in the future.
             return newest[shard] == nil || draft.position[shard] < reached(shard)
         }
     }

@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-/// A page that is being filled from the answers of shards, with the position that belongs to it.
+/// Collects events from several shards into one page, and tracks the position after those events.
 struct PageDraft {
     var position: ChangePosition
     private(set) var events: [ChangeEvent] = []

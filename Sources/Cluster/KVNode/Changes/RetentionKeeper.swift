@@ -16,7 +16,7 @@ import Synchronization
 /// SENDABLE: touched on the home scheduler only, except for one atomic flag.
 final class RetentionKeeper: @unchecked Sendable {
     private static let retentionRetryNanoseconds: UInt64 = 20_000_000
-    /// How long a node may take to report, and how long an order waits for replicas that lag.
+    /// How long a node may take to report, and how long a retention change waits for lagging replicas.
     private static let historyReportNanoseconds: UInt64 = 1_000_000_000
 
     private let settings: NodeSettings
@@ -34,7 +34,7 @@ final class RetentionKeeper: @unchecked Sendable {
     private let controllerClient: ControllerClient
     private let changeServer: ChangeServer
 
-    /// Whether the change stream is on, for other threads.
+    /// Whether the change stream is on; any thread may read this.
     private let isKeepingChanges = Atomic(false)
 
     init(
@@ -137,7 +137,7 @@ final class RetentionKeeper: @unchecked Sendable {
         }
     }
 
-    /// As leader of group 0, logs a retention, and answers with the generation that is then in force.
+    /// Logs a new retention setting in group 0, which this node must lead, and replies with the setting's generation.
     func orderRetention(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
         let (milliseconds, bytes) = try ByteReader.decode(payload) { reader throws(DecodingError) in
             (try reader.readVarint(), try reader.readVarint())
@@ -231,7 +231,7 @@ final class RetentionKeeper: @unchecked Sendable {
         return .success(status)
     }
 
-    /// Asks this node and its connected peers; those that do not answer in time are left out.
+    /// Collects reports from this node and its connected peers, omitting nodes that do not answer in time.
     private func collectHistories(_ completion: @escaping @Sendable ([HistoryReport]) -> Void) {
         let nodes =
             [settings.node] + cluster.connected.filter { $0.value.featureLevel >= FeatureLevel.changes }.keys.ordered()

@@ -31,7 +31,7 @@ struct WatchIndex {
         }
     }
 
-    /// The queries whose filter may match a name; one may appear repeatedly.
+    /// The ids of the queries whose filter may match `name`, possibly with duplicates.
     func candidates(for name: [UInt8]) -> [UInt64] {
         var (found, hash): ([UInt64], UInt64) = ([], Self.seed)
         for length in 0...min(name.count, Self.hashedBytesMax) {

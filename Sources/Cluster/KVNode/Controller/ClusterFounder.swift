@@ -71,7 +71,7 @@ final class ClusterFounder: @unchecked Sendable {
         return nil
     }
 
-    /// The founders that have not said that they support this feature level.
+    /// The founding members that are not known to support this feature level.
     private func unconfirmedFounders(_ level: UInt32) -> [NodeID] {
         var levels = peers.seenLevels
         levels[settings.node] = settings.featureLevel

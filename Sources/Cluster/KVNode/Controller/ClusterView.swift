@@ -15,12 +15,15 @@ final class ClusterView: @unchecked Sendable {
     private let groups: HostedGroups
     private let peers: Peers
 
-    /// The map of group 0, or the configured map until group 0 has one.
+    /// The shard map stored in group 0, or the configured map until group 0 is initialized.
     private(set) var shardMap: ShardMap
-    /// Like `isPlaced`, but also true for a node that joined without group 1 and lacks group 0's state so far.
+    /// Whether routing must allow for groups that have no replica on this node.
+    ///
+    /// Unlike `isPlaced`, this is already true on a node that joined without group 1 and has not received group 0's
+    /// state yet.
     private(set) var routesByPlacement = false
     private(set) var holders = GroupHolders()
-    /// The cluster's feature level and the layout of its shards, for other threads.
+    /// Thread-safe copies of the cluster's feature level and shard layout.
     private let clusterLevel = Atomic<UInt8>(0)
     private let sharedLayout = Mutex(ShardLayout())
 
@@ -92,7 +95,7 @@ final class ClusterView: @unchecked Sendable {
     /// Whether groups may live on only some of the nodes.
     var isPlaced: Bool { controller.state.placement != nil }
 
-    /// Whether a local replica is neither arriving nor leaving.
+    /// Whether a local replica is a settled member of its group, and is not being added or removed.
     func isComplete(_ group: GroupReplica) -> Bool { holders.isComplete(group.replica, of: group.id) }
 
     /// Whether a local replica may answer stale reads and scans while placement is on.
@@ -101,10 +104,10 @@ final class ClusterView: @unchecked Sendable {
             && !group.mayBeReplaced
     }
 
-    /// Whether some node lacks a complete replica of some data group.
+    /// Whether at least one data group is not fully replicated on every node.
     var isScattered: Bool { holders.isScattered }
 
-    /// Takes the shard map and the holders of the groups from group 0's state.
+    /// Updates `shardMap` and `holders` from group 0's state.
     func followPlacements() {
         let state = controller.state
         shardMap = state.shardMap ?? shardMap
@@ -112,14 +115,14 @@ final class ClusterView: @unchecked Sendable {
         holders = routesByPlacement ? GroupHolders(state, seenFrom: settings.node) : GroupHolders()
     }
 
-    /// Whether requests need a group: it is group 0 or owns a shard.
+    /// Whether the group is needed to serve requests, because it is group 0 or owns a shard.
     func isServing(_ group: GroupID) -> Bool { group == .controller || !shardMap.shards(of: group).isEmpty }
 
     var allShards: [ShardID] { (0..<shardMap.shardCount).map { ShardID(UInt32($0)) } }
 
     func group(of key: [UInt8]) -> GroupID { shardMap.owner(of: shardMap.shard(of: Slot(key: key))).group }
 
-    /// The nodes with a voter of a group.
+    /// The nodes that vote in the group.
     func voterNodes(in group: GroupReplica) -> [NodeID] {
         group.configuration.voters.compactMap { group.node(of: $0) }
     }
@@ -137,7 +140,9 @@ final class ClusterView: @unchecked Sendable {
     /// The voter that is best suited to lead a group next.
     func successor(of group: GroupReplica) -> NodeID? { group.successor { couldLead($0, group) } }
 
-    /// The local replica of a group, unless placement is on and the replica's configuration may be empty or outdated.
+    /// Returns the local replica of a group.
+    ///
+    /// With placement on, returns nil if the replica's configuration may be empty or outdated.
     func informedReplica(of id: GroupID) -> GroupReplica? {
         guard let group = groups[id] else { return nil }
         let isInformed =
@@ -145,7 +150,9 @@ final class ClusterView: @unchecked Sendable {
         return isInformed || !isPlaced ? group : nil
     }
 
-    /// Whether a replica knows no leader, ignoring data groups without shards and replicas that arrive or leave.
+    /// Whether the replica knows no leader.
+    ///
+    /// Always false for a data group without shards, and for a replica that is being added or removed.
     func isLeaderless(_ group: GroupReplica) -> Bool {
         !group.isLeader && group.leaderNode == nil && isServing(group.id) && isComplete(group)
     }
@@ -175,7 +182,9 @@ final class ClusterView: @unchecked Sendable {
         shareLayout()
     }
 
-    /// The command that raises the feature level; `feature` names its purpose in refusals.
+    /// Returns the command that raises the feature level.
+    ///
+    /// Throws an error that names `feature` unless every member is connected and supports the level.
     func rise(to needed: UInt32, for feature: String) throws(ServiceError) -> ControllerCommand {
         var levels = connected.mapValues(\.featureLevel)
         levels[settings.node] = settings.featureLevel

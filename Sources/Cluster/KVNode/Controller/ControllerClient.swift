@@ -36,8 +36,9 @@ final class ControllerClient: @unchecked Sendable {
         self.calls = calls
     }
 
-    /// The local replica of group 0, if it leads and has applied all earlier commands.
-    /// - Throws: otherwise, naming the leader or the remedy.
+    /// Returns the local replica of group 0, ready to propose a command.
+    ///
+    /// - Throws: if the replica is not the leader, or has not applied all earlier commands.
     func controllerForOrders(silent: Set<NodeID> = []) throws(ServiceError) -> GroupReplica {
         if let retirement = lifecycle.retirement { throw retirement }
         if let loss = controllerLoss(silent: silent) { throw loss }
@@ -58,7 +59,8 @@ final class ControllerClient: @unchecked Sendable {
 
     /// With placement on, waits up to a second until group 0 has applied its log, as `controllerForOrders` requires.
     ///
-    /// The driver and the groups' leaders propose commands at any time, and an operator's order must not fail for that.
+    /// The placement driver and the groups' leaders propose commands at any time. Without this wait, their commands
+    /// would make an operator's request fail.
     func whenControllerIsIdle(_ completion: @escaping @Sendable () -> Void) {
         guard cluster.isPlaced else { return completion() }
         lifecycle.wait(until: clock.monotonicNanoseconds + 1_000_000_000) { [self] in
@@ -96,17 +98,18 @@ final class ControllerClient: @unchecked Sendable {
         )
     }
 
-    /// Sends a fact to the leader of group 0, which proposes it.
+    /// Asks the leader of group 0 to propose a command that records a completed step.
     ///
-    /// The fact can be lost, so call this until the state shows it. The command must be harmless if it arrives late or
-    /// twice.
+    /// The message can be lost, so repeat the call until group 0's state reflects it. The command must be harmless if
+    /// it arrives late or twice.
     func tellController(_ fact: ControllerCommand) {
         guard let leader = cluster.controllerLeader else { return }
         let bytes = fact.encoded
         if sentFacts.admits(bytes, now: clock.monotonicNanoseconds) { calls.tell(leader, .fact, bytes) }
     }
 
-    /// As leader of group 0, proposes a fact unless it would change nothing.
+    /// Proposes a command sent by `tellController`, if this node leads group 0 and the command would change the state.
+    ///
     /// - Throws: if the bytes are not a command.
     func proposeFact(_ bytes: [UInt8]) throws {
         let fact = try bytes.withUnsafeBytes { try ControllerCommand($0) }

@@ -73,7 +73,7 @@ final class ControllerStateMachine: GroupStateMachine {
         onAccessChange?()
     }
 
-    /// The index of the last command that `state` includes, which orders the views of different nodes.
+    /// The index of the last command applied to `state`; nodes compare it to tell whose state is newer.
     var appliedIndex: LogIndex { hosted.tablet.mark.appliedIndex }
 
     var loggedTime: UInt64 { hosted.tablet.mark.loggedTime }
@@ -97,7 +97,7 @@ final class ControllerStateMachine: GroupStateMachine {
         let command = try entry.payload.withUnsafeBytes { try ControllerCommand($0) }
         let level = command.raisedLevel
         if let level { try check(level) }
-        // The entry is tried again if the memtables are full, so the state changes only after the write.
+        // Update `state` only after the write succeeds, because the entry is retried if the memtables are full.
         var next = state
         let outcome = next.apply(command, plantedBugs: plantedBugs)
         let rows = outcome == .applied ? next.rows.map { (TabletRows.internalKey($0.rawValue), $1) } : []

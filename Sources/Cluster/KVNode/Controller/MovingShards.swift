@@ -3,7 +3,7 @@ import KVController
 
 /// Times the shard moves that this node sees, and decides when a move finishes or is aborted.
 struct MovingShards {
-    /// How far the source group has come with a move.
+    /// The source group's progress in a move.
     enum Progress {
         case notFrozen
         case frozen
@@ -11,7 +11,7 @@ struct MovingShards {
         case ready
     }
 
-    /// The next step for the node that judges a move.
+    /// The decision whether to finish a move, abort it, or keep waiting.
     enum Verdict {
         case wait
         case finish
@@ -19,7 +19,7 @@ struct MovingShards {
         case abortFrozenTooLong
     }
 
-    /// The next step of the flush that precedes a freeze and keeps it short.
+    /// The next step in flushing a shard before it is frozen; flushing first keeps the freeze short.
     enum FlushStep {
         case begin
         case wait
@@ -30,7 +30,7 @@ struct MovingShards {
         let epoch: Epoch
         let beganAt: UInt64
         var frozenAt: UInt64?
-        /// The alarm, if this node asked for an abort.
+        /// The alarm text, if this node requested an abort.
         var abortText: String?
         var isFinishing = false
     }
@@ -41,7 +41,7 @@ struct MovingShards {
     /// How long the alarm for an aborted move lasts.
     private static let alarmNanoseconds: UInt64 = 600_000_000_000
 
-    /// Moves that finished or were aborted by this node's verdict.
+    /// The number of moves that this node finished; `givenUpCount` counts the moves that it aborted.
     private(set) var finishedCount: UInt64 = 0
     private(set) var givenUpCount: UInt64 = 0
     private let frozenNanosecondsMax: UInt64
@@ -56,8 +56,9 @@ struct MovingShards {
     /// Why recent moves were aborted, by shard.
     var alarmTexts: [String] { aborts.ordered { $0.key < $1.key }.map(\.value.text) }
 
-    /// The next step in flushing the writes that were applied before the first call; gives up after
-    /// `flushNanosecondsMax`.
+    /// Returns the next step of the flush before a freeze.
+    ///
+    /// The flush is done when the writes applied before the first call are on disk, or after `flushNanosecondsMax`.
     mutating func flushStep(
         _ shard: ShardID,
         _ epoch: Epoch,
@@ -72,7 +73,9 @@ struct MovingShards {
         return (firstUnflushed ?? .max) > begun.index || now > begun.at + Self.flushNanosecondsMax ? .done : .wait
     }
 
-    /// Judges a move; its time counts from the first call for this shard and epoch.
+    /// Decides whether a move finishes, aborts or continues.
+    ///
+    /// Its timeout starts at the first call for this shard and epoch.
     mutating func judge(_ shard: ShardID, _ epoch: Epoch, _ progress: Progress, now: UInt64) -> Verdict {
         let known = watches[shard].flatMap { $0.epoch == epoch ? $0 : nil }
         var current = known ?? Watch(epoch: epoch, beganAt: now)
@@ -88,10 +91,10 @@ struct MovingShards {
         return .finish
     }
 
-    /// Forgets the times of a move that another node judges now.
+    /// Stops timing a move, because another node now decides its outcome.
     mutating func stopWatching(_ shard: ShardID) { watches[shard] = nil }
 
-    /// Keeps the alarm for an abort until group 0 has logged it.
+    /// Stores the text of the alarm that is raised once group 0 has logged the abort.
     mutating func noteAbort(of shard: ShardID, text: String) { watches[shard]?.abortText = text }
 
     /// Counts and returns the watched moves that group 0 has ended; `abortText` is nil if the move succeeded.
@@ -112,9 +115,10 @@ struct MovingShards {
         return ended
     }
 
-    /// Whether a shard that a majority of its new group has stored may be reported as settled.
+    /// Whether a move may be reported as settled, given that a majority of the new group has stored the shard.
     ///
-    /// Slower replicas get a few seconds, because they need a snapshot once the source is gone from their node.
+    /// Slower replicas get a few more seconds, because they would need a snapshot once their node deletes the old
+    /// tablet.
     mutating func maySettle(_ shard: ShardID, _ epoch: Epoch, hasStragglers: Bool, now: UInt64) -> Bool {
         let since = majorities[shard].flatMap { $0.epoch == epoch ? $0.at : nil } ?? now
         majorities[shard] = (epoch, since)

@@ -1,4 +1,4 @@
-/// Suppresses a message that was already passed on a moment ago.
+/// Filters out messages that were already sent a moment ago.
 struct RepeatFilter {
     static let periodNanoseconds: UInt64 = 200_000_000
     static let countMax = 4_096

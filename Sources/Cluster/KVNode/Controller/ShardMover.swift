@@ -12,13 +12,12 @@ import Logging
 /// - The target group's leader has its replicas adopt the shard.
 /// - Group 0 changes the owner or aborts the move.
 ///
-/// Only times are remembered between steps, so any leader can resume a move. See docs/design/core.md, "Moving shards".
+/// Only timers are kept in memory between steps, so any leader can resume a move. The decision to finish or abort takes
+/// effect when group 0 has logged it. See docs/design/core.md, "Moving shards".
 ///
-/// A verdict on a move counts only once group 0 has logged it.
-///
-/// While placement is off, the leader of group 0 judges by its own replicas. With placement on it may have none, so the
-/// source's leader judges the move and the target's leader reports it settled. The leader of group 0 then only aborts a
-/// move whose source stays silent.
+/// With placement off, the leader of group 0 decides, based on its local replicas of both groups. With placement on, it
+/// may not have those replicas. The source's leader then decides, and the target's leader reports when the move has
+/// settled. The leader of group 0 only aborts a move if the source does not report in time.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ShardMover: @unchecked Sendable {
@@ -98,9 +97,9 @@ final class ShardMover: @unchecked Sendable {
             guard let next = state.course(of: shard, in: group.id, holding: holding, isSafe: true) else { continue }
             hasStep = true
             if case .freeze(let epoch) = next, let tablet {
-                // Writes that wait for storage were accepted before the move, so they go first.
+                // Delay the freeze while writes are waiting for storage, because they were accepted before the move.
                 guard isFlushed(tablet, group, ahead: epoch), !group.isStorageBehind else { continue }
-                // The shard keeps serving while a new group elects its first leader.
+                // Do not freeze the shard until the target group has a leader, so that it stays available meanwhile.
                 if state.placement != nil, let move = state.moves[shard], !canReceiveShard(move.target) { continue }
             }
             if mayPropose, propose(next, shard, group, owner: map.owner(of: shard).group) { mayPropose = false }
@@ -188,7 +187,7 @@ final class ShardMover: @unchecked Sendable {
 
     // MARK: Verdicts
 
-    /// Judges the started moves, and reports the shards that have settled.
+    /// Decides whether to finish or abort each running move, and reports the shards that have settled.
     private func judgeMoves(_ state: ControllerState, _ map: ShardMap) {
         for (shard, abortText) in moving.conclude(by: state, now: clock.monotonicNanoseconds) {
             if let abortText {

@@ -3,7 +3,7 @@ import KVReplication
 import KVRequests
 import KVTransport
 
-/// Waits for the replies to requests that another node sent here, and sends them back, many in one message.
+/// Collects the replies to requests that another node forwarded here, and sends them back in batches.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class IncomingProxy: ReplySink, @unchecked Sendable {
@@ -11,7 +11,9 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     let group: GroupID
     private let id: UInt64
     let from: NodeID
-    /// Keeps the replies for which the link has no room; without it, the replies to a batch have a fixed bound.
+    /// Buffers replies while the link's queue is full.
+    ///
+    /// If nil, the total size of a batch's replies has a fixed limit instead.
     var backlog: ForwardedReplies?
     /// Sends the replies that are too long for one message.
     var longForwarding: LongForwarding?

@@ -9,8 +9,9 @@ import KVService
 ///
 /// Home scheduler only. docs/formats/peer-call.md
 struct LongForwarding: Sendable {
-    /// Replies up to this size are sent whole, as earlier versions expect: the largest value, plus the keys that a
-    /// script has read.
+    /// Replies up to this size are sent in one message, as earlier versions expect.
+    ///
+    /// The limit allows for the largest value plus the keys that a script has read.
     static let wholeReplyBytesMax = Limits.valueBytesMax + 512 << 10
     private static let keptNanosecondsMax: UInt64 = 60_000_000_000
     /// Marks a reply that must be fetched; an older node cannot fetch it, and shows this error to its client.
@@ -24,7 +25,7 @@ struct LongForwarding: Sendable {
 
     init(_ router: Router) { self.router = router }
 
-    /// The longest request; it leaves room for the keys that the requests of a transaction repeat.
+    /// The size limit of a forwarded request, doubled because a transaction's requests may repeat their keys.
     private var bytesMax: Int { 2 * max(router.settings.group.atomicLimits.bytesMax, Limits.batchBytesMax) }
 
     // MARK: Requests
@@ -57,7 +58,7 @@ struct LongForwarding: Sendable {
         }
     }
 
-    /// Serves the call that `send` makes.
+    /// Fetches and runs a long request that a peer has announced with `send`.
     ///
     /// A refusal is sent as a normal answer, because a failed call would leave the outcome unknown.
     func serve(_ payload: [UInt8], from sender: NodeID, reply: @escaping CallCompletion) throws {
@@ -100,19 +101,21 @@ struct LongForwarding: Sendable {
 
     // MARK: Replies
 
-    /// Keeps a long reply, and returns the reply to send in its place.
+    /// Stores a long reply for the peer to fetch, and returns a short placeholder to send instead.
     func announce(_ reply: borrowing Reply) -> Reply {
         let message = keep(Self.encoded(reply))
         return Reply(.failed, version: message.number, integer: Int64(message.byteCount), error: Self.announcement)
     }
 
-    /// The message that `announce` has named; nil for other replies.
+    /// Extracts the message handle from a placeholder made by `announce`; returns nil for other replies.
     static func announced(in reply: borrowing Reply) -> LongMessages.Handle? {
         guard reply.outcome == .failed, reply.integer > 0, reply.error == announcement else { return nil }
         return LongMessages.Handle(number: reply.version, byteCount: Int(reply.integer))
     }
 
-    /// Fetches an announced reply; if there is no memory for it, a read is repeated later instead.
+    /// Fetches a long reply from the leader.
+    ///
+    /// If the request is a read and there is no memory for its reply, the read is retried later instead.
     func fetchReply(
         _ message: LongMessages.Handle,
         from leader: NodeID,
@@ -137,7 +140,7 @@ struct LongForwarding: Sendable {
         return bytes
     }
 
-    /// Hands over the one reply in a message, or fails the request whose reply did not arrive.
+    /// Decodes the reply in `message` and passes it to `body`; fails the request if there is no valid reply.
     private func decode(
         _ message: Result<[UInt8], ServiceError>,
         for item: RequestBatch.Item,

@@ -5,12 +5,14 @@ import KVRequests
 ///
 /// docs/formats/peer-call.md
 final class LongMessages {
-    /// Names a kept message.
+    /// Identifies a stored message.
     struct Handle: Sendable {
         let number: UInt64
         let byteCount: Int
 
-        /// The payload that asks for the part at `offset`; a `longRequest` call passes the total length instead.
+        /// Encodes a request for the part at `offset`.
+        ///
+        /// A `longRequest` call uses the same format, with the message's total length as `offset`.
         func encoded(offset: Int) -> [UInt8] {
             var payload: [UInt8] = []
             payload.append(littleEndian: number)
@@ -28,7 +30,7 @@ final class LongMessages {
     /// Parts are small, so that heartbeats on the same link are not delayed for long.
     private static let partBytes = 1 << 20
 
-    /// The length of the requests that this node is fetching from others.
+    /// The total size of the requests that this node is fetching from peers.
     var fetchedBytes = 0
     /// Oldest first.
     private var kept: [(number: UInt64, bytes: [UInt8])] = []
@@ -44,7 +46,7 @@ final class LongMessages {
 
     func drop(_ number: UInt64) { kept.removeAll { $0.number == number } }
 
-    /// Answers a question for a part, and drops the message after its last part.
+    /// Returns the requested part of a message, and drops the message once its last part has been read.
     func part(askedFor question: [UInt8]) throws -> [UInt8] {
         let (number, offset) = try Handle.decode(question)
         guard let bytes = kept.first(where: { $0.number == number })?.bytes, offset < bytes.count else {

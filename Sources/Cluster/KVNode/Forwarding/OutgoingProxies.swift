@@ -23,7 +23,7 @@ struct OutgoingProxies {
     /// The batches that reached the size limit in this turn.
     private var full: [Batch] = []
     private var sent: [UInt64: Batch] = [:]
-    /// Starts at a random value, so that an answer meant for an earlier process matches no batch.
+    /// Starts at a random value, so that a late answer from before a restart cannot match a new batch.
     private var lastID: UInt64
 
     init(countMax: Int, bytesMax: Int = .max, firstID: UInt64) {
@@ -40,7 +40,7 @@ struct OutgoingProxies {
     /// How many requests wait for an answer or to be sent.
     private(set) var count = 0
     private let countMax: Int
-    /// The size of the requests in all batches that are kept.
+    /// The total size of the requests in all unsent and unanswered batches.
     private var byteCount = 0
     private let bytesMax: Int
     private var tookLast = true
@@ -68,7 +68,7 @@ struct OutgoingProxies {
         }
     }
 
-    /// Treats all unanswered batches for a group like those to a former leader.
+    /// Marks all unanswered batches for a group as outdated, as if the group's leader had changed.
     mutating func expectRefusals(from group: GroupID) {
         for (id, batch) in sent where batch.group == group { sent[id]?.mayBeRefused = true }
         leaderChanged(of: group, to: nil)
@@ -83,7 +83,7 @@ struct OutgoingProxies {
     /// Whether a client has unanswered writes at a former leader, which a new write could overtake.
     func isBehind(_ client: any ReplySink) -> Bool { outdatedWrites[ObjectIdentifier(client)] != nil }
 
-    /// Whether any client's last outdated write has been resolved since the previous call.
+    /// Returns whether, since the previous call, a client has stopped waiting for writes sent to a former leader.
     mutating func takeCaughtUp() -> Bool {
         defer { hasCaughtUp = false }
         return hasCaughtUp
@@ -140,7 +140,7 @@ struct OutgoingProxies {
         return !joinsPrevious && batch.requests.bytes.count + bytes + overhead > Self.messageBytesMax
     }
 
-    /// The size at which a batch is full; a single request or a joined run may exceed it.
+    /// The size at which a batch is full; a single request, or a set of joined requests, may exceed it.
     private static let messageBytesMax = 1 << 20
 
     /// Returns this turn's batches as messages, and marks them as sent; `leader` gives a group's current leader.
@@ -175,12 +175,12 @@ struct OutgoingProxies {
         return (origin, item)
     }
 
-    /// Notes that the target has done nothing with a request.
+    /// Records that the target returned a request without executing it.
     mutating func noteReturned(_ id: UInt64, _ position: UInt64) { sent[id]?.returned.insert(Int(clamping: position)) }
 
-    /// Takes the returned requests that may be sent again, in their order.
+    /// Removes and returns the unexecuted requests that can be resent now, in their original order.
     ///
-    /// The answers to joined requests can fill several messages. None is sent again before all are answered.
+    /// Joined requests are resent only after the target has answered all of them, which can take several messages.
     mutating func takeReturned(_ id: UInt64) -> [(origin: Origin, item: RequestBatch.Item)] {
         guard sent[id]?.returned.isEmpty == false, let batch = sent[id] else { return [] }
         let openRuns = batch.requests.items.chains { run in

@@ -1,18 +1,19 @@
 import KVBase
 import KVController
 
-/// Decides from one view of group 0 which replicas a node creates and deletes.
+/// Decides which replicas a node must create or delete, based on its copy of group 0's state.
 ///
-/// The view may be old. Numbers are never reused, so an old view keeps a replica too long but never deletes one too
-/// early.
+/// That state may be stale. Replica ids are never reused, so a stale state can delay a deletion but cannot cause a
+/// wrong one.
 struct DesiredReplicas {
     let state: ControllerState
     let node: NodeID
     let incarnation: Incarnation
 
-    /// The replicas that must run on the node, in the order of their groups.
+    /// The replicas that must run on the node, sorted by group.
     ///
-    /// A founder votes from the start, so its group may need it even if it is already leaving.
+    /// This includes a founding replica that is already leaving, because it votes from the start and its group may need
+    /// that vote.
     var replicas: [(group: GroupID, replica: ReplicaID)] {
         var found: [(group: GroupID, replica: ReplicaID)] = []
         for (group, placements) in state.groups {
@@ -27,7 +28,7 @@ struct DesiredReplicas {
 
     /// Whether group 0 once listed the replica and no longer does.
     ///
-    /// The replica of group 0 ends only with its node.
+    /// Always false for a replica of group 0, which exists as long as its node does.
     func isGone(_ replica: ReplicaID, of group: GroupID) -> Bool {
         group != .controller && state.isGone(replica, of: group)
     }

@@ -12,7 +12,7 @@ final class HostedGroups: @unchecked Sendable {
     private var opening: Set<GroupID> = []
     /// The replicas in the order of their groups' ids, so that a simulated run repeats exactly.
     private(set) var sorted: [GroupReplica] = []
-    /// Why the shared log is known to lack acknowledged entries; a group that opens later must stop too.
+    /// The reason, if the shared log has lost acknowledged entries; groups that open later must then stop too.
     private(set) var logLoss: String?
     /// Whether a shard move may have work left; while false, ticks and requests skip their checks for moves.
     var mayHaveMovingShards = true

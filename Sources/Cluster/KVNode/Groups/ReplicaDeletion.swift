@@ -19,10 +19,10 @@ struct ReplicaDeletion {
 
     var isFinished: Bool { done.contains(.removeMark) }
 
-    /// Returns the steps that start now.
+    /// Returns the steps that can start now.
     ///
     /// - Parameters:
-    ///   - isViewDurable: Whether every later view of group 0 on this node, even after a crash, lacks the replica.
+    ///   - isViewDurable: Whether this node has durably stored a state of group 0 that no longer lists the replica.
     ///   - isInUse: Whether a reader or a job still uses the files.
     /// - Returns: Steps for which the caller must report the outcome to `end`.
     mutating func begin(isViewDurable: Bool, isInUse: Bool) -> [Step] {

@@ -31,7 +31,7 @@ final class ReplicaKeeper: @unchecked Sendable {
     private var leftovers: Set<GroupID>
     /// Groups whose new replica could not be created at the last attempt.
     private var unopened: Set<GroupID> = []
-    /// Sees each replica as it stops for deletion; for tests.
+    /// A test hook that is called when a replica stops in order to be deleted.
     var onReplicaDeleted: ((GroupID, ReplicaID) -> Void)?
 
     init(
@@ -106,7 +106,7 @@ final class ReplicaKeeper: @unchecked Sendable {
             unopened.remove(id)
             let opener = NodeOpener(settings: settings, environment: environment, log: log)
             let founders = state.founders[id] ?? [:]
-            // A repair must not wait behind compactions.
+            // With placement on, the new replica may be repairing its group, so do not queue it behind compactions.
             (isPlaced ? environment.errands : environment.background).submit { [self] in
                 let made = Result { () throws in try opener.makeStore(id, replica: replica, founders: founders) }
                 home.execute { [self] in open(id, made, opener) }
@@ -142,7 +142,8 @@ final class ReplicaKeeper: @unchecked Sendable {
             beginDeletion(of: group.id, group)
         }
         for id in leftovers.ordered() { beginDeletion(of: id, nil) }
-        // The alarm about a replica that cannot be created stays for as long as the replica is needed.
+        // Clean up after a failed creation only when the replica is no longer needed. Until then, its alarm must stay
+        // raised.
         for id in unopened.ordered() where !desired.replicas.contains(where: { $0.group == id }) {
             beginDeletion(of: id, nil)
         }
@@ -158,7 +159,7 @@ final class ReplicaKeeper: @unchecked Sendable {
         snapshots.forget(id)
         for hosted in group.tablets { storage.deletedWork.add(hosted.tablet.statistics) }
         group.stop("its replica has moved to another node, or the group was removed; try again")
-        // The replica's last writes must reach the log before the record that voids them.
+        // Submit the replica's last writes now, so that they precede the log record that discards its entries.
         host.submitWork()
         health.clear(.groupStopped, of: id)
         onReplicaDeleted?(id, group.replica)
@@ -233,9 +234,9 @@ final class ReplicaKeeper: @unchecked Sendable {
 /// A deletion in progress, with the resources that it waits for.
 struct ReplicaDeleter {
     var steps = ReplicaDeletion()
-    /// The stopped replica, until its files are being closed.
+    /// The stopped replica; nil once the step that closes its files has started.
     var replica: GroupReplica?
     weak var lease: GroupDirectory.Lease?
-    /// An index of group 0 at which the replica is no longer listed.
+    /// A log index at which group 0's state no longer lists the replica.
     let viewIndex: LogIndex
 }

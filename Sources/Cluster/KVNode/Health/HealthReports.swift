@@ -55,7 +55,7 @@ final class HealthReports {
         return wasRaised ? .unchanged : .raised(text)
     }
 
-    /// Picks the slowest of the requests after `lastSlowID` for the log, and counts the rest.
+    /// Selects the slowest new requests for logging, and counts how many were omitted.
     func pickSlowest(of fresh: [SlowRequestRecord]) -> (picked: [SlowRequestRecord], omittedCount: UInt64) {
         guard let newest = fresh.last else { return ([], 0) }
         let count = newest.id - lastSlowID

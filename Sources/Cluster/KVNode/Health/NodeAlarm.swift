@@ -2,11 +2,11 @@
 ///
 /// Dashboards and runbooks use these names; see docs/operations/alarms.md.
 package enum NodeAlarm: String, Sendable, CaseIterable {
-    /// The node has not met every member since its data directory was made.
+    /// The node has not yet connected to every founding member since its data directory was created.
     case notFormed = "not_formed"
     /// The node has not applied its groups' committed entries, or has not confirmed that yet.
     case catchingUp = "catching_up"
-    /// A group has no leader that this node knows.
+    /// This node knows of no leader for a group.
     case leaderless = "no_leader"
     /// A replica on this node has stopped, or cannot be created or deleted.
     case groupStopped = "group_stopped"
@@ -32,7 +32,7 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case descriptorsLow = "descriptors_low"
     /// A certificate expires soon, or has expired.
     case certificateExpiring = "certificate_expiring"
-    /// Renewed certificates cannot be used, or other nodes would refuse the one in use.
+    /// Renewed certificates cannot be used, or other nodes would refuse the current certificate.
     case certificateRefused = "certificate_refused"
     /// The node is a single-node cluster, but another cluster treats it as a member.
     case aloneAmongOthers = "alone_among_others"
@@ -40,7 +40,7 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case nodeDuplicated = "node_duplicated"
     /// A recovered cluster has replaced this node's cluster, so the node serves no requests.
     case superseded
-    /// A recovery split the cluster's history, and nodes of the other side are running.
+    /// A recovery split the cluster into an old and a new cluster, and both have running nodes.
     case clusterDiverged = "cluster_diverged"
     /// A host's clock is wrong; despite the name, the clock may also be ahead.
     case clockBehind = "clock_behind"
@@ -52,7 +52,7 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case clusterFull = "cluster_full"
     /// One zone holds the majority of a group.
     case oneZone = "one_zone"
-    /// A goal of the placement driver is unmet and has had no new step for an hour.
+    /// The placement driver has started no step towards an unmet goal for an hour.
     case placementStuck = "placement_stuck"
 }
 

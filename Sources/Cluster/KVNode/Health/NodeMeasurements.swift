@@ -18,7 +18,7 @@ package struct NodeMeasurements: Sendable {
         /// Messages that the Raft core rejected.
         package var strayMessages: UInt64
         package var leaseReads: UInt64
-        /// For how long nothing was proposed because storage is behind, in nanoseconds.
+        /// The total time for which proposals were paused because storage was behind.
         package var stalledNanoseconds: UInt64
         /// Scripts that this replica ran as leader.
         package var programs: UInt64
@@ -63,7 +63,7 @@ package struct NodeMeasurements: Sendable {
         package var failures: UInt64 = 0
         /// Memtables that wait for their flush.
         package var sealedMemtables: UInt64 = 0
-        /// The highest write pressure of any tablet, from 0 to 1.
+        /// The highest write backpressure of any tablet, from 0 to 1.
         package var pressure: Double = 0
         package var tablesPerLevel: [UInt64] = []
         package var bytesPerLevel: [UInt64] = []
@@ -75,7 +75,7 @@ package struct NodeMeasurements: Sendable {
         package var inlineReads: UInt64 = 0
         /// Expired keys that were removed or replaced.
         package var expiredKeys: UInt64 = 0
-        /// The longest delay of any leader's sweep for expired rows.
+        /// How far the deletion of expired rows is behind, in the slowest group that this node leads.
         package var expiryDelayMilliseconds: UInt64 = 0
         /// Tables whose expiry index is not on disk yet.
         package var unindexedTables = 0
@@ -121,14 +121,14 @@ package struct NodeMeasurements: Sendable {
         package var stepsUnderWay = 0
         /// The groups that lack working replicas.
         package var underReplicatedGroups = 0
-        /// For how long each unmet goal has had no new step.
+        /// For each unmet goal, the time since the driver last started a step towards it.
         package var unmetNanoseconds: [PlacementGoal: UInt64] = [:]
     }
 
     package var status: NodeStatus
     /// The feature level that the cluster uses; 0 before the node knows a cluster.
     package var featureLevel: UInt32 = 0
-    /// Shard moves in progress, and those that this node finished or aborted.
+    /// The numbers of shard moves that are in progress, that this node finished, and that it aborted.
     package var moves: (underWay: Int, finished: UInt64, givenUp: UInt64) = (0, 0, 0)
     package var placement = Placement()
     /// The atomic requests over several slots that this node served as a leader.

@@ -5,8 +5,8 @@ import Logging
 
 /// Decides whether this node is ready, which means that it has applied its groups' committed entries.
 ///
-/// A node stops being ready if its process was paused, a group had no leader for a second, or a leader reports it
-/// as behind. Its knowledge may then be old, so it passes a barrier in every group before it is ready again.
+/// A node stops being ready if its process was paused, a group had no leader for a second, or a leader reports it as
+/// behind. Its data may then be stale, so it must complete a read barrier in every group to become ready again.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ReadinessWatch: @unchecked Sendable {
@@ -44,12 +44,15 @@ final class ReadinessWatch: @unchecked Sendable {
             && completeGroups.allSatisfy { $0.stopReason == nil && $0.quarantine == nil && !cluster.isLeaderless($0) }
     }
 
-    /// The replicas that count for readiness; other nodes serve the keys of a replica that is arriving or leaving.
+    /// The replicas that count for readiness.
+    ///
+    /// Replicas that are being added or removed do not count, because other nodes serve their keys.
     private var completeGroups: [GroupReplica] { groups.sorted.filter(countsForReadiness) }
 
-    /// A group without a majority is left out, or load balancers would drop nodes that can serve all other groups.
+    /// Whether this replica must be caught up for the node to be ready.
     ///
-    /// Group 0 always counts, so a node that is cut off itself is not ready.
+    /// A group that has lost its majority is ignored. Otherwise, load balancers would drop nodes that can still serve
+    /// all other groups. Group 0 always counts, so an isolated node is not ready.
     private func countsForReadiness(_ group: GroupReplica) -> Bool {
         guard readiness.isLongLeaderless, cluster.isScattered, group.id != .controller, cluster.isLeaderless(group)
         else {
@@ -112,7 +115,7 @@ final class ReadinessWatch: @unchecked Sendable {
 
     var hasCaughtUp: Bool { readiness.hasCaughtUp }
 
-    /// If this node is a single-node cluster, the nodes of other clusters that treat it as a member.
+    /// The nodes of other clusters that treat this node as a member; empty unless this is a single-node cluster.
     var aloneAmongOthers: [NodeID] {
         cluster.members.count == 1 ? peers.unknownCallers.foreignNodes(now: clock.monotonicNanoseconds) : []
     }

@@ -23,7 +23,7 @@ final class SlowLog: @unchecked Sendable {
 
     func noteSlow(_ request: ServedRequest) {
         guard settings.timesRequests else { return }
-        // Deferred, because this call adds to the leader's record, which the leader creates only after it has replied.
+        // The leader records a slow request only after replying. Defer this call so that it can add to that record.
         home.execute { [self] in host.timings.slow.add(request, at: host.clock.wallMilliseconds) }
     }
 

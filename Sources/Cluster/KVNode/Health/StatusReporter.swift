@@ -159,7 +159,7 @@ final class StatusReporter: @unchecked Sendable {
         )
     }
 
-    /// The shards that a group owns and its local replica has adopted.
+    /// The group's shards, excluding any that the local replica has not adopted yet.
     private func shards(heldBy group: GroupReplica) -> [ShardID] {
         group.tablets.filter { hosted in
             let owner = cluster.shardMap.owner(of: hosted.shard)

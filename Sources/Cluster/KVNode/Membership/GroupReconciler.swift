@@ -31,7 +31,7 @@ struct GroupReconciler {
     private let state: ControllerState
     private let placements: [ReplicaID: ControllerState.Placement]
 
-    /// Nil if this view of group 0 does not know the group, or the replica has no configuration yet.
+    /// Fails if `state` does not list the group, or the replica has no configuration yet.
     init?(_ group: GroupID, _ configuration: Configuration, _ state: ControllerState) {
         guard let placements = state.groups[group], !configuration.voters.isEmpty else { return nil }
         self.group = group
@@ -46,7 +46,7 @@ struct GroupReconciler {
             && placements.allSatisfy { !$1.isLeaving && !$1.isArriving && hasRole($0, $1) }
     }
 
-    /// The leaving replicas that are out of the configuration.
+    /// The leaving replicas that have already been removed from the Raft configuration.
     var departed: [ControllerCommand.Replica] {
         replicas { id, placement in
             placement.isLeaving && !configuration.contains(id)
@@ -54,7 +54,7 @@ struct GroupReconciler {
         }.map { ControllerCommand.Replica(group, $0) }
     }
 
-    /// The command that reports finished changes to group 0; send it only after `Seals` has proven it.
+    /// The command that reports finished changes to group 0; send it only after `Seals.proves` returns true.
     var fact: ControllerCommand? {
         guard !configuration.isJoint else { return nil }
         let arrived = replicas { $1.isArriving && hasRole($0, $1) }.map { ControllerCommand.Replica(group, $0) }
@@ -63,7 +63,9 @@ struct GroupReconciler {
         return .replicasConfirmed(ready: arrived, gone: departed, reversals: state.reversals)
     }
 
-    /// The next step, or nil if the leader must wait; `successor` names the best next leader outside the given nodes.
+    /// Returns the next step, or nil if the leader must wait.
+    ///
+    /// `successor` must return the best next leader that is not in `excluded`.
     func step(_ standing: Standing, successor: (_ excluded: Set<NodeID>) -> NodeID?) -> Step? {
         if let id = replicas(where: { !$1.isLeaving && !configuration.contains($0) }).first, let new = placements[id] {
             return .addLearner(id, on: new.node)
@@ -75,12 +77,13 @@ struct GroupReconciler {
         }
         let ready = promoted + replicas { !$1.isVoter && standing.caughtUp.contains($0) }
         var removed = configuration.replicas.filter { id in
-            // An unknown replica may be newer than this view of group 0.
+            // Keep an unlisted replica if its id is too new for this node's copy of group 0's state.
             (placements[id]?.isLeaving ?? (id.rawValue < state.nextReplica)) && !isHeld(id, ready: ready)
                 && !isNeededInGroupZero(id)
         }
         var demoted = replicas { !$1.isLeaving && !$1.isVoter && configuration.voters.contains($0) }
-        // A leaving node hands over group 0 early, because it gets no more updates from the groups that it has left.
+        // A leaving node gives up the leadership of group 0 early. That leader must record when the node has left the
+        // other groups, and the node itself may never find out.
         if (removed + demoted).contains(leader) || (group == .controller && placements[leader]?.isLeaving == true) {
             if let next = successor(Set(placements.values.filter { !$0.keepsVote }.map(\.node))) {
                 return .handOver(to: next)
@@ -115,14 +118,17 @@ struct GroupReconciler {
         }
     }
 
-    /// Whether this is a replica of group 0 whose node could still lead another group, and so needs the desired state.
+    /// Whether a replica must stay in group 0 because its node still belongs to another group.
+    ///
+    /// The node could lead that group, and would then need group 0's state.
     private func isNeededInGroupZero(_ id: ReplicaID) -> Bool {
         guard group == .controller, let placement = placements[id] else { return false }
         return state.groups.contains { $0 != .controller && $1.values.contains { $0.isSameLife(as: placement) } }
     }
 
-    /// Whether a replacement in group 0 must wait, so that it gains its vote in the change that removes its
-    /// predecessor.
+    /// Whether to postpone the promotion of a replacement replica in group 0.
+    ///
+    /// It should be promoted in the same change that removes the old replica.
     private func isEarly(_ placement: ControllerState.Placement, leader: ReplicaID) -> Bool {
         // A leaving leader may need its replacement as the next leader.
         guard let old = placement.replaces, old != leader else { return false }

@@ -8,8 +8,8 @@ import Logging
 /// Keeps this node connected to the members, and decides when it starts and stops taking part.
 ///
 /// A node stops serving when it learns that `kvctl recover` has replaced its cluster. A file in its data directory
-/// keeps it stopped after a restart. Nothing else on the disk changes, so the operator can choose this side by deleting
-/// the file.
+/// keeps it stopped after a restart. Nothing else on the disk changes, so the operator can go back to the old cluster
+/// by deleting the file.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Membership: @unchecked Sendable {
@@ -130,10 +130,10 @@ final class Membership: @unchecked Sendable {
         becomeRemoved("node \(node) says: \(reason)")
     }
 
-    /// Starts to take part once every founding member has met this node and stored its incarnation.
+    /// Lets this node take part once every founding member has connected to it and stored its incarnation.
     ///
-    /// From then on all members recognize a host that lost its data, so it can never vote as if it had its log.
-    /// See docs/design/core.md, "Identity and membership".
+    /// If the node later loses its data, every member will notice, so it cannot vote with an empty log. See
+    /// docs/design/core.md, "Identity and membership".
     func formIfComplete() {
         guard !lifecycle.isFormed else { return }
         let missing = cluster.unmetFounders
@@ -159,12 +159,12 @@ final class Membership: @unchecked Sendable {
 
     // MARK: Introductions
 
-    /// The voters that a member with a newer view has named; empty once this node has caught up with that view.
+    /// The voters of group 0 as reported by a more up-to-date peer; empty once this node has caught up.
     var introducedVoters: [NodeID: Introduction.Voter] {
         peers.receivedIntroduction.viewIndex > controller.appliedIndex ? peers.receivedIntroduction.voters : [:]
     }
 
-    /// Sends the list of voters to all peers if it has changed, and otherwise only to a newly connected `peer`.
+    /// Sends the list of group 0's voters to a newly connected `peer`, or to all peers if the list has changed.
     func introduceVoters(to peer: NodeID? = nil) {
         guard cluster.isPlaced else { return }
         let introduction = Introduction(controller.state, viewIndex: controller.appliedIndex)
@@ -175,7 +175,7 @@ final class Membership: @unchecked Sendable {
         }
     }
 
-    /// Connects to the introduced voters, unless this node's own information is at least as new.
+    /// Connects to the voters listed in `introduction`, unless this node's own information is at least as new.
     func meet(_ introduction: Introduction) {
         guard introduction.viewIndex > max(controller.appliedIndex, peers.receivedIntroduction.viewIndex),
             lifecycle.retirement == nil
@@ -194,7 +194,8 @@ final class Membership: @unchecked Sendable {
         guard lifecycle.isFormed, !hello.isBlank, !lifecycle.isStopping, !lifecycle.isRemoved, !lifecycle.isCopy,
             let lineage = Lineage.of(hello, own, controller.state),
             peers.noteRelated(hello, lineage, dialedAs: member, own: own, now: clock.monotonicNanoseconds),
-            // A host that is only being added never had a replica here, so it proves nothing about this cluster.
+            // Ignore a host that is still being added. It never held this cluster's data, so it is not evidence that
+            // the cluster was replaced.
             cluster.members[member ?? hello.node] != nil, !cluster.isAwaited(member ?? hello.node)
         else { return }
         let evidence = "\(hello.nodeAndAddress) runs in the recovered cluster \(hello.cluster)"
@@ -243,7 +244,7 @@ extension PeerHello {
         return isPlain && announced.count <= ControllerFormat.addressesMax ? announced : nil
     }
 
-    /// The command with which this node is announced to group 0.
+    /// The command that records the sender's incarnation and addresses in group 0.
     func announcement(known: [String: String]) -> ControllerCommand? {
         announcedAddresses(known: known).map { .nodeAnnounced(node, incarnation, addresses: $0) }
     }

@@ -11,7 +11,9 @@ import Logging
 final class Reconciliation: @unchecked Sendable {
     /// How many entries a learner may be behind when it is promoted.
     private static let lagMax: UInt64 = 256
-    /// How far a leader's view of group 0 may lag before a follower takes over a group that needs the view.
+    /// How long a leader's copy of group 0's state may be stale.
+    ///
+    /// After that, a follower takes over if the group needs the current state.
     private static let viewLagNanosecondsMax: UInt64 = 5_000_000_000
 
     private let settings: NodeSettings
@@ -94,7 +96,7 @@ final class Reconciliation: @unchecked Sendable {
         }
     }
 
-    /// Whether a group's leader needs a current view to move replicas or shards, or a view lease to serve.
+    /// Whether the group's leader needs contact with group 0, to move replicas or shards or to renew its `viewLease`.
     private func needsController(_ group: GroupReplica) -> Bool {
         controller.state.isChanging(group.id) || groups.mayHaveMovingShards
             || (host.viewLease.isRequired && group.shortfalls?.contains(where: \.isSilent) == true)
@@ -133,8 +135,7 @@ final class Reconciliation: @unchecked Sendable {
         let caughtUp = group.progress.filter { $0.state == .replicate && $0.match + Self.lagMax >= group.lastIndex }
         let lacking = group.shortfalls?.map(\.replica)
         let fit = group.replicaNodes.filter { replica, node in
-            // The driver's moves have no quorum check beforehand, so count only replicas that have answered this
-            // leader.
+            // Automatic moves skip the quorum check, so count only replicas that have answered this leader.
             if cluster.isPlaced { return cluster.isReachable(node) && lacking?.contains(replica) == false }
             return group.configuration.isLearner(replica)
                 ? cluster.isReachable(node) : cluster.couldTakeOver(node, group)
@@ -168,9 +169,10 @@ final class Reconciliation: @unchecked Sendable {
 
     // MARK: Departures while placement is off
 
-    /// As leader of group 0, records the replicas that have left, judging by its own replicas of their groups.
+    /// Records in group 0 which replicas have left their groups; runs on the leader of group 0.
     ///
-    /// Each of those replicas passes a barrier first, because a stale one could miss that a replica has become a voter.
+    /// The leader reads the configurations from its local replicas. It waits for a read barrier first, because a stale
+    /// configuration could omit a replica that has since become a voter.
     private func reportDepartures() {
         let seen = departures
         guard !seen.isEmpty else { return }
@@ -190,7 +192,10 @@ final class Reconciliation: @unchecked Sendable {
         return groups.sorted.flatMap { GroupReconciler($0.id, $0.configuration, controller.state)?.departed ?? [] }
     }
 
-    /// Once per period, returns the index that this node had a period ago, which every leader should have by now.
+    /// Returns an index of group 0 that every leader should have applied by now.
+    ///
+    /// This node had reached that index at least `viewLagNanosecondsMax` ago. The result is non-nil only once per such
+    /// period.
     private func takeOverdueView(current: LogIndex, now: UInt64) -> LogIndex? {
         guard now >= notedView.until else { return nil }
         defer { notedView = (current, now + Self.viewLagNanosecondsMax) }

@@ -2,15 +2,17 @@ import KVBase
 import KVController
 import KVReplication
 
-/// Decides when a leader's fact about its group's configuration is proven.
+/// Decides when a leader may safely report its group's configuration to group 0.
 ///
-/// A fact is proven by a *seal*: an empty configuration change, stamped with a view of group 0 in which the fact was
-/// due. See docs/design/placement.md, "Changing the nodes of a group".
+/// The leader must first commit a *seal*, which is an empty configuration change. The seal carries an index of group 0
+/// at which the report was already pending. See docs/design/placement.md, "Changing the nodes of a group".
 struct Seals {
     /// Each group's pending report, and the index of group 0 at which it first became pending.
     private var due: [GroupID: (fact: ControllerCommand, since: LogIndex)] = [:]
 
-    /// Whether `stamp`, of the group's last applied change, proves this fact; if not, the leader must propose a seal.
+    /// Whether the group's last applied change, described by `stamp`, is a seal recent enough to confirm `fact`.
+    ///
+    /// If not, the leader must propose a new seal.
     mutating func proves(
         _ fact: ControllerCommand,
         of group: GroupID,

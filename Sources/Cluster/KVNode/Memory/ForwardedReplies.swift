@@ -8,12 +8,12 @@ import KVTransport
 ///
 /// Home scheduler only.
 final class ForwardedReplies {
-    /// Reads are refused while this many bytes are queued for their node, because heartbeats share that queue.
+    /// A peer's reads are refused while this many bytes wait in its send queue, because heartbeats share that queue.
     private static let linkBytesMax = 4 << 20
     private static let busy = ServiceError(.unavailable, "the leader's link is busy with large replies; try again")
 
     private let budget: ReplyBudget
-    /// The bytes that were admitted since the outbox was last flushed.
+    /// The size of the replies accepted for each peer since the outbox was last flushed.
     private var admitted: [NodeID: Int] = [:]
     /// Replies that did not fit into a link's queue; they are kept because a write cannot be repeated.
     private var unsent: [NodeID: Deque<ProxiedReplies>] = [:]
@@ -23,7 +23,7 @@ final class ForwardedReplies {
     /// A reply that tells the sender to reserve `bytes` of memory and repeat the read.
     static func refusal(bytes: Int) -> Reply { Reply(.failed, integer: Int64(bytes), error: busy) }
 
-    /// The size in a `refusal`; nil for other replies.
+    /// Extracts the byte count from a reply made by `refusal`; returns nil for other replies.
     static func refusedBytes(in reply: borrowing Reply) -> Int? {
         guard reply.outcome == .failed, reply.integer > 0, reply.error?.code == busy.code else { return nil }
         return min(Int(reply.integer), Limits.entryBytesMax)
@@ -41,7 +41,7 @@ final class ForwardedReplies {
         unsent[node, default: []].append(replies)
     }
 
-    /// Whether further replies must go to `keep`, to stay in order.
+    /// Whether replies to this node are waiting; if so, pass new replies to `keep` to preserve their order.
     func hasUnsent(for node: NodeID) -> Bool { !unsent.isEmpty && unsent[node] != nil }
 
     /// Call this before the outbox is flushed.

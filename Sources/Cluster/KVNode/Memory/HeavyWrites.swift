@@ -11,11 +11,13 @@ final class HeavyWrites {
     /// The assumed size of a value whose group has no replica on this node.
     private static let remoteValueBytes = 256 << 10
 
-    /// Each batch is one write, or several that are atomic together.
+    /// Each client's waiting writes; a batch holds a single write or one atomic set of writes.
     private var held: [ObjectIdentifier: Deque<RequestBatch>] = [:]
     private var recent = RecentLongWrites()
 
-    /// Whether the batch was taken over; otherwise the caller routes it.
+    /// Takes over routing a batch whose writes may have to wait for memory.
+    ///
+    /// If the result is false, the caller must route the batch itself.
     func takes(_ batch: RequestBatch, for sink: any ReplySink, _ gate: MemoryGate, at router: Router) -> Bool {
         let id = ObjectIdentifier(sink)
         let isBehind = !held.isEmpty && held[id] != nil
@@ -42,7 +44,7 @@ final class HeavyWrites {
         return true
     }
 
-    /// Routes a client's writes until one must wait; `paid` is memory already reserved for the first write.
+    /// Routes a client's queued writes until memory runs out; `paid` is memory already reserved for the first write.
     private func proceed(_ sink: any ReplySink, paid: ReplyCharge?, _ gate: MemoryGate, at router: Router) {
         let id = ObjectIdentifier(sink)
         var (scale, paid) = (WriteScale(), paid)

@@ -3,7 +3,9 @@ import KVEnvironment
 import KVReplication
 import KVRequests
 
-/// Lets the requests of this node's clients wait for memory; their timeouts start afterwards. docs/design/memory.md
+/// Makes client requests wait until memory is available.
+///
+/// A request's timeout starts only after this wait. See docs/design/memory.md.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class MemoryGate: @unchecked Sendable {
@@ -11,7 +13,7 @@ final class MemoryGate: @unchecked Sendable {
         .overloaded,
         "too many requests are waiting for memory; reduce the load, or raise memory.limit"
     )
-    /// The memory of a waiting request besides its bytes.
+    /// The bookkeeping memory for each waiting request, in addition to the request itself.
     static let overheadBytes = 256
 
     let budget: ReplyBudget
@@ -86,7 +88,9 @@ final class MemoryGate: @unchecked Sendable {
         reserve(MemoryQueue.Claim(kind: .page, bytes: 2 * bytes), start)
     }
 
-    /// The charge that replaces a reservation once the page is read; any thread.
+    /// Charges a page's actual size to the budget, to replace the estimate from `reservePage`.
+    ///
+    /// Any thread may call this.
     func charge(forPageOf bytes: Int) -> ReplyCharge { ReplyCharge(2 * bytes, to: budget) }
 
     // MARK: Reads
@@ -100,7 +104,8 @@ final class MemoryGate: @unchecked Sendable {
         mustQueue: Bool = false,
         at router: Router
     ) -> Bool {
-        // Memory for these reads was reserved in advance, and a continued read may not be repeatable.
+        // Always admit these reads. A `PaidRead` has already reserved its memory, and `readOn` continues an earlier
+        // read and may not be repeatable.
         if item.operation == .readOn || origin.sink is PaidRead { return true }
         let (sink, tag) = Self.client(origin.sink, origin.tag)
         guard !mustQueue, let charge = grant(MemoryQueue.Claim(kind: .read, bytes: bytes, sink: sink, tag: tag)) else {
@@ -137,12 +142,12 @@ final class MemoryGate: @unchecked Sendable {
         }
     }
 
-    /// The client's own sink and tag, looking through a `JoinedReads`.
+    /// Returns the client's own sink and tag, unwrapping `sink` if it is a `JoinedReads`.
     private static func client(_ sink: any ReplySink, _ tag: UInt64) -> (sink: any ReplySink, tag: UInt64) {
         (sink as? JoinedReads)?.nextReader ?? (sink, tag)
     }
 
-    /// A read whose reply has been charged in advance.
+    /// A read that has already reserved the memory for its reply.
     ///
     /// SENDABLE: touched on the home scheduler only.
     private final class PaidRead: ReplySink, @unchecked Sendable {
@@ -154,7 +159,7 @@ final class MemoryGate: @unchecked Sendable {
             (self.sink, self.charge, self.gate) = (sink, charge, gate)
         }
 
-        /// Gives the charge back, and returns the sink that waits for the reply.
+        /// Releases the reserved memory, and returns the sink that waits for the reply.
         func end() -> any ReplySink {
             if let charge = charge.take() { gate.queue.readEnded(bytes: charge.bytes) }
             return sink

@@ -1,7 +1,9 @@
 import DequeModule
 import KVRequests
 
-/// Decides which requests get memory from the reply budget; clients take turns, and each keeps its own order.
+/// Decides which requests get memory from the reply budget.
+///
+/// Clients are served round-robin, and each client's requests stay in order.
 struct MemoryQueue {
     enum Kind { case read, write, page }
 
@@ -29,7 +31,7 @@ struct MemoryQueue {
     }
 
     static let modestBytesMax = 64 << 10
-    /// The limit on reads in flight; the leader would refuse more, because its link would be full.
+    /// Limits the total reply size of the reads in flight; more would fill the leader's send queue and be refused.
     static let readingBytesMax = 16 << 20
     /// If memory has been short for this long, clients that do not read their replies are disconnected.
     static let starvedNanoseconds: UInt64 = 1_000_000_000
@@ -58,7 +60,9 @@ struct MemoryQueue {
         return ReplyCharge(claim.bytes, to: budget)
     }
 
-    /// Queues a claim; once a read has started, `readEnded` must follow.
+    /// Queues a request for memory.
+    ///
+    /// For a read, the caller must call `readEnded` when the read finishes.
     mutating func add(_ claim: Claim, _ start: @escaping Start) {
         var line = lines.removeValue(forKey: claim.line) ?? []
         if line.isEmpty { order.append(claim.line) }
@@ -70,7 +74,7 @@ struct MemoryQueue {
 
     mutating func readEnded(bytes: Int) { readingBytes -= bytes }
 
-    /// Takes the claims that can start now.
+    /// Reserves memory for the waiting requests that can start now, and removes them from the queue.
     mutating func takeGranted(now: UInt64) -> [(start: Start, charge: ReplyCharge)] {
         var granted: [(start: Start, charge: ReplyCharge)] = []
         var (turns, isShort) = (Deque(exchange(&order, with: [])), false)
@@ -103,7 +107,8 @@ struct MemoryQueue {
             progressAt = now
             return ReplyCharge(claim.bytes, to: budget)
         }
-        // Unfinished replies can fill the budget, and then no client can free any of it by reading.
+        // Let one client exceed the budget to avoid a deadlock. If unfinished replies fill the budget, no client can
+        // free memory by reading.
         guard demand == .blocked,
             debt == nil ? budget.unread.bytes < budget.bytesMax / 2 : debtor == claim.line.sink || isStuck(at: now)
         else { return nil }

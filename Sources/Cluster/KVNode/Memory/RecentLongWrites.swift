@@ -1,9 +1,10 @@
 import KVBase
 import KVRequests
 
-/// The longest recent write to each slot, whose value this node's replica may not have yet.
+/// Remembers the size of the largest recent write to each slot, because the local replica may not have applied it yet.
 ///
-/// Without it, a pipeline could store a large value and return it a thousand times before anything weighs that value.
+/// Otherwise, a pipeline could store a large value and return it a thousand times before the memory estimate reflects
+/// its size.
 struct RecentLongWrites {
     static let bytesMin = 16 << 10
     /// A write is remembered for at least this long.
@@ -14,11 +15,11 @@ struct RecentLongWrites {
     var isEmpty: Bool { writes.isEmpty }
 
     mutating func note(bytes: Int, in slot: Slot, now: UInt64) {
-        // Shorter writes do not renew a longer one, or its size would stay for as long as the slot is busy.
+        // A smaller write must not extend the expiry. Otherwise a busy slot would keep the large size forever.
         if bytes >= self.bytes(in: slot, now: now) { writes[slot] = (bytes, now + Self.keptNanoseconds) }
     }
 
-    /// 0 if the slot has had no long write lately.
+    /// The size of the largest recent write to the slot, or 0 if none is recorded.
     mutating func bytes(in slot: Slot, now: UInt64) -> Int {
         guard let write = writes[slot] else { return 0 }
         if write.until > now { return write.bytes }
@@ -28,7 +29,7 @@ struct RecentLongWrites {
 }
 
 extension WriteScale.Stored {
-    /// The value as it may be once a write of this size is applied.
+    /// Estimates the value's size after a write of `bytes` bytes is applied.
     func after(writeOf bytes: Int) -> Self {
         switch self {
         case .bytes(let count): count >= bytes ? self : .assumed(bytes)

@@ -30,7 +30,7 @@ extension Router {
         guard let proxy = origin.sink as? IncomingProxy else {
             return memory.admitsReply(of: bytes, to: request.bytes, request.item, origin, mustQueue: isLate, at: self)
         }
-        // The sender has reserved memory for no more than this, and would drop the rest.
+        // The forwarding node reserves at most `readingBytesMax` for replies, and would drop anything beyond that.
         let isWanted = proxy.sentBytes < MemoryQueue.readingBytesMax
         let queued = outbox.transport?.queuedBytes(to: proxy.from) ?? 0
         if isWanted, memory.forwarded.admits(bytes, to: proxy.from, queuedBytes: queued) { return true }

@@ -5,12 +5,12 @@ import KVService
 
 /// Exchanges batches of messages between the hub and the peers.
 ///
-/// Each batch is a numbered call, and its answer makes room for the next batch, so messages never pile up in front of
-/// heartbeats. A batch is never sent twice: after a failure, the link restarts by sending all of this node's
-/// subscriptions.
+/// Each batch is sent as a numbered call. Only a few may be unanswered, so messages never pile up in front of
+/// heartbeats. A batch is never resent. After a failure, the link restarts by sending all of this node's subscriptions.
 ///
-/// A *relayed* link has no connection whose end would reset both sides. Each side drops the link at its first failure,
-/// and the other side finds out by sending empty batches. See docs/formats/peer-call.md, topic 50.
+/// A *relayed* link runs through a third node, so no closed connection tells both ends that it has failed. Each end
+/// drops the link at its first error, and sends empty batches to detect that the other end has done so. See
+/// docs/formats/peer-call.md, topic 50.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class MessageLinks: @unchecked Sendable {
@@ -29,9 +29,9 @@ final class MessageLinks: @unchecked Sendable {
         init(_ outlet: MessageOutlet, relay: NodeID?) { (self.outlet, self.relay) = (outlet, relay) }
     }
 
-    /// No further batch goes to a peer while so many batches or bytes are unanswered.
+    /// Sending to a peer pauses while this many batches or bytes are unanswered.
     static let window = (batches: 16, bytes: 1 << 20)
-    /// The wait after a failure, so that a peer that refuses everything causes no busy loop.
+    /// The pause after a failure, which prevents a busy loop if a peer refuses every batch.
     static let pauseNanoseconds: UInt64 = 100_000_000
     /// How long a batch is kept for a connection that is still half open.
     private static let earlyNanoseconds: UInt64 = 1_000_000_000
@@ -39,15 +39,15 @@ final class MessageLinks: @unchecked Sendable {
     private let hub: MessageHub
     private let home: any Scheduler
     private var links: [NodeID: Link] = [:]
-    /// Batches of peers that saw the connection complete before this node did.
+    /// Batches that arrived before this node had finished its side of the handshake.
     private var early: [NodeID: [(payload: [UInt8], reply: CallCompletion)]] = [:]
-    /// For each disconnected peer, the value of the publish counter up to which the peer missed no message.
+    /// For each disconnected peer, the publish counter's last value before the peer could have missed a message.
     private var publishedBeforeBreak: [NodeID: UInt64] = [:]
     private var searchCount = 0
     private var isDue = false
     /// Asks for a call of `flush`.
     var onDue: () -> Void = {}
-    /// Whether this node leads a group with keys; only such a node makes notifications.
+    /// Whether this node leads a data group; only such nodes create keyspace notifications.
     var leadsKeys: () -> Bool = { true }
 
     init(_ hub: MessageHub, home: any Scheduler) {
@@ -56,7 +56,8 @@ final class MessageLinks: @unchecked Sendable {
     }
 
     func connect(_ node: NodeID, through relay: NodeID? = nil) {
-        // The publish counter cannot reveal missed notifications, because they are created only for known subscribers.
+        // Keyspace notifications are created only for known subscribers, so the publish counter does not show whether
+        // the peer missed any.
         let mayLackNotifications = (relay ?? self.relay(to: node)) != nil && hub.keyspaceFlags.publishes && leadsKeys()
         disconnect(node)
         let hasMissed = mayLackNotifications || publishedBeforeBreak[node, default: 0] != hub.statistics.published

@@ -60,9 +60,9 @@ final class MessageRelay: @unchecked Sendable {
         calls.call(relay, .relayedMessages, header(to: target) + batch, completion: completion)
     }
 
-    /// Checks the relayed links and, if this node has subscribers, looks for a relay to each member without a link.
+    /// Checks the relayed links, and looks for relays to unreachable members if this node has subscribers.
     ///
-    /// A link opens only after the member has answered, so a dead member gets none.
+    /// A relayed link opens only after the member has answered a probe, so dead members get no link.
     func maintain() {
         messageLinks.checkRelayedLinks(send)
         guard settings.relaysMessages, messages.statistics.subscriptions.values.contains(where: { $0 > 0 })

@@ -81,18 +81,18 @@ extension Node: GroupObserver {
         let wanted = messages.wantedEvents
         var demand: EventDemand = wantsKeyEvents ? .changes : []
         if wanted.contains(.new) { demand.insert(.newKeys) }
-        // Only notifications need to know that a write replaced an expired key; the write itself invalidates tracking
-        // clients.
+        // Only keyspace notifications need an `expired` event when a write replaces an expired key. Client tracking
+        // does not, because the write itself invalidates the key.
         if wanted.contains(.expired), wanted.publishes { demand.insert(.expiries) }
         return demand
     }
 
-    /// Whether the leaders on this node shall record the events of the entries that they apply.
+    /// Whether the leaders on this node should record key events while applying entries.
     package var wantsKeyEvents: Bool {
         waitServer.hasWaiters || messages.wantsKeyEvents
     }
 
-    /// Receives the key events of one entry, ordered within each shard, after the entry's writes were answered.
+    /// Called with an entry's key events after its writes have been answered; each shard's events are in order.
     package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {
         messages.report(events)
         waitServer.wakeWaiters(after: events)

@@ -25,10 +25,12 @@ extension Node {
         home.perform { [self] in host.programRunner = runner }
     }
 
-    /// Nil if the node has no memory limit; any thread.
+    /// The memory budget for replies, or nil if the node has no memory limit.
+    ///
+    /// Any thread may read this.
     package var replyBudget: ReplyBudget? { router.replyBudget }
 
-    /// The time that this node uses, even if its host's clock is wrong.
+    /// The clock that this node uses, which is protected against a wrong host clock.
     ///
     /// Any thread.
     package var steadyClock: any Clock { clockKeeper.steadyClock }
@@ -64,7 +66,7 @@ extension Node {
     /// Home scheduler.
     package var isReady: Bool { readinessWatch.isReady }
 
-    /// Raises an alarm that the host watches for, changes its text, or clears it.
+    /// Raises or updates an alarm about the host, or clears it if `text` is nil.
     ///
     /// Any thread.
     package func setHostAlarm(_ alarm: NodeAlarm, _ text: String?) { alarms.setHostAlarm(alarm, text) }
@@ -96,9 +98,9 @@ extension Node {
     /// Home scheduler.
     package var measurements: NodeMeasurements { metrics.measurements }
 
-    /// Sets the source of the numbers that only the host process knows; it is called on the home scheduler.
+    /// Sets the closure that reads process statistics, such as CPU time and memory.
     ///
-    /// Any thread.
+    /// Any thread may call this. The closure runs on the home scheduler.
     package func setProcessReader(_ read: @escaping @Sendable () -> NodeSummary.Process) {
         overview.setProcessReader(read)
     }

@@ -14,13 +14,13 @@ extension Node {
     /// This node's replica of a group.
     package func hostedReplica(of group: GroupID) -> GroupReplica? { groups[group] }
 
-    /// Sees each replica as it stops for deletion; for tests.
+    /// A test hook that is called when a replica stops in order to be deleted.
     package var onReplicaDeleted: ((GroupID, ReplicaID) -> Void)? {
         get { replicaKeeper.onReplicaDeleted }
         set { replicaKeeper.onReplicaDeleted = newValue }
     }
 
-    /// The groups that this node leads, and the terms.
+    /// The groups that this node leads, each with its current term.
     ///
     /// Home scheduler.
     package var reigns: [(group: GroupID, term: Term)] {
@@ -63,7 +63,7 @@ extension Node {
     /// How many reads were served by lease since the process started.
     package var leaseReads: Int { groups.sorted.reduce(0) { $0 + Int($1.leaseReads) } }
 
-    /// How many jobs the groups gave to their loops since the process started.
+    /// How many jobs the groups have run on their event loops since the process started.
     package var loopJobs: Int { groupLoops?.counters.reduce(0) { $0 + Int($1.jobs) } ?? 0 }
 
     /// How many blocks were read from the page cache without a worker since the process started.

@@ -77,7 +77,7 @@ extension Node {
         founder.initializeController()
         shardMover.pursueMoves(isTimeToLook: span.isDue(every: 100))
         users.makeFirstAdministrator()
-        // An idle node checks less often; a change in progress keeps the groups from idling.
+        // An idle node can check less often, because a node is never idle during a membership change.
         if span.isDue(every: count > 1 ? 20 : 5) { reconciliation.pursueMembership() }
         if span.isDue(every: 100) { leaders.announceLeaders(isRepeat: true) }
         if span.isDue(every: 100) { groupLoops?.rebalance(groups.sorted) }
@@ -93,9 +93,9 @@ extension Node {
     /// How many blocks a loop may read from the page cache in one turn: a few milliseconds of work.
     private static let inlineReadsPerLoop = 256
 
-    /// Ends a turn: groups propose, messages leave, groups apply, answers leave.
+    /// Ends a turn by proposing new entries, sending messages, applying committed entries, and sending replies.
     ///
-    /// The disk and the peers get their work first, so that they run while this node applies.
+    /// Log writes and messages go first, so that the disk and the peers work while this node applies entries.
     func endTurn() {
         ticks.turnEnded()
         storage.shared.blockCache.allowInlineReads(Self.inlineReadsPerLoop * (groupLoops?.counters.count ?? 1))
@@ -121,7 +121,7 @@ extension Node {
         flushOutbox()
     }
 
-    /// Hands the turn's messages to the transport, after those of blocked clients that it refused earlier.
+    /// Sends this turn's messages, after retrying the messages that the transport refused earlier.
     private func flushOutbox() {
         calls.resendWaits()
         memory?.forwarded.resend(through: outbox)

@@ -23,7 +23,7 @@ package final class Node: @unchecked Sendable {
     let log: Logger
     let turnEnd: TurnEnd
     var ticks = TickSchedule()
-    /// Sees every entry that is applied here; for tests.
+    /// A test hook that is called for every entry that this node applies.
     package var onApply: ((GroupID, AppliedEntry) -> Void)?
 
     // MARK: Shared resources

@@ -4,7 +4,7 @@ package import KVReplication
 package import KVTransport
 import Logging
 
-/// Inspects and prepares a data directory before its node is opened, above all for joining a cluster.
+/// Inspects and prepares a data directory before the node opens it, mainly in order to join a cluster.
 package enum DataDirectory {
     /// The progress of this data directory in joining a cluster.
     ///
@@ -97,7 +97,8 @@ package enum DataDirectory {
         return store.identity
     }
 
-    /// Whether a data directory can be discarded, because its node never took part and got no replica by joining.
+    /// Whether a data directory is safe to discard, because its node never took part in a cluster or received a
+    /// replica.
     private static func isBlank(_ found: NodeIdentity, _ settings: NodeSettings, _ fileSystem: any FileSystem) -> Bool {
         !found.isFormed && !found.isRemoved
             && (!found.isJoined || !fileSystem.exists(settings.dataDirectory + "/groups"))

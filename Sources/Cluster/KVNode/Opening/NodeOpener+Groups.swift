@@ -39,8 +39,8 @@ extension NodeOpener {
     ) throws -> OpenedGroup {
         let membership = try GroupMembership(decoding: store.state.membership)
         let stored = store.state.replica
-        // A founder's replica has the node's number. A removed replica runs until a member tells it to stop, because
-        // its vote may be needed until all others know of the removal.
+        // A founding replica's id equals its node's id. A removed replica keeps running until a member tells it to
+        // stop, because its vote may be needed until all members know of the removal.
         let replica =
             stored > 0
             ? ReplicaID(stored) : membership.replica(on: settings.node) ?? ReplicaID(settings.node.rawValue)
@@ -59,8 +59,9 @@ extension NodeOpener {
         }
         // Every entry that a tablet holds durably was committed.
         let held = machine.tablets.map(\.tablet.mark.appliedIndex).max() ?? 0
-        // The stored membership was committed too. Without knowing that, a leader could send no snapshot before its
-        // next commit, which may itself need the snapshot's receiver.
+        // The stored membership was committed too, so raise the commit index to it. Otherwise a leader could deadlock:
+        // it could not send a snapshot before its next commit, and that commit may need the follower that is waiting
+        // for the snapshot.
         hard.commit = max(hard.commit, held, min(store.state.membershipIndex, found?.lastIndex ?? 0))
         var tail = RecoveredTail(truncation: truncation, bytesMax: settings.group.logBytesInMemoryMax)
         try nodeLog.forEachEntry(id, from: truncation.index + 1) { entry in

@@ -15,7 +15,7 @@ extension NodeOpener {
         var empty: Set<GroupID> = []
     }
 
-    /// Lists the groups on the disk; a new node adds those that it founds or joins with.
+    /// Lists the groups on disk; for a new node, also includes the initial groups that it must create.
     func findGroups(_ identity: NodeIdentity) throws(FileError) -> FoundGroups {
         var found = FoundGroups()
         if !identity.isFormed { found.live.formUnion(settings.join.map { Array($0.replicas.keys) } ?? [GroupID(1)]) }
@@ -79,9 +79,9 @@ extension NodeOpener {
         )
     }
 
-    /// An empty replica; a snapshot brings the configuration and the tablets.
+    /// The manifest of an empty replica, which will receive its configuration and tablets in a snapshot.
     ///
-    /// The state machine of group 0 needs a tablet even before that.
+    /// Group 0 starts with one tablet anyway, because its state machine cannot run without it.
     private func joiningState(of id: GroupID, _ join: JoinAnswer) -> GroupManifestState {
         var state = GroupManifestState()
         state.membership = GroupMembership(configuration: Configuration(), nodes: [:]).encoded

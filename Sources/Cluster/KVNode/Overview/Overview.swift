@@ -153,7 +153,7 @@ final class Overview: @unchecked Sendable {
         if let disk = health.disks.first(where: { $0.place == "data" }) {
             (summary.diskFreeBytes, summary.diskSizeBytes) = (disk.freeBytes, disk.sizeBytes)
         }
-        // A node with many groups repeats an alarm for each, which must not crowd out the other kinds.
+        // List one alarm of each kind first, so that an alarm raised for many groups does not crowd out the others.
         var kinds: Set<NodeAlarm> = []
         let ranked = alarms.standingAlarms.map { (isFirst: kinds.insert($0.alarm).inserted, raised: $0) }
         summary.alarms = (ranked.filter(\.isFirst) + ranked.filter { !$0.isFirst }).prefix(NodeSummary.listedMax).map {

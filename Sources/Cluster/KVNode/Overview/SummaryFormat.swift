@@ -5,7 +5,9 @@ import KVService
 // The answer to a call of the topic `summary`. docs/formats/peer-call.md
 
 extension NodeSummary {
-    /// The question names the newest version that its sender reads; version 1 adds the users of slow requests.
+    /// The newest format version that this node can read, sent with each request.
+    ///
+    /// Version 1 adds the user name to slow requests.
     static let version: UInt8 = 1
 
     var encoded: [UInt8] {
@@ -39,7 +41,6 @@ extension NodeSummary {
         return bytes
     }
 
-    /// Decodes all of `payload`.
     init(decoding payload: [UInt8]) throws(DecodingError) {
         self = try ByteReader.decode(payload) { reader throws(DecodingError) in
             var summary = NodeSummary()

@@ -1,14 +1,14 @@
 import KVBase
 import KVService
 
-/// Decides which peers to ask for their node summary, and keeps the answers.
+/// Decides which peers to ask for their node summary, and caches the answers.
 ///
-/// All callers share one round, and a round asks a bounded number of peers. So the traffic grows neither with the
-/// number of open consoles nor with the cluster.
+/// Concurrent callers share one round of requests, and each round asks a limited number of peers. Traffic therefore
+/// does not grow with the number of open consoles or with the cluster's size.
 struct SummaryRounds {
     typealias Waiter = @Sendable () -> Void
 
-    /// How a question ended.
+    /// The outcome of asking a peer for its summary.
     enum Answer {
         case summary(NodeSummary)
         case timedOut
@@ -35,7 +35,7 @@ struct SummaryRounds {
     private var missingCount = 0
     private var waiters: [Waiter] = []
 
-    /// Begins a round if one is due, and returns the peers to ask; those that were asked longest ago come first.
+    /// Starts a round if it is time, and returns the peers to ask, least recently asked first.
     mutating func begin(among peers: [NodeID], now: UInt64) -> [NodeID] {
         guard missingCount == 0, begunAt.map({ now >= $0 + Self.pauseNanoseconds }) ?? true else { return [] }
         let ranked = peers.map { (known[$0]?.askedAt ?? 0, $0) }.ordered { $0 < $1 }
@@ -45,14 +45,14 @@ struct SummaryRounds {
         return asked
     }
 
-    /// Keeps a caller until the round ends; returns false if there is no round or too many wait.
+    /// Queues a caller until the round ends; returns false if no round is running or the queue is full.
     mutating func hold(_ waiter: @escaping Waiter) -> Bool {
         guard missingCount > 0, waiters.count < Self.waitersMax else { return false }
         waiters.append(waiter)
         return true
     }
 
-    /// Takes one peer's answer, and returns the callers if that ends the round.
+    /// Records a peer's answer; if it was the last answer of the round, returns the waiting callers.
     mutating func take(_ answer: Answer, from peer: NodeID) -> [Waiter] {
         switch answer {
         case .summary(let summary):

@@ -9,7 +9,7 @@ enum Admission: Equatable {
     case refused(Refusal)
 
     enum Refusal: Equatable {
-        /// This process is a copy of its node and talks to nobody.
+        /// Another process is already running as this node, so this process refuses all peers.
         case ownProcessIsCopy
         /// A recovered cluster has replaced this node's cluster.
         case ownClusterIsSuperseded
@@ -33,7 +33,7 @@ enum Admission: Equatable {
         var identity: NodeIdentity
         var participation: Participation
         var controller: ControllerState
-        /// Whether the peer's id is a member's.
+        /// Whether the peer's id belongs to a member.
         var isMember: Bool
         /// Whether a process is connected under the peer's id.
         var isConnected: Bool
@@ -56,7 +56,8 @@ enum Admission: Equatable {
         }
         if !hello.protocolRange.overlaps(PeerProtocol.supported) { return .refused(.noCommonProtocol) }
         if hello.featureLevel < state.featureLevel { return .refused(.featureLevelTooLow(needed: state.featureLevel)) }
-        // Expect the incarnation that group 0 records or, without a record, the one that this node met before.
+        // Expect the incarnation recorded in group 0. If none is recorded, expect the incarnation from this node's
+        // earlier handshake with the peer.
         let replacesItself = state.nodes[hello.node]?.replaces == hello.node
         let met = replacesItself ? nil : own.peers[hello.node]
         if let known = facts.introduced ?? state.nodes[hello.node]?.incarnation ?? met, known != hello.incarnation,
@@ -69,17 +70,19 @@ enum Admission: Equatable {
         return .admitted
     }
 
-    /// Whether a new incarnation may replace the one that this node met, because neither node has taken part yet.
+    /// Whether to accept a changed incarnation, because neither this node nor the peer has taken part in a cluster yet.
     ///
-    /// A host that was first started under a wrong id thus does not lock out the right one. If the earlier incarnation
-    /// did take part, then a majority met it. That majority refuses the new incarnation, which must be met by all.
+    /// Without this, a host that was accidentally started with another host's id would lock that host out.
+    ///
+    /// This is safe, because a founder needs the acceptance of every member. If the earlier incarnation did take part,
+    /// a majority knows it and refuses the new incarnation.
     private static func mayMeetAgain(_ hello: PeerHello, _ facts: Facts) -> Bool {
         facts.participation.isBlank && hello.isBlank && facts.controller.cluster == nil && !facts.isConnected
     }
 }
 
 extension Admission.Refusal {
-    /// The text that both nodes log; it names them by id, so that it is right on either side.
+    /// The refusal message, which both nodes log; it names the nodes by id so that it makes sense in either log.
     func reason(_ hello: PeerHello, _ identity: NodeIdentity) -> String {
         let (peer, own) = (hello.node, identity.node)
         switch self {

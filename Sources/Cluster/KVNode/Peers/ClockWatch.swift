@@ -9,7 +9,7 @@ struct ClockWatch {
     private let node: NodeID
     private var steady: SteadyTime
     private var peers: [NodeID: (wall: Int64, time: SteadyTime.Peer)] = [:]
-    /// The clocks of the last comparison, this host's included.
+    /// The clock offsets used in the last comparison, including this host's offset.
     private var compared: [NodeID: Int64] = [:]
     private var comparison = ClockComparison([:], memberCount: 1)
 
@@ -47,7 +47,7 @@ struct ClockWatch {
 
     mutating func forget(_ peer: NodeID) { peers[peer] = nil }
 
-    /// Compares this host's clock with the clocks of those peers that `counts` accepts.
+    /// Compares this host's clock with the peers' clocks, skipping peers for which `counts` returns false.
     ///
     /// `logged` is the latest time in this node's log, in milliseconds since 1970.
     mutating func compare(own: Int64, logged: UInt64, memberCount: Int, now: UInt64, counts: (NodeID) -> Bool) {

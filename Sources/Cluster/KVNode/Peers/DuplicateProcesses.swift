@@ -33,16 +33,18 @@ struct DuplicateProcesses {
         var isCopy = false
     }
 
-    /// The most time that counts between two attempts.
+    /// Caps how much the gap between two connection attempts adds to `calledFor`.
     ///
-    /// Callers retry within a second. A longer gap may be a pause of this node, during which dead connections go
-    /// unnoticed.
+    /// Callers retry within a second. A longer gap may mean that this node was paused and could not notice a dead
+    /// connection.
     private static let stepNanosecondsMax: UInt64 = 1_000_000_000
     private static let memoryNanoseconds: UInt64 = 30_000_000_000
     /// Bounds the table, because callers can claim any id.
     private static let countMax = 64
 
-    /// More than twice the time that the transport needs to detect a dead connection.
+    /// How long two processes must coexist before the newer process counts as a copy.
+    ///
+    /// This is more than twice the time that the transport needs to detect a dead connection.
     let proofNanoseconds: UInt64
     private var callers: [Key: Caller] = [:]
 
@@ -81,7 +83,7 @@ struct DuplicateProcesses {
             }
     }
 
-    /// Describes two processes by an address that differs; a cloned machine may announce the same peer address.
+    /// Returns addresses that tell two processes apart; the peer address alone may be identical on a cloned machine.
     private static func locations(_ one: PeerHello, _ other: PeerHello) -> (String, String) {
         let (here, there) = (one.addresses["peer"] ?? "?", other.addresses["peer"] ?? "?")
         if here != there { return (here, there) }

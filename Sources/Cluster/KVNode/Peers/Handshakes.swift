@@ -59,7 +59,8 @@ final class Handshakes: @unchecked Sendable {
 
     func admit(_ hello: PeerHello, completion: @escaping @Sendable (PeerVerdict) -> Void) {
         let verdict = verdict(on: hello)
-        // A node without a replica cannot vote, and group 0 records its incarnation before it gets one.
+        // There is no need to store the incarnation of a node without a replica. It cannot vote, and group 0 records
+        // its incarnation before giving it a replica.
         guard verdict == .admitted, !cluster.isAwaited(hello.node) else { return completion(verdict) }
         if identityStore.identity.peers[hello.node] == hello.incarnation {
             completion(.admitted)
@@ -90,10 +91,10 @@ final class Handshakes: @unchecked Sendable {
         return peers.answer(hello, .decide(hello, facts), as: identity, now: clock.monotonicNanoseconds)
     }
 
-    /// Hands group 0 to the voter that has been a member longest.
+    /// Handles a peer's refusal by transferring the leadership of group 0 to the longest-serving voter.
     ///
-    /// A member that was down when this incarnation joined does not know it. That member can catch up only from a
-    /// leader that it knows. With placement on, the other members introduce this node instead.
+    /// A member that was down when this node joined does not recognize it, and can catch up only from a leader that it
+    /// knows. With placement on, no transfer is needed, because other members send it an `Introduction`.
     func peerRefuses(_ node: NodeID, reason: String) {
         peers.noteRefusal(by: node, reason: reason)
         guard !cluster.isPlaced, let control = groups[.controller], control.isLeader, !control.isTransferring,
@@ -123,7 +124,7 @@ final class Handshakes: @unchecked Sendable {
             }
         )
         guard !lifecycle.participation.isSuperseded else {
-            // A host ignores the cluster of an answer that has no members.
+            // An empty member list makes the joining host ignore the cluster id in this answer.
             answer.members = []
             answer.text =
                 "node \(settings.node) was superseded by a recovered cluster; give --join a member of that cluster"
@@ -162,7 +163,8 @@ final class Handshakes: @unchecked Sendable {
         }
         if let replicas = state.replicas(of: hello.node, hello.incarnation) {
             answer.state = .placed
-            // With placement on, only the node's own view of group 0 may create data replicas; this view may be older.
+            // With placement on, send only the replica of group 0. The joining node creates data replicas from its own
+            // copy of group 0's state, which may be newer than this node's copy.
             answer.replicas = replicas.filter { state.placement == nil || $0.key == .controller }
             return answer
         }

@@ -33,9 +33,10 @@ enum Lineage: Equatable {
     }
 }
 
-// The id of a recovered cluster names its ancestors, so that the hello of every member shows them:
+// A recovered cluster's id encodes its parent and grandparent, so any handshake reveals the ancestry.
 //
-//     high: 64 random bits     low: 32-bit digest of the parent's id · the upper half of the parent's `low`
+// - `high` is 64 random bits.
+// - `low` is a 32-bit digest of the parent's id, followed by the upper half of the parent's `low`.
 
 extension ClusterID {
     /// The id for a cluster that is recovered from this one.

@@ -2,7 +2,7 @@ import KVReplication
 
 /// Whether this process may vote, acknowledge and serve as its node.
 struct Participation {
-    /// Whether every member has met this incarnation, so that the node may vote and acknowledge.
+    /// Whether the members know this node's incarnation; until they do, it may not vote or acknowledge entries.
     private(set) var isFormed: Bool
     /// Whether `node.yaml` is being updated to say that the node is formed.
     private(set) var isForming = false
@@ -15,9 +15,11 @@ struct Participation {
     /// Whether the file that records `isSuperseded` is written, or being written.
     private var hasMarker = false
 
-    /// `hasSeenElection` overrides `isNewlyRestored`, because the first release never clears that flag.
+    /// A restored node counts as formed once it has seen an election.
+    ///
+    /// `isNewlyRestored` alone cannot tell, because the first release never clears that flag.
     init(_ identity: NodeIdentity, hasSeenElection: Bool) {
-        // Group 0 knows the incarnation of a joining node before it gives the node a replica.
+        // A joined node counts as formed, because group 0 recorded its incarnation before giving it a replica.
         isFormed = identity.isNewlyRestored ? hasSeenElection : identity.isFormed || identity.isJoined
     }
 

@@ -4,20 +4,22 @@ import KVTransport
 
 /// The results of handshakes: the connected peers, and the refusals in both directions.
 final class Peers {
-    /// The minimum time between two handovers of group 0 that are caused by a peer's refusal.
+    /// Refusals by peers trigger a leadership transfer of group 0 at most once in this period.
     private static let handoverPauseNanoseconds: UInt64 = 10_000_000_000
-    /// How long to wait for the original member before believing a recovered copy that connects from another address.
+    /// If a recovered copy of a member connects from another address, the original gets this long to connect too.
+    ///
+    /// Only then does this node conclude that its cluster was replaced.
     private static let originalWaitNanoseconds: UInt64 = 5_000_000_000
 
     /// The hello of each connected member.
     private(set) var connected: [NodeID: PeerHello] = [:]
-    /// Why members refuse this node, until they connect.
+    /// The reason that each member gave for refusing this node; cleared when that member connects.
     private(set) var refusals: [NodeID: String] = [:]
     private(set) var unknownCallers = UnknownCallers()
     private(set) var duplicates: DuplicateProcesses
     private(set) var related = RelatedClusters()
     var sentIntroduction = Introduction()
-    /// The introduction with the newest view of group 0.
+    /// The most up-to-date list of group 0's voters that a peer has sent.
     var receivedIntroduction = Introduction()
     /// The last feature level of each member that has been connected since this process started.
     private(set) var seenLevels: [NodeID: UInt32] = [:]
@@ -42,10 +44,11 @@ final class Peers {
         unknownCallers.asksToJoin(hello.node, hello.incarnation, now: now)
     }
 
-    /// Records a node of a related cluster, and returns whether that cluster has replaced this one.
+    /// Records a node of a related cluster, and returns whether that cluster has replaced this cluster.
     ///
-    /// A successor that answers at a member's address proves the replacement. An incoming connection may come from a
-    /// practice copy, so it counts only with the incarnation of a member that this process has never seen running.
+    /// If this node dials a member and reaches a recovered cluster, the replacement is certain. An incoming connection
+    /// could be from a recovery drill on copied data. It counts only if the caller has a member's incarnation, and this
+    /// process has never seen that member running.
     func noteRelated(
         _ hello: PeerHello,
         _ lineage: Lineage,
@@ -60,14 +63,14 @@ final class Peers {
             && seenNanoseconds >= Self.originalWaitNanoseconds
     }
 
-    /// Returns whether a refusal may cause a handover of group 0 now, and if so starts the next pause.
+    /// Rate-limits the leadership transfers caused by refusals; returns whether a transfer may start now.
     func claimHandover(now: UInt64) -> Bool {
         if let lastHandover, now <= lastHandover + Self.handoverPauseNanoseconds { return false }
         lastHandover = now
         return true
     }
 
-    /// Records the decision about a hello and returns the answer of node `own`.
+    /// Records an admission decision, and returns the answer to send to the peer.
     func answer(_ hello: PeerHello, _ admission: Admission, as own: NodeIdentity, now: UInt64) -> PeerVerdict {
         guard case .refused(let refusal) = admission else { return verdict(onProcess: hello, now: now) }
         let reason = refusal.reason(hello, own)

@@ -23,7 +23,7 @@ struct DriverPace {
     private var latest: UInt64 = 0
     private var pausedUntil: UInt64 = 0
 
-    /// Whether a run begins now; if so, `finish` must follow.
+    /// Starts a run if it is due; if the result is true, the caller must call `finish` afterwards.
     mutating func begin(_ trigger: Trigger, now: UInt64) -> Bool {
         guard !isRunning, now >= max(earliest, pausedUntil), now >= latest || trigger != seen else { return false }
         if trigger != seen { (seen, changedAt) = (trigger, now) }

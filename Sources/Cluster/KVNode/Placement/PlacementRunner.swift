@@ -143,7 +143,7 @@ final class PlacementRunner: @unchecked Sendable {
 
     // MARK: Administration
 
-    /// The warning for `member add` if the cluster cannot grow without dividing a group that must stay whole.
+    /// The warning that `member add` shows if using more nodes would require splitting a group that must not be split.
     var noteOnDividing: String? { situation.noteOnDividing }
 
     /// Why the other nodes cannot take the data of a node that is to be removed; nil if they can.

@@ -7,7 +7,7 @@ import KVService
 extension ClusterPlacement {
     /// The status as the leader of group 0 sends it.
     package var encoded: [UInt8] {
-        // A node builds every status from numeric ids.
+        // The conversion cannot fail, because a node only puts numeric ids into a status.
         func number(_ id: String) -> UInt64 { UInt64(id) ?? 0 }
         var bytes: [UInt8] = []
         bytes.append(bits: isEnabled, isPaused, isAtRest)
@@ -45,7 +45,6 @@ extension ClusterPlacement {
         return bytes
     }
 
-    /// Decodes all of `payload`.
     package init(decoding payload: [UInt8]) throws(DecodingError) {
         self = try ByteReader.decode(payload) { reader throws(DecodingError) in
             var status = ClusterPlacement()

@@ -2,7 +2,7 @@ import KVBase
 import KVPlacement
 import KVService
 
-/// The placement driver with its pace, alarms and counters.
+/// The placement driver with its schedule, alarms and counters.
 struct PlacementWork {
     var pace = DriverPace()
     var driver = PlacementDriver()

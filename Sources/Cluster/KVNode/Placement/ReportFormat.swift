@@ -18,7 +18,6 @@ extension NodeReport {
         return bytes
     }
 
-    /// Decodes all of `payload`.
     package init(decoding payload: [UInt8]) throws(DecodingError) {
         self = try ByteReader.decode(payload) { reader throws(DecodingError) in
             var report = NodeReport()

@@ -30,7 +30,9 @@ struct ReportRounds {
         return true
     }
 
-    /// Begins a round if a caller waits and no round is under way; each member must then be passed to `take`.
+    /// Starts a round if a caller is waiting and no round is running.
+    ///
+    /// If the result is true, call `take` once for each member.
     mutating func begin(asking members: [NodeID]) -> Bool {
         guard missingCount == 0, !queued.isEmpty else { return false }
         (self.members, missingCount, answers) = (members, members.count, [:])
@@ -38,7 +40,9 @@ struct ReportRounds {
         return true
     }
 
-    /// Takes a member's report, or nil if it did not answer; returns the callers if that ends the round.
+    /// Records a member's report, which is nil if the member did not answer.
+    ///
+    /// If this completes the round, returns the waiting callers.
     mutating func take(_ report: NodeReport?, from node: NodeID, now: UInt64) -> [Waiter]? {
         answers[node] = report
         missingCount -= 1

@@ -9,7 +9,7 @@ import KVService
 /// SENDABLE: touched on the home scheduler only.
 final class Reports: @unchecked Sendable {
     private static let reportTimeoutNanoseconds: UInt64 = 1_000_000_000
-    /// The most disk space that is left out of the capacity, for the log and for compactions.
+    /// Up to this much disk space is reserved for the log and compactions, and is not reported as capacity.
     private static let spareDiskBytesMax: UInt64 = 1 << 30
     private static let handedNanoseconds: UInt64 = 3_600_000_000_000
 
@@ -170,7 +170,8 @@ final class Reports: @unchecked Sendable {
         handedAt.filter { now - $0.value < Self.handedNanoseconds }.keys.ordered()
     }
 
-    /// Records the time if the count has grown, so that the request path need not read the clock.
+    /// Records the current time if new multi-slot requests were served, so that the request path need not read the
+    /// clock.
     func noteMultiSlotRequests(now: UInt64) {
         let count = router.multiSlotRequests.values.reduce(0, +)
         if count > multiSlot?.count ?? 0 { multiSlot = (count, now) }

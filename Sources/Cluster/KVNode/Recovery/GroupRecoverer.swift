@@ -122,7 +122,7 @@ final class GroupRecoverer: @unchecked Sendable {
         } catch { completion(.failure(error)) }
     }
 
-    /// Answers the question of `askSurvivors`; the answer is empty if this node has no replica of the group.
+    /// Describes the local replica in reply to `askSurvivors`; the reply is empty if there is no such replica.
     func describeSurvivor(_ question: [UInt8]) throws(DecodingError) -> [UInt8] {
         let id = try ByteReader.decode(question) { (reader) throws(DecodingError) in
             GroupID(try reader.readVarint(as: UInt32.self))

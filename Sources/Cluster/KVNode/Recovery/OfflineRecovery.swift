@@ -50,12 +50,14 @@ final class OfflineRecovery: @unchecked Sendable {
         environment.home.execute { self.standAlone(recovered[...], isComplete ? nil : control.lastIndex, completion) }
     }
 
-    /// The groups that will own shards once the whole log of group 0 is applied, and of which this node has no data.
+    /// The groups that own shards but have no data on this node.
+    ///
+    /// Ownership is computed from the whole log of group 0, including unapplied entries.
     private func absentGroups() throws -> [GroupID] {
         var state = controller.state
         let first = max(controller.appliedIndex + 1, groups[.controller]?.firstIndex ?? 1)
         try host.log.forEachEntry(.controller, from: first) { entry in
-            // Commands about users do not decode, and change no group.
+            // User management commands fail to decode here. Skipping them is safe, because they change no group.
             let command = try? entry.payload.withUnsafeBytes { try ControllerCommand($0) }
             if entry.kind == .commands, let command { _ = state.apply(command) }
             return true
@@ -67,7 +69,7 @@ final class OfflineRecovery: @unchecked Sendable {
         }
     }
 
-    /// Refuses to continue from a log of group 0 that lacks decisions on which this node has already acted.
+    /// Throws if this node has already acted on entries of group 0 beyond `index`, where the recovered log ends.
     private func checkKnowsNoMore(than index: LogIndex, _ control: GroupReplica) throws(NodeError) {
         let known = groups.data.compactMap(\.membershipStamp?.viewIndex).reduce(control.commitIndex, max)
         guard known > index else { return }
@@ -101,7 +103,7 @@ final class OfflineRecovery: @unchecked Sendable {
             let cluster = identity.cluster.successor(random: environment.randomness.next())
             return enter(RecoveryTicket(cluster: cluster, controllerIndex: controllerIndex), completion)
         }
-        // Followers may have uncommitted entries, whose terms must not be used again.
+        // Skip some terms if other survivors will rejoin, because they may hold uncommitted entries from those terms.
         group.standAlone(on: settings.node, skipsTerms: controllerIndex != nil) { [self] error in
             if let error { return completion(.failure(error)) }
             standAlone(left.dropFirst(), controllerIndex, completion)
@@ -157,15 +159,16 @@ package struct RecoveryReport: Sendable {
     /// The cluster's id before the recovery.
     package let cluster: ClusterID
     package let groups: [Group]
-    /// The groups with shards that only other nodes hold.
+    /// The groups that own shards but have no data on this node.
     package let absentGroups: [GroupID]
 }
 
-/// Names a recovered cluster, so that other surviving nodes can follow it with their data.
+/// Identifies a recovered cluster, so that other surviving nodes can join it and keep their data.
 package struct RecoveryTicket: Sendable, LosslessStringConvertible {
     /// The new cluster.
     package let cluster: ClusterID
-    /// The end of group 0's log on the recovered node; nil if that node holds all groups and needs no followers.
+    /// The last log index of group 0 on the recovered node; nil if that node has all groups and needs no other
+    /// survivor.
     package let controllerIndex: LogIndex?
 
     init(cluster: ClusterID, controllerIndex: LogIndex?) {

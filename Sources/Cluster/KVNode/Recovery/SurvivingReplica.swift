@@ -2,7 +2,9 @@ package import KVBase
 import KVRaft
 import KVRequests
 
-/// A node's description of its replica, from which a recovery chooses. docs/formats/peer-call.md
+/// Describes a surviving replica, so that a recovery can choose the best survivor.
+///
+/// docs/formats/peer-call.md
 package struct SurvivingReplica: Sendable, Equatable {
     enum Condition: UInt8 {
         case usable = 0

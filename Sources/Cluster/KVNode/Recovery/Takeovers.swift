@@ -3,7 +3,7 @@ import KVEnvironment
 import KVReplication
 import Logging
 
-/// The survivor of a recovered group takes over once the view leases of the lost nodes have expired.
+/// Lets the surviving replica take over a recovered group, after each lost node's `ViewLease` has expired.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Takeovers: @unchecked Sendable {
@@ -41,8 +41,8 @@ final class Takeovers: @unchecked Sendable {
     }
 
     func startWatchingRecoveries() {
-        // A recovery can choose a removed replica as long as group 0 lists it. A view of group 0 that is older than the
-        // group's configuration may miss such a replica.
+        // A recovery may choose any replica that group 0 still lists, even if it has left the Raft configuration. If
+        // this node's state of group 0 is older than that configuration, the list may be incomplete, so answer false.
         host.includesPossibleSurvivors = { [weak controller] group in
             guard let controller, controller.appliedIndex >= group.membershipStamp?.viewIndex ?? 0 else { return false }
             return controller.state.groups[group.id]?.keys.allSatisfy(group.configuration.contains) == true

@@ -2,9 +2,9 @@ import KVBase
 import KVRequests
 
 extension [RequestBatch.Item] {
-    /// The first slot of each run of atomic requests that spans several slots.
+    /// Finds the atomic writes that span several slots, and returns the first slot of each write.
     ///
-    /// DEL and FLUSHALL are left out: nearly every program uses them, and they keep working in several groups.
+    /// DEL and FLUSHALL are ignored, because nearly every application uses them and they still work across groups.
     var firstSlotsOfMultiSlotRuns: [Slot] {
         chains { run in
             let first = self[run.lowerBound]
@@ -13,7 +13,7 @@ extension [RequestBatch.Item] {
         }.map { self[$0.lowerBound].slot }
     }
 
-    /// Splits runs of atomic requests into one run for each group.
+    /// Splits each sequence of joined requests by group, so that only requests for the same group stay joined.
     ///
     /// A group's requests are made adjacent, because queues accept or refuse a joined request together with its
     /// predecessor.

@@ -1,9 +1,9 @@
 import KVRequests
 
-// An older program cannot apply a log entry with newer requests. So the first such write waits here until every member
-// has confirmed its version and group 0 has raised the feature level.
+// Older versions cannot apply log entries that contain newer request types. The first such write therefore waits here
+// until every member has confirmed its version and group 0 has raised the feature level.
 
-/// Batches that wait for a higher feature level, with the later batches of the same clients behind them.
+/// Queues the batches that need a higher feature level; a client's later batches wait too, to stay in order.
 struct FeatureGate {
     typealias Waiting = (batch: RequestBatch, sink: any ReplySink, until: UInt64)
 

@@ -1,22 +1,22 @@
 import KVBase
 import KVController
 
-/// The complete replicas of each group, as one node derives them from group 0's state.
+/// Lists the nodes that have a complete replica of each group, according to group 0's state.
 ///
-/// A replica is *complete* unless it is arriving or leaving. An arriving one may be empty, and a leaving one may no
-/// longer receive writes, so neither answers reads as a follower.
+/// A replica is *complete* unless it is being added or removed. An incomplete replica may be empty or may no longer
+/// receive writes, so it does not answer reads as a follower.
 struct GroupHolders {
-    /// Whether some node lacks a complete replica of some data group.
+    /// Whether at least one data group is not fully replicated on every node.
     private(set) var isScattered = false
     private var own: [GroupID: ReplicaID] = [:]
     private var others: [GroupID: [NodeID]] = [:]
 
-    /// The holders while placement is off.
+    /// The value to use while placement is off, when every node has every group.
     init() {}
 
     init(_ state: ControllerState, seenFrom node: NodeID) {
         let zone = state.nodes[node]?.zone
-        // Each node starts with the ids after its own, so that the reads of different nodes are spread out.
+        // Prefer the same zone, and then the next higher node id, so that different nodes read from different replicas.
         func distance(_ other: NodeID) -> (Int, UInt64) {
             (state.nodes[other]?.zone == zone ? 0 : 1, other.rawValue &- node.rawValue)
         }
@@ -35,6 +35,6 @@ struct GroupHolders {
         !isScattered || group == .controller || own[group] == replica
     }
 
-    /// The other nodes with a complete replica, those in this node's zone first.
+    /// The other nodes with a complete replica; nodes in this node's zone come first.
     func others(of group: GroupID) -> [NodeID] { others[group] ?? [] }
 }

@@ -10,7 +10,7 @@ import KVRequests
 final class JoinedReads: ReplySink, @unchecked Sendable {
     /// Nodes below this feature level would treat a `GroupView` as a write, or fail to decode it.
     private static let supportedLevelMin = UInt32(FeatureLevel.largeWrites)
-    /// The pause before reads are divided again, if two nodes disagree about the owner of a shard.
+    /// The pause before the reads are regrouped and retried, if two nodes disagree about a shard's owner.
     private static let retryNanoseconds: UInt64 = 5_000_000
 
     private weak var router: Router?
@@ -21,7 +21,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
     private let deadline: UInt64
     private var unanswered: ArraySlice<RequestBatch.Item>
 
-    /// Routes one run of a batch, with one request for each group.
+    /// Routes a sequence of joined reads, sending one request to each group involved.
     static func route(
         _ run: ArraySlice<RequestBatch.Item>,
         of batch: RequestBatch,

@@ -16,7 +16,7 @@ final class LeaderDirectory: @unchecked Sendable {
     private let calls: PeerCalls
 
     private var leaderTable = LeaderTable()
-    /// The claims that this node last sent to all peers.
+    /// The groups that this node led at its last announcement to all peers.
     private var announcedClaims = LeaderClaims()
     private var staleRotation: UInt64 = 0
 
@@ -40,7 +40,7 @@ final class LeaderDirectory: @unchecked Sendable {
         return group?.isLeader == true ? settings.node : remoteLeader(of: id, group)
     }
 
-    /// The leader of a group whose local replica, if any, does not lead.
+    /// Looks up a group's leader when the caller already knows that it is not this node.
     @inline(__always)
     func remoteLeader(of id: GroupID, _ group: GroupReplica?) -> NodeID? {
         guard !leaderTable.isEmpty else { return group?.leaderNode }
@@ -80,7 +80,7 @@ final class LeaderDirectory: @unchecked Sendable {
         if cluster.isScattered { calls.tell(node, .leaders, announcedClaims.encoded) }
     }
 
-    /// Replaces all claims of a peer, and returns the groups whose leader or term changed.
+    /// Records which groups a peer now leads, and returns the groups whose leader or term changed.
     func replaceClaims(of node: NodeID, with claims: LeaderClaims) -> [GroupID] {
         leaderTable.replaceClaims(of: node, with: claims)
     }

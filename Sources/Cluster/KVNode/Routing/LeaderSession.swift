@@ -26,7 +26,7 @@ final class LeaderSession: @unchecked Sendable {
 
     /// Numbers the command's steps; answers and timers of earlier steps are ignored.
     private(set) var step: UInt64 = 0
-    /// The leaders that have an unanswered call, or may still keep state for the command.
+    /// The leaders that have not answered yet, or that may still keep state for the command.
     private var asked: [GroupID: (leader: NodeID, isOpen: Bool)] = [:]
     /// When the current series of retries began, in monotonic nanoseconds.
     private var failingSince: UInt64?
@@ -42,7 +42,7 @@ final class LeaderSession: @unchecked Sendable {
         (self.deadline, self.patienceNanoseconds) = (deadline, patienceNanoseconds)
     }
 
-    /// Whether a call is open at a node that another node has replaced as the leader.
+    /// Whether a call is still waiting for a node that has since been replaced as leader.
     var awaitsFormerLeader: Bool {
         asked.contains { group, call in call.isOpen && (leaders.leader(of: group) ?? call.leader) != call.leader }
     }
@@ -68,13 +68,13 @@ final class LeaderSession: @unchecked Sendable {
         }
     }
 
-    /// Records that a leader has served a call; if it `keepsState`, it still gets the notices of `tellLeaders`.
+    /// Records that a leader has answered; if `keepsState` is set, `tellLeaders` will still notify that leader.
     func noteServed(by group: GroupID, keepsState: Bool) {
         if keepsState { asked[group]?.isOpen = false } else { asked[group] = nil }
         failingSince = nil
     }
 
-    /// Arranges a retry after the called node has answered that it does not lead the keys.
+    /// Schedules a retry after the called node has answered that it is not the leader for these keys.
     func noteRefused(by group: GroupID, retry: @escaping Retry) {
         asked[group] = nil
         let text = "no leader of group \(group) took the command in time; try again"

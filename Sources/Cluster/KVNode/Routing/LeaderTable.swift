@@ -46,7 +46,7 @@ struct LeaderTable {
 
     subscript(group: GroupID) -> Entry? { entries[group] }
 
-    /// Replaces all claims of a node, and returns the groups whose entries changed, ascending.
+    /// Records which groups a node now leads, and returns the groups whose leader or term changed, sorted.
     mutating func replaceClaims(of node: NodeID, with new: LeaderClaims) -> [GroupID] {
         let old = claims[node] ?? LeaderClaims()
         guard old != new else { return [] }
@@ -61,9 +61,9 @@ struct LeaderTable {
         return changed
     }
 
-    /// Chooses between the table and a local follower, which knows `known` as the leader of `term`.
+    /// Returns a group's leader, given that the local replica believes `known` to be the leader in `term`.
     ///
-    /// A replica that has left its group hears from no leader, so a newer claim overrides it.
+    /// A table entry with a higher term wins, because a replica that has left its group no longer hears of new leaders.
     func leader(of group: GroupID, known: NodeID?, term: Term) -> NodeID? {
         guard let entry = entries[group], known == nil || entry.term > term else { return known }
         return entry.node

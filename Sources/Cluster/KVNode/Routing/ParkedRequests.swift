@@ -59,7 +59,7 @@ struct ParkedRequests {
         return true
     }
 
-    /// The deadline of a queue's last request; nil unless that request came in the same batch as `origin`.
+    /// Returns the deadline of the queue's last request, if that request came in the same batch as `origin`.
     mutating func deadlineOfLast(_ cause: Cause, sentWith origin: Origin) -> UInt64? {
         guard let last = withQueue(cause, { $0.last }) else { return nil }
         return last.origin.sink === origin.sink && last.origin.deadline == origin.deadline ? last.until : nil

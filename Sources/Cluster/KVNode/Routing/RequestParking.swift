@@ -51,16 +51,17 @@ final class RequestParking: @unchecked Sendable {
         controller.state.hasFurtherGroups ? parked.holds(shard) : parkedCount(.shard) > 0
     }
 
-    /// Empties a queue for a retry.
+    /// Removes and returns all requests in a queue, so that they can be retried.
     ///
-    /// A request that a leader returned may be queued behind later ones. With placement, moves make that common, so the
-    /// order of arrival is restored.
+    /// A request that a leader sent back may be queued behind newer requests. This is common with placement on, so the
+    /// requests are then sorted by arrival.
     func takeInOrder(_ cause: ParkedRequests.Cause) -> [WaitingRequests.Request] {
         var requests = Array(parked.takeAll(cause))
         guard cluster.routesByPlacement else { return requests }
         requests.sort { $0.origin.arrival < $1.origin.arrival }
         guard controller.state.hasFurtherGroups else { return requests }
-        // The only group may have been divided while a transaction waited, and its parts must not go to different logs.
+        // A second data group may have been added while these requests waited. Fail transactions that span shards,
+        // because their parts could now go to different logs.
         for run in requests.map(\.item).dividedTransactions(cluster.shardMap.shard(of:)).reversed() {
             for request in requests[run] { request.origin.fail(RequestBatch.dividedError) }
             requests.removeSubrange(run)
@@ -138,7 +139,7 @@ extension ServiceError {
 extension NodeSettings {
     /// How long a request waits for a moving shard while placement is on.
     ///
-    /// The rest of the timeout lets the refusal reach a forwarding node, which would otherwise report an unknown
-    /// outcome.
+    /// This is less than the request timeout, so that a forwarding node gets the refusal in time. Otherwise it would
+    /// report an unknown outcome.
     var shardWaitNanoseconds: UInt64 { group.requestTimeoutNanoseconds / 5 * 4 }
 }

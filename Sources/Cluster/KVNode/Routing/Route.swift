@@ -16,9 +16,9 @@ enum Route: Equatable {
     case awaitLeader
     /// Queue behind the requests that already wait for a leader.
     case awaitTurn
-    /// Keep a write that a former leader returned, until that node has answered the client's other writes.
+    /// Hold a write that a former leader sent back, until that node has answered the client's other writes.
     case awaitFormerLeader
-    /// Keep a new write behind those that its client sent to a former leader.
+    /// Hold a new write until a former leader has answered the same client's earlier writes.
     case followEarlierWrites
     /// Wait until the group has been opened on this node.
     case awaitGroup
@@ -44,7 +44,7 @@ enum Route: Equatable {
         case unknown
     }
 
-    /// Everything that a route depends on; plain values, so that they stay in registers.
+    /// The inputs of the routing decision; they are plain values so that they can stay in registers.
     struct Facts {
         var isRetired = false
         var replica = Replica.open
@@ -53,14 +53,14 @@ enum Route: Equatable {
         /// A node that can answer a stale read if the replica is elsewhere.
         var staleSource: NodeID?
         var isForwarded = false
-        /// Whether the request has already had its turn in a queue.
+        /// Whether the request has already waited in a queue and is now being retried.
         var isRetry = false
         var wantsRedirect = false
         /// Whether this node leads the group but cannot serve the shard, because the shard is leaving or arriving.
         var isShardFrozen = false
         /// Whether earlier requests wait for the same shard.
         var hasShardQueue = false
-        /// Whether earlier requests wait for a leader; with placement, for the leader of the same group.
+        /// Whether earlier requests are waiting for a leader; with placement on, only the same group's requests count.
         var hasLeaderQueue = false
         /// Whether this is a write, and a former leader has not answered all writes of the same client.
         var wouldOvertakeWrites = false

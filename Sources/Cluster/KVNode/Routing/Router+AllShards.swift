@@ -15,7 +15,8 @@ extension Router {
             guard databases != .all, let control = groups[.controller] else {
                 return sendToAllShards(.clear, completion)
             }
-            // Below that level all keys are in database 0, but this node's view of the level may be old.
+            // Below `FeatureLevel.applications`, all keys are in database 0. This node's level may be stale, so catch
+            // up with group 0 before relying on it.
             control.barrier { [self] error in
                 if let error { return completion(.failure(error)) }
                 guard cluster.featureLevel < FeatureLevel.applications else {

@@ -28,7 +28,7 @@ final class Router: @unchecked Sendable {
     private let controllerClient: ControllerClient
 
     let longMessages = LongMessages()
-    /// How many atomic requests over several slots each group has served while this process led it.
+    /// The number of atomic multi-slot requests that this process has served as leader, by group.
     private(set) var multiSlotRequests: [GroupID: UInt64] = [:]
     private var proxies: OutgoingProxies
     private var gate = FeatureGate()
@@ -93,7 +93,7 @@ final class Router: @unchecked Sendable {
         )
     }
 
-    /// Routes the runs of joined reads and returns the rest of the batch; nil if there are none.
+    /// Routes the batch's joined reads and returns the remaining requests; returns nil if it has no joined reads.
     private func routingJoinedReads(_ batch: RequestBatch, to sink: any ReplySink) -> RequestBatch? {
         let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
         return batch.withoutJoinedReads { JoinedReads.route($0, of: batch, to: sink, deadline: deadline, at: self) }
@@ -133,7 +133,7 @@ final class Router: @unchecked Sendable {
         turnEnd.ask()
     }
 
-    /// Counts the atomic requests over several slots, except those that another node will count as their leader.
+    /// Counts atomic multi-slot requests; if another node leads the group, that node counts them instead.
     func countMultiSlotRequests(in items: [RequestBatch.Item]) {
         for slot in items.firstSlotsOfMultiSlotRuns {
             let group = cluster.shardMap.owner(of: cluster.shardMap.shard(of: slot)).group
@@ -217,16 +217,15 @@ final class Router: @unchecked Sendable {
             || groups.shardMachine(of: group.id)?.serves(request.shard, request.epoch) == true
     }
 
-    /// Whether the sender of a forwarded request has seen a shard move end before this node, which leads the target
-    /// group.
+    /// Whether the forwarding node already knows that a shard has moved here, while this node does not know yet.
     ///
-    /// Such a request must wait here. If it were returned, the sender's next write might overtake it.
+    /// Such a request must wait here. If it were sent back, the sender's next write might overtake it.
     private func isAheadOfMove(_ shard: ShardID, _ origin: Origin) -> Bool {
         guard let target = controller.state.moves[shard]?.target, groups[target]?.isLeader == true else { return false }
         return (origin.sink as? IncomingProxy)?.group == target
     }
 
-    /// Opens the route for a command that waits at leaders until `deadline`, in monotonic nanoseconds.
+    /// Creates a `LeaderSession` for a blocking command; `deadline` is in monotonic nanoseconds.
     func openSession(until deadline: UInt64) -> LeaderSession {
         LeaderSession(
             leaders,
@@ -243,7 +242,7 @@ final class Router: @unchecked Sendable {
         return nextArrival
     }
 
-    /// Whether no request needs a tick for its retry or timeout.
+    /// Whether the router can do without ticks, because no request is waiting for a retry or a timeout.
     var isIdle: Bool {
         parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0 && proxies.count == 0 && gate.isEmpty
     }
@@ -269,7 +268,9 @@ final class Router: @unchecked Sendable {
 
     // MARK: Retries
 
-    /// Routes the writes that waited for earlier ones; they queue behind any that were returned.
+    /// Routes the writes that were waiting for a former leader's answers.
+    ///
+    /// They queue behind any writes that the former leader sent back.
     func releaseFollowing() {
         guard proxies.takeCaughtUp(), parking.parkedCount(.earlierWrites) > 0 else { return }
         for request in parking.takeInOrder(.earlierWrites) {
@@ -306,7 +307,7 @@ final class Router: @unchecked Sendable {
         return item.consistency == .stale && !item.isWrite && leaders.staleSource(of: group, isRetry: true) != nil
     }
 
-    /// Whether a move keeps the local leader from serving a shard that its group owns.
+    /// Whether the local leader cannot serve one of its group's shards, because the shard is moving.
     func isHeld(_ shard: ShardID, _ epoch: Epoch, _ group: GroupID) -> Bool {
         groups.mayHaveMovingShards && groups.shardMachine(of: group)?.serves(shard, epoch) != true
             && !settings.plantedBugs.contains(.writesFrozenShard)
@@ -493,7 +494,7 @@ final class Router: @unchecked Sendable {
         proxies.add(request, origin: origin, target: target, group: .scanPositions, joinsPrevious: false)
     }
 
-    /// Keeps new writes from overtaking those that were forwarded to the former leaders of these groups.
+    /// Records leader changes, so that new writes cannot overtake writes still pending at the former leaders.
     func noteNewLeaders(of changed: [GroupID]) {
         if cluster.routesByPlacement { sendForwarded() }
         for group in changed { proxies.leaderChanged(of: group, to: leaders.leader(of: group)) }
@@ -528,7 +529,9 @@ final class Router: @unchecked Sendable {
         return true
     }
 
-    /// Reads change nothing, so they pass without raising the level, unless they could reach an older node.
+    /// Whether a batch must wait for a higher feature level.
+    ///
+    /// Reads change nothing, so they wait only if they could be forwarded to an older node.
     private func mustWait(_ batch: borrowing RequestBatch) -> Bool {
         guard batch.featureLevel > cluster.featureLevel, !settings.plantedBugs.contains(.logsCollectionsEarly) else {
             return false
@@ -537,7 +540,9 @@ final class Router: @unchecked Sendable {
             || cluster.connected.values.contains { $0.featureLevel < batch.featureLevel }
     }
 
-    /// Routes the batches that may pass now, refuses those that have waited too long, and asks for the level.
+    /// Retries the batches that wait for a feature level, and asks group 0 to raise the level if necessary.
+    ///
+    /// Batches that have waited too long fail.
     func retryGate() {
         guard !gate.isEmpty else { return }
         let now = clock.monotonicNanoseconds

@@ -15,7 +15,7 @@ struct Shutdown {
     }
 
     private(set) var phase = Phase.running
-    /// Requests to stop that are being checked or were accepted.
+    /// The number of stop requests that are being checked or were accepted.
     private var requestCount = 0
 
     /// Whether the node is stopping, or may decide to stop at any moment.

@@ -2,7 +2,7 @@ import KVEnvironment
 
 /// Counts a node's ticks, and decides which periodic jobs are due and whether the node may sleep through ticks.
 struct TickSchedule {
-    /// The ticks that pass in one wake.
+    /// The range of ticks covered by one wake-up.
     struct Span {
         fileprivate let before: UInt64
         fileprivate let after: UInt64
@@ -11,7 +11,7 @@ struct TickSchedule {
         func isDue(every ticks: UInt64) -> Bool { before / ticks != after / ticks }
     }
 
-    /// The timer of the next wake.
+    /// The timer for the next wake-up.
     var timer: (any ScheduledJob)?
     private(set) var wakeCount: UInt64 = 0
     private var tickCount: UInt64 = 0
@@ -28,9 +28,10 @@ struct TickSchedule {
         return span
     }
 
-    /// Whether the turns since the previous call were few enough to come from ticks and heartbeats alone.
+    /// Whether the node has been idle since the previous call, judging by how few turns it ran.
     ///
-    /// A busy node wakes for every tick, because rescheduling a long sleep would cost more than it saves.
+    /// Only an idle node sleeps through ticks. A busy node would spend more on rescheduling its timer than it would
+    /// save.
     mutating func takeIsIdle() -> Bool {
         defer { turnsSincePlan = 0 }
         return turnsSincePlan <= 2 + 2 * ticksInLastWake

@@ -3,11 +3,11 @@ import KVEnvironment
 import KVReplication
 import KVRequests
 
-/// Waits for the barriers of several groups together, and reports those that passed in time.
+/// Waits for read barriers in several groups concurrently, and reports which groups completed in time.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ParallelBarriers: @unchecked Sendable {
-    /// Takes the replicas that passed, and an error if any did not.
+    /// Receives the replicas whose barrier completed, and an error if any barrier failed.
     typealias Completion = @Sendable ([GroupReplica], ServiceError?) -> Void
 
     private var completion: Completion?

@@ -84,7 +84,8 @@ final class ScanCursors: @unchecked Sendable {
                 let start = Int(item.offset)
                 let view = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
                 let cursor = (try? Request(view)).flatMap { ScanPositions.cursor(in: $0.key) }
-                // A node that is about to leave must not count for another node's quorum check.
+                // Ignore the roll call if this node is about to stop, so that the caller does not count it towards a
+                // quorum.
                 if cursor == RollCall.cursor, lifecycle.shutdown.isImminent || lifecycle.retirement != nil { continue }
                 guard let key = cursor.flatMap(scanPositions.find) else {
                     proxy.complete(item.tag, .failed(ScanPositions.expired))

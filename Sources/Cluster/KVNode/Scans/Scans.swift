@@ -104,7 +104,7 @@ final class Scans: @unchecked Sendable {
         }
     }
 
-    /// Runs a query on those of its shards that this node can serve now.
+    /// Runs a query, skipping the shards that this node cannot serve now.
     func readAvailableShards(_ query: ShardQuery, _ completion: @escaping FindingsCompletion) {
         read(query, pinAvailableShards, completion)
     }
@@ -113,8 +113,9 @@ final class Scans: @unchecked Sendable {
 
     /// Runs a query on a worker.
     ///
-    /// Only a group's logged time hides expired keys, so that all replicas hide the same ones. If the query meets keys
-    /// that have expired by the clock alone, their groups log the time and the query runs once more.
+    /// Expiry is decided by the group's logged time, so that all replicas agree. A key may have expired by the wall
+    /// clock but not yet by the logged time. In that case its group logs the current time, and the query runs once
+    /// more.
     private func read(
         _ query: ShardQuery,
         _ pin: @escaping Pinning,
@@ -163,8 +164,10 @@ final class Scans: @unchecked Sendable {
 
     // MARK: With placement
 
-    /// A tablet that is not frozen after its group's barrier holds all of its shard, even if this node's shard map is
-    /// old.
+    /// Pins the query's shards that this node can serve.
+    ///
+    /// This is safe even with a stale shard map. If a tablet is not frozen after its group's read barrier, it has all
+    /// of the shard's data.
     private func pinAvailableShards(_ query: ShardQuery, _ completion: @escaping @Sendable (Pinned) -> Void) {
         let wanted = Set(query.shards.filter { $0.rawValue < cluster.shardMap.shardCount })
         let owners = Set(wanted.map { cluster.shardMap.owner(of: $0).group }).ordered().compactMap { groups[$0] }
@@ -187,7 +190,7 @@ final class Scans: @unchecked Sendable {
     // MARK: Without placement
 
     private func pinAllShards(_ query: ShardQuery, _ completion: @escaping @Sendable (Pinned) -> Void) {
-        // All groups must pass, because only a group that is up to date knows that a shard has left it.
+        // Wait for a barrier in every data group, because a lagging replica may not know that a shard has moved away.
         groups.barrier(query.consistency == .stale ? [] : groups.data) { [self] error in
             completion(error.map { .failure($0) } ?? pinNewestTablets(of: Set(query.shards)))
         }
@@ -206,7 +209,7 @@ final class Scans: @unchecked Sendable {
                 newest[shard.shard] = shard
             }
         }
-        // The successor of a frozen tablet may have newer writes, and may not be on this node yet.
+        // Skip frozen tablets. The shard's new group may have newer writes, and its tablet may not be on this node yet.
         let serving = newest.values.filter { !$0.mark.flags.contains(.frozen) }.ordered { $0.shard < $1.shard }
         guard serving.count == wanted.count else {
             let text = "node \(settings.node) does not hold every shard now, since some are moving; try again"

@@ -9,7 +9,7 @@ import KVRequests
 /// SENDABLE: touched on the home scheduler only.
 final class ScatteredQuery: @unchecked Sendable {
     private static let retryNanoseconds: UInt64 = 10_000_000
-    /// A node that is still reading says so every second; after this much silence, the shards are asked for again.
+    /// The request is retried if the node stays silent for this long; a busy node sends a keepalive every second.
     private static let silenceNanosecondsMax: UInt64 = 2_500_000_000
 
     private let scans: Scans
@@ -20,7 +20,7 @@ final class ScatteredQuery: @unchecked Sendable {
     private var parts: [ShardFindings] = []
     private var openAnswers = 0
     private var failure: ServiceError?
-    /// When retries end; set after the first round, which may take as long as the data requires.
+    /// The time at which to stop retrying; set only after the first round, which has no time limit.
     private var deadline: UInt64?
 
     init(
@@ -67,7 +67,7 @@ final class ScatteredQuery: @unchecked Sendable {
         let topic: PeerTopic = part.censusPrefix == nil ? .shardQuery : .census
         scans.calls.call(source, topic, part.encoded, timeoutNanoseconds: Self.silenceNanosecondsMax) { [self] result in
             if case .failure(let error) = result, error.code == .badRequest, part.censusPrefix == [] {
-                // An earlier version knows no databases, but its total is the count of database 0.
+                // Older versions have only database 0, so ask them for their total key count instead.
                 let total = ShardQuery(scan: nil, consistency: part.consistency, shards: part.shards)
                 return scans.home.perform { [self] in ask(source, total, answered) }
             }
@@ -114,7 +114,7 @@ final class ScatteredQuery: @unchecked Sendable {
         scans.environment.scanners.submit { [self, parts] in
             let (findings, isCutShort) = query.merge(parts)
             guard isCutShort, isShortened else { return completion(.success(findings)) }
-            // The keys are not spread evenly, for example because they share a tag.
+            // Retry with the full row limit, because the keys are spread unevenly (for example, they share a hash tag).
             scans.home.perform { [self] in ScatteredQuery(query, at: scans, isShortened: false, completion).beginRound()
             }
         }

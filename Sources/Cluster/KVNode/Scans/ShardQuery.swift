@@ -3,7 +3,7 @@ import KVRequests
 import KVShard
 import KVStorage
 
-/// A read over many keys that one node is asked to run on some shards.
+/// Asks one node to scan or count the keys of some shards.
 struct ShardQuery: Sendable, Equatable {
     /// The page to read; nil to count the keys.
     var scan: ScanRequest?
@@ -13,14 +13,15 @@ struct ShardQuery: Sendable, Equatable {
     /// If set, keys with this prefix are counted per database; nil asks for one total, which earlier versions support.
     var censusPrefix: [UInt8]?
 
-    /// A query runs again if it meets a key that expired this long ago, but not yet by its group's logged time.
+    /// How far past its expiry a key may be before the query advances the group's logged time and runs again.
     ///
-    /// Counts get a margin, because they nearly always meet a key that has just expired.
+    /// Counts allow a margin, because they nearly always find some key that has just expired.
     var overdueMilliseconds: UInt64 { scan == nil ? 100 : 0 }
 
-    /// The query for some of the shards.
+    /// Restricts the query to some of its shards.
     ///
-    /// Keys are spread by hash, so if `isShortened`, a page asks for little more than these shards' share of the rows.
+    /// If `isShortened` is set, the row limit shrinks in proportion, plus a margin. That usually suffices, because
+    /// hashing spreads keys evenly.
     func part(_ some: [ShardID], isShortened: Bool) -> ShardQuery {
         var part = ShardQuery(scan: scan, consistency: consistency, shards: some, censusPrefix: censusPrefix)
         if isShortened { part.scan?.limit = min(limit, limit * some.count / shards.count * 5 / 4 + 32) }
@@ -30,7 +31,7 @@ struct ShardQuery: Sendable, Equatable {
     /// How many rows a page may have.
     var limit: Int { min(max(scan?.limit ?? 1, 1), ScanRequest.limitMax) }
 
-    /// Reads the shards; for a worker.
+    /// Reads the shards; call this on a worker thread.
     func run(over pinned: [PinnedShard<Tablet>], clock: inout ScanClock) throws -> ShardFindings {
         let shards = pinned.map(\.shard).ordered()
         if let scan { return ShardFindings(shards, page: try ShardScan.page(scan, over: pinned, clock: &clock)) }
@@ -38,10 +39,11 @@ struct ShardQuery: Sendable, Equatable {
         return ShardFindings(shards, census: censusPrefix == nil ? KeyCensus(total: census.total) : census)
     }
 
-    /// Combines the findings from disjoint sets of shards.
+    /// Merges the results from disjoint sets of shards.
     ///
-    /// The page ends with the first part that has more rows than it sent, because that part's next key is unknown.
-    /// - Returns: the findings, and whether such a part ended the page before it was full.
+    /// Merging stops when the rows of a truncated result run out, because that result's next key is unknown.
+    ///
+    /// - Returns: the merged result, and whether merging stopped for that reason before the page was full.
     func merge(_ parts: [ShardFindings]) -> (findings: ShardFindings, isCutShort: Bool) {
         var merged = ShardFindings(shards, census: parts.reduce(into: KeyCensus()) { $0.add($1.census) })
         var rests = parts.map { $0.page.rows[...] }
@@ -74,7 +76,7 @@ struct ShardQuery: Sendable, Equatable {
 
 /// The result of a `ShardQuery`.
 struct ShardFindings: Sendable, Equatable {
-    /// The shards that were read, ascending; the caller asks again for the others.
+    /// The shards that were read, in ascending order; the caller must retry any missing shards.
     var shards: [ShardID]
     var census: KeyCensus
     var page: ScanPage

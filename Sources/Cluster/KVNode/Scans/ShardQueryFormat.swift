@@ -68,10 +68,10 @@ extension ShardQuery {
 }
 
 extension ShardFindings {
-    /// Takes the place of "has more rows" if the counts of the databases follow instead of rows.
+    /// This value in the `hasMore` byte means that per-database counts follow instead of rows.
     private static let censusMark: UInt8 = 2
 
-    /// The bytes that are sent; a last row that would not fit in a call is left for the next page.
+    /// The wire format; if the last row would exceed a call's size limit, it is left for the next page.
     var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(shards: shards)

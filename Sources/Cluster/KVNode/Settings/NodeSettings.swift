@@ -45,7 +45,7 @@ package struct NodeSettings: Sendable {
     package var indexBytes: Int?
     /// How many bytes of recent log entries all groups together keep in memory.
     package var logBytesInMemory = Int.max
-    /// The least work, in bytes of entries, for which a group's loop is woken.
+    /// A group's event loop is woken only if at least this many bytes of entries are waiting.
     package var loopWorkMin = GroupLoops.usualWorkMin
     /// The size limits that the protocol servers enforce.
     package var limits: RequestLimits
@@ -55,13 +55,13 @@ package struct NodeSettings: Sendable {
     package var leaderWaitersMax: Int
     /// How many unfinished SCANs are remembered; the oldest is evicted first.
     package var scanPositionsMax = 16_384
-    /// The keyspace notifications that are published until CONFIG SET chooses others.
+    /// The initial keyspace notification flags; CONFIG SET can change them.
     package var keyspaceFlags: KeyspaceFlags = []
-    /// Whether a node with subscribers looks for a relay to the members that it cannot connect to.
+    /// Whether pub/sub messages may go through a third node when two members cannot connect directly.
     package var relaysMessages = true
     /// How many requests may be on their way to other nodes.
     package var proxiedRequestsMax: Int
-    /// How many bytes of requests may be on their way to other nodes, and how many may wait in each queue.
+    /// The byte limit for forwarded requests in flight; the same limit applies to each queue of waiting requests.
     package var waitingBytesMax = Int.max
     /// The memory for large results; nil if requests never wait for memory.
     package var replyBytesMax: Int?

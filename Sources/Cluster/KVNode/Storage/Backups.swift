@@ -72,7 +72,7 @@ final class Backups: @unchecked Sendable {
             // A follower may be far behind and not know it.
             groups.barrier(replicas) { [self] error in
                 if let error = error ?? backupRefusal(consistency, wanted) { return finish(.failure(error)) }
-                // A replica that was not among those at the barrier may still be behind.
+                // Fail if the set of replicas has changed, because a new replica missed the barrier and may be behind.
                 guard replicasToBackUp(wanted).elementsEqual(replicas, by: ===) else {
                     return finish(.failure(Self.shardIsMoving))
                 }
@@ -162,7 +162,8 @@ final class Backups: @unchecked Sendable {
             HeldSnapshot.Tablet(
                 shard: part.name.shard,
                 epoch: part.mark.epoch == Epoch(0) ? part.name.epoch : part.mark.epoch,
-                // A group that returns to a node reuses directory names, but never a replica's number.
+                // Add the replica id to make the name unique. A group that returns to this node reuses directory names,
+                // but gets a new replica id.
                 directory: part.name.directory + (isPlaced ? "@\(group.replica)" : ""),
                 appliedIndex: part.mark.appliedIndex,
                 revision: part.mark.revision,

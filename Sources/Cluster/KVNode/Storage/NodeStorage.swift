@@ -51,9 +51,9 @@ final class NodeStorage: @unchecked Sendable {
         checker.tick(groups.sorted.flatMap { $0.tablets.map(\.tablet) }, now: now)
     }
 
-    /// Frees the tables of shards that left, and keeps idle tablets from using up the memory budget.
+    /// Frees the tables of shards that have moved away, and keeps idle tablets from using up the memtable budget.
     ///
-    /// A tablet checks the budget only when it is written to. With many tablets, the idle ones could block all writers.
+    /// A tablet checks the budget only when it is written to, so many idle tablets could otherwise block all writers.
     func reclaim(_ groups: HostedGroups) {
         let machines = groups.sorted.filter { $0.stopReason == nil }.compactMap { groups.shardMachine(of: $0.id) }
         for machine in machines { machine.discardReleased() }

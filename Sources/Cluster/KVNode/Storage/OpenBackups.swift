@@ -10,7 +10,7 @@ struct OpenBackups {
         var lastUsed: UInt64
     }
 
-    /// Limited, because each snapshot keeps its tables on the disk.
+    /// The most snapshots that may be open, because each snapshot keeps its tables from being deleted.
     static let countMax = 4
     /// A snapshot that is not read for this long is removed.
     static let idleNanoseconds: UInt64 = 600_000_000_000

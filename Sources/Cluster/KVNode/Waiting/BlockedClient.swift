@@ -2,10 +2,12 @@ import KVBase
 import KVRequests
 import KVService
 
-/// One blocking command at its client's node; it sends `WaitOrder`s through the router until a leader serves one.
+/// Runs one blocking command, such as BLPOP, on the node that the client is connected to.
 ///
-/// At most one open order can take an element. If that order's outcome is unknown, its claim is settled in the shards
-/// of all its keys before the next order is sent. An element is therefore neither lost nor taken twice.
+/// It sends `WaitOrder`s to the leaders until it gets a result.
+///
+/// Only one order at a time may pop an element. If its outcome is unknown, the client first *settles* its claim: each
+/// shard either returns the popped element or rules out a later pop. No element is therefore lost or popped twice.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class BlockedClient: @unchecked Sendable {
@@ -21,9 +23,9 @@ final class BlockedClient: @unchecked Sendable {
     /// In monotonic nanoseconds.
     private let deadline: UInt64
     private let arrivedAt: UInt64
-    /// The stamp of the latest order.
+    /// Identifies the latest `WaitOrder` that this client sent.
     private var claim: ClaimStamp
-    /// The keys from which the open order may take an element.
+    /// The keys from which the unanswered `WaitOrder` may pop an element.
     private var atRisk: [BlockingRequest.Source] = []
     private var hasWaited = false
     private var isWithdrawn = false
@@ -41,8 +43,8 @@ final class BlockedClient: @unchecked Sendable {
     private var now: UInt64 { waits.clock.monotonicNanoseconds }
 
     func begin() {
-        // Settling a claim is a write that needs this feature level, so the router raises the level or returns the
-        // reason.
+        // If the feature level is too low, start with a harmless write that needs the level. The router then raises the
+        // level, or reports why it cannot.
         if waits.cluster.featureLevel < FeatureLevel.applications {
             settle(Array(request.sources.prefix(1)), since: now)
         } else {
@@ -50,24 +52,26 @@ final class BlockedClient: @unchecked Sendable {
         }
     }
 
-    /// Ends the wait as soon as it is known that no element is on its way.
+    /// Cancels the wait; if a leader may be popping an element, waits for that outcome first.
     func withdraw() {
         isWithdrawn = true
         if atRisk.isEmpty { finish(.success(nil)) } else { recall() }
     }
 
-    /// Answers immediately, and then puts back whatever the open order has taken.
+    /// Fails the command immediately, and later puts back any element that a leader has popped for it.
     func dismiss(because error: ServiceError) {
         guard !atRisk.isEmpty else { return finish(.failure(error)) }
         isWithdrawn = true
         answer(.failure(error))
-        // The caller may be applying an entry, so the write that settles the claim comes later.
+        // Defer `recover`, because it submits a write and the caller may be applying an entry.
         session.beginStep()
         recall()
         waits.home.execute { [self] in recover() }
     }
 
-    /// Fails if a key is in one of these groups; like any request, a new command first waits a little for a leader.
+    /// Fails the command if any of its keys is in a `lost` group.
+    ///
+    /// A new command first gets the usual time to wait for a leader.
     func giveUp(ifWaitingFor lost: Set<GroupID>) {
         guard completion != nil, now - arrivedAt >= waits.settings.leaderWaitNanoseconds,
             let group = request.sources.map({ waits.cluster.group(of: $0.key) }).first(where: lost.contains)
@@ -78,13 +82,13 @@ final class BlockedClient: @unchecked Sendable {
     /// Stops waiting for a former leader, which may be paused or cut off.
     func leadersChanged() {
         guard session.awaitsFormerLeader else { return }
-        // Wait briefly: if the former leader still answers, the claim need not be settled.
+        // Wait briefly, because recovery is unnecessary if the former leader still answers.
         session.later { self.recover() }
     }
 
     // MARK: Asking
 
-    /// Tries the groups in the order of the keys; if one group has all keys, the client also waits there.
+    /// Tries to pop from each key's group, in key order; if a single group owns all keys, also blocks there.
     private func sweep() {
         guard !isWithdrawn else { return finish(.success(nil)) }
         if let retirement = waits.lifecycle.retirement { return finish(.failure(retirement)) }
@@ -108,7 +112,9 @@ final class BlockedClient: @unchecked Sendable {
         take(from: run, mayHold: false) { $0.sweep(runs.dropFirst()) }
     }
 
-    /// Waits at several groups; their leaders only signal an element, so that no two of them pop one.
+    /// Blocks at several groups.
+    ///
+    /// Their leaders only signal that an element is available, because otherwise two of them could both pop.
     private func awaitSignal() {
         guard !isWithdrawn, now < deadline else { return finish(.success(nil)) }
         session.beginStep()
@@ -132,7 +138,7 @@ final class BlockedClient: @unchecked Sendable {
         if mayHold { hasWaited = true }
     }
 
-    /// Sends an order; `next` continues if the leader has taken nothing.
+    /// Sends a `WaitOrder` to a group's leader, and calls `next` if no element was popped.
     private func ask(
         _ part: Part,
         flags: WaitOrder.Flags,
@@ -159,7 +165,7 @@ final class BlockedClient: @unchecked Sendable {
         }
     }
 
-    /// Makes an order with a new claim; if the command has no claims left, ends the wait and returns nil.
+    /// Builds the `WaitOrder` for the next attempt; if no attempts are left, ends the wait and returns nil.
     private func makeOrder(
         for part: Part,
         flags: WaitOrder.Flags,
@@ -190,7 +196,7 @@ final class BlockedClient: @unchecked Sendable {
         if let error { finish(.failure(error)) } else { sweep() }
     }
 
-    /// Continues after an order whose outcome is unknown.
+    /// Resumes the command when the outcome of its last `WaitOrder` is unknown.
     private func recover() {
         recall()
         session.reset()
@@ -202,7 +208,9 @@ final class BlockedClient: @unchecked Sendable {
         }
     }
 
-    /// Voids the latest claim in the shards of these keys, unless it has taken an element.
+    /// Resolves the latest attempt to pop from these keys.
+    ///
+    /// Each shard either returns the element that was popped, or ensures that the attempt can no longer pop.
     private func settle(_ sources: [BlockingRequest.Source], since began: UInt64) {
         session.beginStep()
         var (batch, shards) = (RequestBatch(), Set<ShardID>())
@@ -242,7 +250,7 @@ final class BlockedClient: @unchecked Sendable {
         session.later { self.settle(sources, since: began) }
     }
 
-    /// Ends the wait without finding out how the open order ended.
+    /// Ends the wait without finding out whether an element was popped.
     func abandon(because error: ServiceError) { finish(.failure(outcome(after: error))) }
 
     private func outcome(after error: ServiceError) -> ServiceError {
@@ -269,7 +277,7 @@ final class BlockedClient: @unchecked Sendable {
     /// Whether shards may soon forget a claim or an idempotency token that was created at `began`.
     private func isTooLate(since began: UInt64) -> Bool { now - began > ClaimStamp.keptMilliseconds / 2 * 1_000_000 }
 
-    /// Cancels this client's orders at the leaders.
+    /// Tells the leaders to cancel this client's waits.
     private func recall() {
         session.tellLeaders(.withdraw) { group in
             var payload: [UInt8] = []

@@ -69,7 +69,8 @@ final class ContactWatch: @unchecked Sendable {
         }
         guard !contact.lostGroups.isEmpty else { return }
         waits.giveUp(ifWaitingFor: contact.lostGroups)
-        // Watches end only in a minority; otherwise a peer that reaches the leader can still supply the changes.
+        // End watches only if this node is in a minority partition. Otherwise, a peer that reaches the leader can still
+        // supply the changes.
         if contact.isInMinority { changeServer.endWatches(with: lifecycle.retirement ?? .cutOff) }
     }
 }

@@ -4,13 +4,13 @@ import KVBase
 struct LeaderContact {
     /// The groups that have had no reachable leader for longer than an election takes.
     private(set) var lostGroups: Set<GroupID> = []
-    /// Whether group 0 is lost, and most members are out of reach.
+    /// Whether group 0 is in `lostGroups` and this node cannot reach a majority of the members.
     private(set) var isInMinority = false
-    /// Whether the node is in a minority, or has lost all groups with keys.
+    /// Whether the node is in a minority partition, or has lost contact with the leaders of all data groups.
     private(set) var isCutOff = false
     private var leaderlessSince: [GroupID: UInt64] = [:]
 
-    /// Notes the groups without a reachable leader, among group 0 and the `dataGroupCount` groups with keys.
+    /// Records which groups have no reachable leader; `dataGroupCount` is the number of groups that own keys.
     mutating func note(
         leaderless: Set<GroupID>,
         dataGroupCount: @autoclosure () -> Int,

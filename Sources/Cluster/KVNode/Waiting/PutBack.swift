@@ -2,10 +2,9 @@ import KVBase
 import KVRequests
 
 extension RequestBatch {
-    /// The write that undoes a blocking pop whose client did not get the reply; it takes effect once, however often it
-    /// is sent.
+    /// Creates an idempotent write that puts back popped elements, for when the client never got the reply.
     ///
-    /// Nil for moves and reads of streams, whose elements are still stored.
+    /// Returns nil for moves and stream reads, because their elements are still stored.
     init?(puttingBack reply: OwnedReply, of request: BlockingRequest) {
         guard let parts = (try? CollectionResult(reply))?.values, parts.count == 2, let name = parts[0].bytes,
             let elements = parts[1].values, !elements.isEmpty,

@@ -16,12 +16,13 @@ struct WaitOrder: Sendable, Equatable {
     struct Flags: OptionSet, Sendable {
         let rawValue: UInt8
 
-        /// The leader only says that the client's turn has come, because the client also waits at other groups.
+        /// The leader only signals an available element instead of popping it, because the client waits at several
+        /// groups.
         static let signals = Flags(rawValue: 1)
         static let endsWithProbeError = Flags(rawValue: 2)
-        /// Another order follows if this one's time runs out, so the client's place is kept for a moment.
+        /// The client will send a new order if this order times out, so the leader briefly keeps its queue position.
         static let isRenewed = Flags(rawValue: 4)
-        /// The client has not waited before, so it goes to the end of its queues whatever its node's clock says.
+        /// The client has not waited before, so it goes to the back of its queues regardless of `since`.
         static let isFirst = Flags(rawValue: 8)
         static let known: Flags = [.signals, .endsWithProbeError, .isRenewed, .isFirst]
     }
@@ -44,7 +45,7 @@ struct WaitOrder: Sendable, Equatable {
 enum WaitAnswer: Sendable, Equatable {
     /// No element was taken.
     case nothing
-    /// No element was taken, because this node does not lead all the keys.
+    /// No element was taken, because this node is not the leader for all the keys.
     case elsewhere
     /// One of the keys has an element for the client.
     case signal

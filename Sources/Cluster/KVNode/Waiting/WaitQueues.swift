@@ -12,28 +12,28 @@ import KVRequests
 ///    └───────────── a key has enough for it ─────┘
 /// ```
 ///
-/// A waiter joins its queues before its keys are read, and every later change of a key causes a probe. No push can fall
-/// between.
+/// A waiter joins its queues before its keys are read, and every later change to a key triggers another read. So no
+/// push can be missed.
 struct WaitQueues {
     enum Effect: Equatable {
-        /// Read all probes of a new waiter, linearizably, and call `looked`.
+        /// Count the elements of a new waiter's keys with linearizable reads, then call `looked`.
         case look(Ticket, [[UInt8]])
-        /// Read a queue's probe from the local replica, and call `probed`.
+        /// Count the elements of a queue's key in the local replica, then call `probed`.
         case probe(QueueID)
-        /// Run a request, as a claim if there is a stamp, and call `taken`.
+        /// Run the waiter's command, then call `taken`; with a `ClaimStamp`, the shard also stores the reply.
         case take(Ticket, [UInt8], ClaimStamp?)
         case answer(Ticket, Result<WaitAnswer, ServiceError>)
         /// Call `end` after `placeNanoseconds`.
         case keepPlace(Ticket)
     }
 
-    /// Names one order, so that late results of a replaced order are ignored.
+    /// Identifies one `WaitOrder`, so that late results can be ignored after a newer order replaces it.
     struct Ticket: Hashable, Sendable {
         let id: WaiterID
         let number: UInt64
     }
 
-    /// Waiters for one key share a queue if they have the same probe.
+    /// Identifies a queue by its key and its *probe*, the read request that counts the key's available elements.
     struct QueueID: Hashable, Sendable {
         let key: [UInt8]
         let probe: [UInt8]
@@ -42,7 +42,7 @@ struct WaitQueues {
     private enum State: Equatable {
         case looking, waiting
         case taking(source: Int)
-        /// The waiter was answered, and keeps its place until its next order arrives.
+        /// The waiter was answered, but keeps its queue position until its next `WaitOrder` arrives.
         case expected
     }
 
@@ -51,11 +51,11 @@ struct WaitQueues {
         let node: NodeID
         var order: WaitOrder
         var state = State.looking
-        /// Whether the waiter was busy when its turn came, so that its queues must be probed again.
+        /// Whether the waiter was skipped because it was busy, so that its keys must be checked again.
         var wasPassed = false
         /// Whether the waiter's pop was queued behind a push that is not applied yet.
         var isEarly = false
-        /// The answer to give if the running read or pop finds nothing, because the wait was ended meanwhile.
+        /// Set if the wait was ended during a read or pop; holds the answer to give if that operation finds nothing.
         var ending: (answer: WaitAnswer, isTimeUp: Bool)?
 
         var place: Place { Place(since: order.since, id: ticket.id) }
@@ -100,18 +100,21 @@ struct WaitQueues {
 
     // MARK: Orders
 
-    /// Whether the client has sent a later order, which may be taking an element; a broken connection can deliver an
-    /// order late.
+    /// Whether a newer order from the same client has already arrived.
+    ///
+    /// A broken connection can deliver an old order late. It must not replace the newer order, which may be popping an
+    /// element.
     func isOutdated(_ order: WaitOrder) -> Bool {
         waiters[order.id].map { $0.order.claim.sequence >= order.claim.sequence } ?? false
     }
 
-    /// Queues an order in place of the client's earlier one at that group.
+    /// Queues an order, replacing any earlier order from the same client for the same group.
     mutating func add(_ order: WaitOrder, from node: NodeID) -> Ticket {
         var order = order
         if let earlier = waiters[order.id] {
             if !order.flags.contains(.isFirst) { order.since = earlier.order.since }
-            // Replacing is safe: a client sends no new order while it still expects an element from an earlier one.
+            // Replacing is safe, because a client never sends a new order while it expects an element from the old
+            // order.
             remove(earlier, earlier.state == .expected ? nil : .success(.nothing))
         }
         if order.flags.contains(.isFirst) { order.since = max(order.since, latestSince + 1) }
@@ -132,7 +135,7 @@ struct WaitQueues {
         return waiter.ticket
     }
 
-    /// Ends a wait; a waiter that is taking an element is answered afterwards.
+    /// Ends a wait; if a pop is in progress, the waiter is answered when the pop finishes.
     mutating func end(_ ticket: Ticket, with answer: WaitAnswer, isTimeUp: Bool = false) {
         guard let waiter = waiter(ticket), !(isTimeUp && waiter.state == .expected) else { return }
         switch waiter.state {
@@ -144,7 +147,7 @@ struct WaitQueues {
         }
     }
 
-    /// The ticket of a client's order with this claim or an earlier one.
+    /// Returns the waiter's ticket, unless its order is newer than `sequence`.
     func ticket(_ id: WaiterID, through sequence: UInt64) -> Ticket? {
         waiters[id].flatMap { $0.order.claim.sequence <= sequence ? $0.ticket : nil }
     }
@@ -152,7 +155,7 @@ struct WaitQueues {
     /// When a waiter began to wait; nil if it is gone.
     func since(_ ticket: Ticket) -> UInt64? { waiter(ticket)?.order.since }
 
-    /// In a repeatable order.
+    /// The tickets of the matching waiters, in a deterministic order.
     func tickets(where isWanted: (WaitOrder, NodeID) -> Bool) -> [Ticket] {
         waiters.values.filter { isWanted($0.order, $0.node) }.map(\.ticket).ordered { $0.id < $1.id }
     }
@@ -179,17 +182,17 @@ struct WaitQueues {
         for probe in queues[key]?.map(\.probe) ?? [] { probeSoon(QueueID(key: key, probe: probe)) }
     }
 
-    /// Serves the first waiters from a push that is not applied yet.
+    /// Queues pops for the first waiters right behind a push, without waiting for the push to be applied.
     ///
-    /// This is only a shortcut. If the push fails they keep waiting, and the probe after a push serves the remaining
-    /// waiters.
+    /// This is only an optimization. If the push fails, they keep waiting. Any other waiters are served after the push
+    /// is applied.
     mutating func pushQueued(to key: [UInt8], count: Int, countedBy command: CollectionCommand) {
         for queue in queues[key] ?? [] where Self.command(of: queue.probe) == command {
             var left = count
             for place in queue.places {
                 guard left > 0, let waiter = waiters[place.id] else { break }
                 if case .taking = waiter.state { continue }
-                // Only plain pops qualify: the leader executor would run its commands before the push.
+                // Only plain pops qualify. A command that goes through the leader executor would run before the push.
                 guard waiter.state == .waiting, !waiter.order.flags.contains(.signals),
                     let source = waiter.order.sources.firstIndex(where: { $0.key == key && $0.probe == queue.probe }),
                     waiter.order.sources[source].take.first == Operation.collectionWrite.rawValue
@@ -211,7 +214,7 @@ struct WaitQueues {
         for key in queues.keys.ordered(by: { $0.lexicographicallyPrecedes($1) }) { keyChanged(key) }
     }
 
-    /// Takes the count of a queue's key, and serves that many waiters from the front.
+    /// Receives the number of elements in a queue's key, and serves that many waiters from the front.
     mutating func probed(_ id: QueueID, _ result: Result<Int, ServiceError>) {
         guard let queue = queue(id) else { return }
         change(id) { ($0.isProbing, $0.isStale) = (false, false) }
@@ -238,13 +241,13 @@ struct WaitQueues {
         if queue.isStale { probeSoon(id) }
     }
 
-    /// Takes the reply to a waiter's command.
+    /// Handles the reply to a waiter's command.
     mutating func taken(_ ticket: Ticket, _ result: Result<OwnedReply, ServiceError>) {
         guard let waiter = waiter(ticket), case .taking = waiter.state else { return }
         switch result {
         case .failure(let error) where error.code == .wrongType && waiter.isEarly: wait(waiter, probes: true)
         case .failure(let error): remove(waiter, error.isPassing ? .failure(error) : .success(.reply(result)))
-        // The client's node has settled the claim and moved on.
+        // The client's node has already cancelled this attempt.
         case .success(let reply) where reply.outcome == .absent: remove(waiter, .success(.nothing))
         case .success(let reply) where reply.isEmptyHanded: wait(waiter, probes: true)
         case .success: remove(waiter, .success(.reply(result)))
@@ -253,7 +256,7 @@ struct WaitQueues {
 
     // MARK: Turns
 
-    /// Whether a key with `count` elements has one left after the waiters in front.
+    /// Whether any of the key's `count` elements is left for this waiter once the waiters ahead of it are served.
     private func hasTurn(_ waiter: Waiter, source: Int, count: Int) -> Bool {
         let id = waiter.order.sources[source].queueID
         var left = count

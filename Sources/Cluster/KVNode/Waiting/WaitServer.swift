@@ -10,7 +10,8 @@ import KVService
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class WaitServer: @unchecked Sendable {
-    /// How long a new leader waits for its predecessor's clients to return, so that it can serve the oldest first.
+    /// How long a new leader waits for blocked clients to arrive from the old leader, so that it can serve them in
+    /// order.
     private static let gatheringNanoseconds: UInt64 = 250_000_000
 
     private let settings: NodeSettings
@@ -23,11 +24,11 @@ final class WaitServer: @unchecked Sendable {
     private let router: Router
 
     private var waitQueues = WaitQueues()
-    /// The unanswered orders, with the timers that end them.
+    /// The unanswered `WaitOrder`s, each with its timeout timer.
     private var openOrders: [WaitQueues.Ticket: (reply: CallCompletion, timer: any ScheduledJob)] = [:]
     /// New waiters are not served before this moment, in monotonic nanoseconds.
     private var gatheredAt: UInt64 = 0
-    /// The waiters that came before `gatheredAt`, with their probes.
+    /// The waiters that arrived before `gatheredAt`, each with the reads that will check its keys.
     private var gathered: [(ticket: WaitQueues.Ticket, probes: [[UInt8]])] = []
     private var isCarryingOut = false
 
@@ -80,7 +81,7 @@ final class WaitServer: @unchecked Sendable {
         }
     }
 
-    /// Puts pops directly behind a push, so that both share one round of the log.
+    /// Queues the waiting clients' pops directly behind a push, so that they are replicated together.
     func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer) {
         guard let request = try? Request(bytes, from: .logged), case .collection(let write) = request.body,
             write.command == .lpush || write.command == .rpush || write.command == .zadd
@@ -98,7 +99,7 @@ final class WaitServer: @unchecked Sendable {
         dismissMisplacedWaiters()
     }
 
-    /// Sends away the waiters whose keys this node no longer leads.
+    /// Tells waiters to retry elsewhere if this node is no longer the leader for their keys.
     func dismissMisplacedWaiters() { dismissWaiters { order, _ in !leadsKeys(of: order) } }
 
     func dismissWaiters(where isDismissed: (WaitOrder, NodeID) -> Bool) {
@@ -153,7 +154,9 @@ final class WaitServer: @unchecked Sendable {
         }
     }
 
-    /// Reads the keys of the gathered waiters, oldest waiter first, because a read can lead directly to a pop.
+    /// Checks the keys of the waiters in `gathered`.
+    ///
+    /// The oldest waiter goes first, because a check can lead directly to a pop.
     private func lookForGathered() {
         let waiters = exchange(&gathered, with: []).compactMap { waiter in
             waitQueues.since(waiter.ticket).map { (since: $0, waiter: waiter) }

@@ -68,14 +68,14 @@ final class Waits: @unchecked Sendable {
                 client.dismiss(because: error)
             }
         }
-        // The command may still be on its way from another thread.
+        // If the client is not registered yet, its command may still be queued from another thread, so run after it.
         if home.isCurrent, clients[claim.client] != nil { job() } else { home.execute(job) }
     }
 
     /// This node's blocked clients, in a repeatable order.
     private var blockedClients: [BlockedClient] { clients.ordered { $0.key < $1.key }.map(\.value) }
 
-    /// Lets the clients whose leader was replaced continue at the new one.
+    /// Moves blocked clients to the new leader if their leader was replaced.
     func leadersChanged() { for client in blockedClients { client.leadersChanged() } }
 
     /// Fails the clients that wait for a key in one of these groups.
