@@ -10,7 +10,7 @@ package enum AlarmRun {
         case lostEntries
         /// One host's clock is an hour behind.
         case slowClock
-        /// One node is left of three.
+        /// Only one of the three nodes remains.
         case lostMajority
     }
 

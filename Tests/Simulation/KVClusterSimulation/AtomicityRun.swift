@@ -4,18 +4,18 @@ import KVRequests
 import KVService
 import KVSimulation
 
-/// Pushes multi-part requests to limits at which one part could fail, or become visible, without the others.
+/// Checks that multi-part requests stay atomic when they hit size limits, timeouts or concurrent writes.
 // SENDABLE: the simulator runs in one thread.
 package final class AtomicityRun: @unchecked Sendable {
     /// The seed selects one of these scenarios.
     package enum Scenario: Int, CaseIterable, Sendable {
         /// The replies to one slot of a transaction are too long.
         case longReplies
-        /// Earlier writes have used up one shard's room in the entry.
+        /// Earlier writes to one shard have reached the size limit for a single log entry.
         case fullEntry
         /// A leader is elected just as a write's wait for a leader times out.
         case lateLeader
-        /// Reads need the disk and several turns, while their keys are written, deleted and expire.
+        /// Slow reads from disk overlap with writes, deletions and expiry of the same keys.
         case concurrentReads
     }
 

@@ -3,7 +3,9 @@ import KVNode
 package import KVRequests
 import KVSimulation
 
-/// A leader reads from disk a key whose expiry is not yet logged, and may lose leadership during the read.
+/// A leader reads a key from disk after it has expired, but before the expiry is logged.
+///
+/// The leader may lose its leadership during the read.
 package enum ExpiredReadRun {
     /// Keeps the answers to requests.
     // SENDABLE: the simulator runs in one thread.
@@ -56,7 +58,7 @@ package enum ExpiredReadRun {
     }
 }
 
-/// Keys expire in a cluster that has nothing else to do, and nobody logs the time.
+/// Scans keys that have expired in an idle cluster, in which no write advances the logged time.
 package enum ExpiredScanRun {
     /// The results of scanning and counting at one node.
     package struct Seen: Equatable {
@@ -74,7 +76,8 @@ package enum ExpiredScanRun {
         func complete(_ tag: UInt64, _ reply: borrowing Reply) { written += reply.outcome == .done ? 1 : 0 }
     }
 
-    /// Writes keys of which one lives for a second, and asks every node a moment after that.
+    /// Writes 40 keys, one with a one-second TTL, then scans and counts at every node just after it expires.
+    ///
     /// - Throws: `SimulationViolation` if the cluster does not come up, or accepts no write.
     package static func run(seed: UInt64) throws -> [Seen] {
         let calm = CalmCluster(seed: seed)

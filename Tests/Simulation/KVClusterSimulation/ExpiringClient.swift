@@ -14,7 +14,7 @@ final class ExpiringClient: ReplySink, @unchecked Sendable {
     private let report: (_ invariant: String, _ details: String) -> Void
     private var lastTag: UInt64 = 0
     private var open: (tag: UInt64, isWrite: Bool)?
-    /// Whether a read said that nothing is there, and nothing was written since.
+    /// Whether a read found the key missing, and the client has not written it since.
     private var isGone = false
     /// Values whose write may take effect at any later time.
     private var uncertain: Set<[UInt8]> = []

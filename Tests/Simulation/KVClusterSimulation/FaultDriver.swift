@@ -171,7 +171,7 @@ final class FaultDriver: @unchecked Sendable {
             host.diskNanosecondsMax = 400_000
             host.logNanosecondsMax = 400_000
         }
-        // A disk that is slow is often one that fails.
+        // Slow disks often go on to fail, so sometimes crash the host too.
         guard options.faults.contains(.crash), randomness.chance(0.5) else { return }
         world.after(UInt64(randomness.below(Int(duration)))) { [self] in if !isStopped { crash(host) } }
     }
@@ -183,8 +183,9 @@ final class FaultDriver: @unchecked Sendable {
         world.after(3_000_000_000) { host.logNanosecondsMax = 400_000 }
     }
 
-    /// One host loses its data and comes back empty, then another goes down: the cluster may be unavailable, never
-    /// wrong.
+    /// Restarts one host with an empty disk, and then crashes another host.
+    ///
+    /// The cluster may become unavailable, but must never return wrong data.
     private func wipe(_ host: SimulatedCluster.Host) {
         guard wiped.isEmpty, host.node != nil, cluster.hosts.count > 2 else { return }
         totals.wipes += 1
@@ -199,7 +200,7 @@ final class FaultDriver: @unchecked Sendable {
     /// The last observed membership, for failure reports.
     var memberSummary: String { options.faults.contains(.membership) ? members.lastSeen : "" }
 
-    /// Whether every change of members that was accepted is carried out.
+    /// Whether all accepted membership changes and shard moves have finished.
     var isSteady: Bool {
         (!options.faults.contains(.membership) || members.isSteady)
             && (!options.faults.contains(.moves) || shards.isSteady)

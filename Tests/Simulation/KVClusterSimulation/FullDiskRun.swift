@@ -20,7 +20,7 @@ package enum FullDiskRun {
     }
 
     package struct Round: Sendable, CustomStringConvertible {
-        /// Writes that were stored before the first was refused.
+        /// The number of writes that succeeded before the first refusal.
         package var stored = 0
         /// Successful deletions.
         package var deleted = 0
@@ -28,9 +28,9 @@ package enum FullDiskRun {
         package var problems: [ServiceError.Code] = []
         /// Whether writes were taken again within half a minute.
         package var hasResumed = false
-        /// Keys that do not hold what was acknowledged.
+        /// The number of keys whose value differs from the acknowledged write.
         package var wrong = 0
-        /// Why groups stopped, and nodes did not start.
+        /// The errors that stopped a group or kept a node from starting.
         package var stops: [String] = []
 
         package var description: String {
@@ -103,8 +103,8 @@ package enum FullDiskRun {
             var round = Round()
             fill(client, number, &kept, &round)
             if trouble.contains(.otherProgram) {
-                // Wait until the reserve has regained the space lent to flushes, which is significant on so small a
-                // disk.
+                // Wait for the disk reserve to refill after flushes. On such a small disk, that changes the usage
+                // noticeably.
                 calm.world.run(for: .seconds(3))
                 for host in calm.cluster.hosts { host.disk.faults.capacityBytes = host.disk.usedBytes }
             }
@@ -129,7 +129,7 @@ package enum FullDiskRun {
         return results
     }
 
-    /// Writes until it is refused, and goes on trying for twenty seconds, as clients do.
+    /// Writes until a write is refused, then keeps trying for twenty seconds, as real clients would.
     private static func fill(_ client: Client, _ number: Int, _ kept: inout [String: [UInt8]], _ round: inout Round) {
         var refusedAt: UInt64?
         var next = 0
@@ -162,7 +162,7 @@ package enum FullDiskRun {
     }
 
     private static func clear(_ client: Client, _ kept: inout [String: [UInt8]], _ round: inout Round) {
-        // Clearing by one slot empties that slot's whole shard.
+        // A clear request names one slot, but empties that slot's whole shard.
         for shard in 0..<4 {
             if let code = client.clear(Slot(rawValue: UInt16(shard * 4096))) {
                 round.problems.append(code)

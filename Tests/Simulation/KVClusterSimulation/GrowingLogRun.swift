@@ -3,7 +3,7 @@ import KVNode
 import KVRequests
 import KVSimulation
 
-/// Clients keep writing during a snapshot transfer that is so slow that the retained log exceeds its limit.
+/// Clients keep writing during a very slow snapshot transfer, so that the retained log exceeds its limit.
 package enum GrowingLogRun {
     /// An additional fault during the transfer.
     package enum Harm: Sendable, CaseIterable {
@@ -19,11 +19,11 @@ package enum GrowingLogRun {
     package struct Outcome: Sendable {
         /// Whether the follower caught up while clients were still writing.
         package var isLevel = false
-        /// How many transfers ended before the one that arrived.
+        /// How many transfers failed before a transfer succeeded.
         package var failedTransfers = 0
-        /// The bytes that were sent, and those skipped because the follower already had them.
+        /// How many bytes were sent, and how many were skipped because the follower already had them.
         package var bytes: (sent: UInt64, reused: UInt64) = (0, 0)
-        /// The bytes that the follower still kept for a later snapshot at the end.
+        /// The size of the partial snapshot data left on the follower at the end of the run.
         package var bytesKept: UInt64 = 0
         /// The alarms about snapshots.
         package var alarms: Set<String> = []

@@ -38,7 +38,7 @@ package enum ChangedListRun {
     }
 }
 
-/// A host is first started as another node, and corrected before the cluster forms.
+/// A host starts with another node's id by mistake, and the id is corrected before the cluster forms.
 package enum WrongIdentityRun {
     package struct Outcome: Sendable {
         /// The error, if the node refused to start with the correct id.
@@ -87,7 +87,7 @@ package enum ClonedNodeRun {
         package var alarms: [String] = []
         /// Whether the original was connected and ready all the time.
         package var isOriginalWell = true
-        /// The alarms of a process that is told that it is a copy, and whether it still takes part.
+        /// The alarms that a process raises after it is told that it is a copy.
         package var copyAlarms: [String] = []
         package var copyTakesPart = true
     }

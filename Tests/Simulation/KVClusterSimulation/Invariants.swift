@@ -37,7 +37,7 @@ struct Invariants {
         let previousTerm: Term
     }
 
-    /// The promises that a replica has sent in its newest term.
+    /// The vote and the highest acknowledged index that a replica has sent in its latest term.
     private struct Word {
         var replica: ReplicaID
         var term: Term
@@ -71,7 +71,7 @@ struct Invariants {
         }
     }
 
-    /// Commands never carry an earlier time than those before them.
+    /// Checks that the timestamps of commands in the log never decrease.
     private mutating func checkTime(_ entry: AppliedEntry, _ node: NodeID, _ group: GroupID) {
         guard entry.hasCommands else { return }
         let last = lastCommands.updateValue(entry, forKey: Holder(node: node, group: group))
@@ -175,7 +175,7 @@ struct Invariants {
         )
     }
 
-    /// Forgets the promises of a node whose disk was wiped.
+    /// Forgets the votes and acknowledgments of a node whose disk was wiped.
     mutating func lostDisk(_ node: NodeID) {
         words = words.filter { $0.key.node != node }
     }

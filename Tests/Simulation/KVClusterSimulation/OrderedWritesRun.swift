@@ -3,8 +3,7 @@ import KVNode
 import KVRequests
 import KVSimulation
 
-/// A client sends writes of one key without waiting for answers, through a node that leads nothing, while leadership is
-/// handed over.
+/// A client pipelines writes to one key through a follower while the leadership is being transferred.
 package enum OrderedWritesRun {
     /// The answers to one client.
     // SENDABLE: the simulator runs in one thread.

@@ -6,21 +6,21 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case acknowledgeBeforeSync = "acknowledge-before-sync"
     /// Entries are applied before they are durable in the replica's own log.
     case appliedAheadOfOwnLog = "applied-ahead-of-own-log"
-    /// A voter that lost its data is taken back as if it had not.
+    /// A voter that lost its data is readmitted as if it still had its log.
     case wipedVoter = "wiped-voter"
     /// A vote is sent before it is durable.
     case voteNotSynced = "vote-not-synced"
-    /// Entries of old terms are committed by counting.
+    /// A leader commits entries from earlier terms by counting replicas, which Raft forbids.
     case commitOldTerm = "commit-old-term"
-    /// The entry before an append is not compared.
+    /// A follower accepts an append without checking that the preceding entry matches.
     case skipPreviousEntryCheck = "skip-previous-entry-check"
-    /// A sync report for overwritten entries makes their replacements count as durable.
+    /// A late sync confirmation for overwritten entries is taken to cover the entries that replaced them.
     case stalePersistedAck = "stale-persisted-ack"
     /// A replacement takes effect immediately, without joint consensus.
     case skipsJoint = "skips-joint"
     /// A leader serves reads without confirming its leadership.
     case readsWithoutRound = "reads-without-round"
-    /// A lease counts from when the answers arrive.
+    /// A leader's lease starts when the heartbeat replies arrive, instead of when the heartbeats were sent.
     case leaseFromReceiveTime = "lease-from-receive-time"
     /// After a restart everything that is committed counts as applied.
     case appliedIndexApart = "applied-index-apart"
@@ -41,7 +41,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// A moved shard loses its last writes and deletions.
     case moveLosesLastWrites = "move-loses-last-writes"
 
-    /// A replica is reported gone before a majority knows the configuration without it.
+    /// A replica is reported as removed before a majority knows of its removal.
     case dropsReplicaEarly = "drops-replica-early"
     /// A replica is deleted without a record in the node's log.
     case forgetsLogWithoutRecord = "forgets-log-without-record"
@@ -53,9 +53,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case ignoresWhatIsUnderWay = "ignores-what-is-under-way"
     /// An election counts the voters of a configuration that has been replaced.
     case asksByOldConfiguration = "asks-by-old-configuration"
-    /// A leader changes its group by an outdated view of group 0.
+    /// A leader changes its group's members based on a stale state of group 0.
     case pursuesOldAim = "pursues-old-aim"
-    /// A new group gets the numbers of a removed one.
+    /// A new group reuses the ids of a removed group.
     case reusesGroupNumber = "reuses-group-number"
     /// A shard move is settled before a majority of the target holds the shard.
     case settlesTooEarly = "settles-too-early"
@@ -64,7 +64,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case rollbackKeepsPages = "rollback-keeps-pages"
     /// RENAME does not tell the collector the new name of a collection.
     case collectorOverlooksRename = "collector-overlooks-rename"
-    /// Other writes are logged between a program's run and its own entry.
+    /// Other writes can be logged after a script has run but before its changes are logged.
     case releasesExecutorEarly = "releases-executor-early"
     /// Collections are logged before all members support them.
     case logsCollectionsEarly = "logs-collections-early"
@@ -73,18 +73,18 @@ package enum PlantedBug: String, CaseIterable, Sendable {
 
     /// A transaction is split by slot although one part can fail alone.
     case chainsWhatMayFail = "chains-what-may-fail"
-    /// Joined writes follow others in an entry that may have no room left for them.
+    /// Joined writes are added to a partly filled log entry, although they may not all fit.
     case joinsFullEntry = "joins-full-entry"
-    /// Each part of a write waits for a leader until a deadline of its own.
+    /// The parts of an atomic write time out separately while waiting for a leader.
     case partsWaitApart = "parts-wait-apart"
-    /// The keys of one read are read one by one.
+    /// A multi-key read fetches its keys one by one, instead of atomically.
     case readsKeysApart = "reads-keys-apart"
 
-    /// The leader executor proposes a round although another leader has written since the round began.
+    /// The leader executor proposes its changes even if another leader has written since they were computed.
     case proposesRoundInLaterTerm = "proposes-round-in-later-term"
-    /// An element is taken for a blocked client without a claim, so a lost answer loses the element.
+    /// The reply to a blocking pop is not stored, so the element is lost if the reply is lost.
     case popsWithoutClaim = "pops-without-claim"
-    /// After a failure, a blocked client looks for its claim at its first key alone, and then pops again.
+    /// After a failure, a blocked client checks only its first key for an earlier pop, and so may pop twice.
     case retryPopsSecondKey = "retry-pops-second-key"
     /// A push does not wake the clients that wait for its key.
     case pushWakesNobody = "push-wakes-nobody"

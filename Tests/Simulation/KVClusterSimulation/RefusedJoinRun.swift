@@ -3,7 +3,7 @@ import KVNode
 import KVSimulation
 import KVTransport
 
-/// Nodes of other versions ask to join, and to be let in as peers.
+/// Incompatible nodes try to join the cluster and to connect as peers.
 package enum RefusedJoinRun {
     /// The refusals, keyed by the way in which the node differs.
     package struct Outcome: Sendable {
@@ -11,7 +11,7 @@ package enum RefusedJoinRun {
         package var joining: [String: String] = [:]
         /// The replies to nodes that claim to be members.
         package var peers: [String: String] = [:]
-        /// The reply to replacing a healthy member, after an impostor claimed that the member lost its data.
+        /// The reply to `member replace` for a healthy member, after another host has connected under its id.
         package var replacing = ""
     }
 

@@ -4,9 +4,9 @@ import KVSimulation
 /// Checks that an idle cluster's nodes sleep without causing elections.
 package enum RestRun {
     package struct Outcome: Sendable {
-        /// How many elections were begun while it rested, on all nodes together.
+        /// The total number of elections that started while the cluster was idle.
         package var elections: UInt64 = 0
-        /// How often a node woke for ticks meanwhile, all nodes together.
+        /// The total number of timer wake-ups on all nodes while the cluster was idle.
         package var ticks: UInt64 = 0
         /// The number of wake-ups if nodes woke for every tick.
         package var ticksWithoutRest: UInt64 = 0

@@ -21,7 +21,7 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
         let recorder: Recorder
         let keys: Int
         let usesLeases: Bool
-        /// If set, most requests come from here.
+        /// If set, this workload generates most of the requests.
         var collections: CollectionWorkload?
         /// Called when an invariant is violated.
         var report: (_ invariant: String, _ details: String) -> Void = { _, _ in }
@@ -34,10 +34,10 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
     private struct Open {
         var call: PendingCall
         var tag: UInt64
-        /// In a session: the request, to be sent again.
+        /// The request, kept for retries; set only for writes in a session.
         var request: RequestBatch?
         var triesLeft = 0
-        /// Whether a try may have taken effect.
+        /// Whether an earlier attempt may have taken effect.
         var isUncertain = false
     }
 

@@ -25,7 +25,7 @@ final class SimulatedCluster: @unchecked Sendable {
         var isFounder = true
         /// Whether the node should be running.
         var isWanted = true
-        /// Whether `FaultDriver` leaves it out of its crashes.
+        /// Whether `FaultDriver` must not crash this host.
         var isSpared = false
         /// The error, if the node refused to start or stopped itself.
         var refusal: String?
@@ -55,7 +55,7 @@ final class SimulatedCluster: @unchecked Sendable {
     var onWipe: (Host) -> Void = { _ in }
     /// Called for each program that a host's worker runs.
     var onProgram: (Host) -> Void = { _ in }
-    /// How many logs were opened whose end was torn.
+    /// How many times a node found a torn write at the end of its log when starting.
     private(set) var tornTails = 0
     private let randomness: SeededRandomness
     private(set) var settings: [NodeID: NodeSettings]
@@ -102,7 +102,7 @@ final class SimulatedCluster: @unchecked Sendable {
     ) -> NodeSettings {
         var settings = NodeSettings(node: id, members: members, dataDirectory: options.dataDirectory)
         settings.shardCount = 4
-        // Relaying would add calls between nodes, and so change the recorded runs of planted bugs.
+        // Relaying would add calls between nodes, so the recorded seeds might no longer expose their planted bugs.
         settings.relaysMessages = !options.applications
         settings.logSegmentBytes = 32 * 1024
         settings.group.retainedLogBytes = 48 * 1024
@@ -125,13 +125,13 @@ final class SimulatedCluster: @unchecked Sendable {
         return settings
     }
 
-    /// From its next start on a host runs a program that supports this feature level.
+    /// Sets the feature level that a host supports; takes effect at its next start.
     func setFeatureLevel(_ level: UInt32, of host: Host) {
         settings[host.id]?.featureLevel = level
         settings[host.id]?.usualFeatureLevel = level
     }
 
-    /// Changes what a host is configured with from its next start on.
+    /// Changes a host's settings; takes effect at its next start.
     func configure(_ host: Host, _ change: (inout NodeSettings) -> Void) {
         if var changed = settings[host.id] {
             change(&changed)
@@ -352,7 +352,7 @@ final class SimulatedCluster: @unchecked Sendable {
         }
     }
 
-    /// A node's process ends, and is started again; its disk keeps what was written.
+    /// Kills and restarts a node's process, without losing unsynced writes.
     func restart(_ host: Host) {
         host.domain?.kill()
         host.domain = nil
@@ -376,7 +376,7 @@ final class SimulatedCluster: @unchecked Sendable {
         world.end()
     }
 
-    /// A host loses its disk.
+    /// Crashes a host and erases its data directory.
     func wipe(_ host: Host) {
         crash(host, .loseAll)
         onWipe(host)

@@ -52,8 +52,7 @@ final class SimulatedNetwork: @unchecked Sendable {
     private var cutDirections: Set<Direction> = []
     private(set) var totals = Totals()
 
-    /// The probability that a Raft message is lost, doubled, late enough to be overtaken, or has a bit flipped in an
-    /// entry.
+    /// The probabilities that a Raft message is lost, duplicated, reordered, or corrupted by a bit flip.
     var lossProbability = 0.0
     var duplicateProbability = 0.0
     var reorderProbability = 0.0
@@ -65,11 +64,11 @@ final class SimulatedNetwork: @unchecked Sendable {
     /// The time that each snapshot chunk takes to reach a node; chunks travel one at a time.
     var pieceNanoseconds: [NodeID: UInt64] = [:]
     private var lastPiece: [NodeID: UInt64] = [:]
-    /// Until when the queues toward a node are full, so that their senders are refused.
+    /// For each node, the time until which sending to it fails as if the queue were full.
     var fullUntil: [NodeID: UInt64] = [:]
-    /// Until when a node receives no Raft message of a group.
+    /// For each node and group, the time until which incoming Raft messages are dropped.
     var deafUntil: [NodeID: [GroupID: UInt64]] = [:]
-    /// Whether appends with entries are lost, and nothing else.
+    /// Whether to drop every append that carries entries; heartbeats and other messages still arrive.
     var losesEntries = false
     /// Whether connected nodes compare their clocks.
     var comparesClocks = true
@@ -86,19 +85,19 @@ final class SimulatedNetwork: @unchecked Sendable {
         randomness = world.randomness.split()
     }
 
-    /// A node came up.
+    /// Adds a node that has just started, and connects it to the other nodes.
     func attach(_ node: NodeID, life: Int, receiver: any PeerReceiver, home: any Scheduler) {
         receivers[node] = End(life: life, receiver: receiver, home: home)
         for other in receivers.keys.sorted() where other != node { connectLater(node, other) }
     }
 
-    /// A node went down: its peers see their connections closed.
+    /// Removes a node that has stopped; its peers see their connections close.
     func detach(_ node: NodeID) {
         receivers[node] = nil
         for other in receivers.keys.sorted() { disconnect(node, other, closedByPeer: true) }
     }
 
-    /// Nothing gets from one node to the other until healed; their connection times out later.
+    /// Blocks all messages in one direction until `heal` is called; the connection times out after a while.
     func cut(_ from: NodeID, _ to: NodeID) {
         cutDirections.insert(Direction(from: from, to: to))
         totals.cut += 1
@@ -108,7 +107,7 @@ final class SimulatedNetwork: @unchecked Sendable {
         }
     }
 
-    /// Everything gets through again.
+    /// Repairs all cut links and removes all extra delays.
     func heal() {
         cutDirections = []
         lag = [:]
@@ -220,7 +219,7 @@ final class SimulatedNetwork: @unchecked Sendable {
             if let life = lives.1, let two = receivers[b], two.life == life {
                 two.home.execute { two.receiver.peerDisconnected(a, closedByPeer: closedByPeer) }
             }
-            // As the transport does: dial again until it works.
+            // Keep redialing until it succeeds, as the real transport does.
             redialLater(a, b)
         }
     }

@@ -3,13 +3,12 @@ import KVReplication
 import KVRequests
 import KVSimulation
 
-/// One run of a whole cluster in one thread, repeatable from its seed.
+/// Simulates a whole cluster in one thread; the same seed always gives the same run.
 ///
-/// 1. Nodes start on empty simulated disks, meet, and elect.
-/// 2. Clients work at random nodes while faults strike; at each step what must always hold is checked.
-/// 3. Faults stop, everything is repaired, and the cluster must come to rest: every node leads or follows, everything
-///    committed is applied everywhere, and new writes succeed.
-/// 4. Replicas at equal applied index must hold equal data, and the clients' history must be linearizable.
+/// 1. Nodes start on empty simulated disks, connect, and elect leaders.
+/// 2. Clients send requests to random nodes while faults are injected. Invariants are checked after each step.
+/// 3. The faults end. All nodes must then catch up with their leaders, and new writes must succeed.
+/// 4. Replicas at the same applied index must hold the same data, and the clients' history must be linearizable.
 package enum Simulation {
     /// Runs one seed.
     /// - Throws: `SimulationViolation` with the invariant that did not hold.
@@ -70,7 +69,7 @@ final class SimulationRun: @unchecked Sendable {
         } catch let violation as SimulationViolation {
             throw SimulationViolation(violation.invariant, violation.details + "\n" + faults.memberSummary)
         }
-        // Longer than any request may take.
+        // Eight seconds is longer than any request's timeout.
         try advance(cluster, seconds: 8, "each request that reached a node has an answer") { [self] _ in
             workload.isAnswered
         }

@@ -2,8 +2,7 @@ import KVBase
 import KVSimulation
 import Logging
 
-/// Prints what a node logs, with the virtual time, to follow a run that failed.
-///
+/// Prints a node's log lines with the virtual time, for debugging a failed run.
 // SENDABLE: the simulator runs in one thread.
 struct SimulationLog: LogHandler, @unchecked Sendable {
     let node: NodeID

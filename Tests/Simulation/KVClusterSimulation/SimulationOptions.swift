@@ -25,13 +25,13 @@ package struct SimulationOptions: Sendable {
         package static let slowDisk = Faults(rawValue: 256)
         /// A node loses its data directory and comes back empty (at most once a run; it must be refused).
         package static let wipe = Faults(rawValue: 512)
-        /// Members are added, removed and replaced, wiped ones too, and leadership is handed over.
+        /// Members are added, removed, wiped and replaced, and leadership is transferred.
         package static let membership = Faults(rawValue: 1024)
         /// A node's log writes stall for seconds.
         package static let stuckDisk = Faults(rawValue: 2048)
         /// A node's incoming messages are delayed for a while, and then its outgoing ones are dropped.
         package static let lag = Faults(rawValue: 32768)
-        /// One node or all nodes lose power during a write or sync, which tears it.
+        /// One node or all nodes lose power in the middle of a write or sync, leaving a torn write.
         package static let powerLoss = Faults(rawValue: 65536)
         /// Writes, syncs and reads fail for a while; a node whose log cannot be written stops and is restarted.
         package static let diskError = Faults(rawValue: 4096)
@@ -39,11 +39,12 @@ package struct SimulationOptions: Sendable {
         package static let diskFull = Faults(rawValue: 8192)
         /// Bits flip in tables and closed log segments, on a minority of nodes.
         ///
-        /// Do not combine it with `wipe` or `membership`, which could then cost a majority.
+        /// Do not combine this with `wipe` or `membership`, because together they could destroy a majority of the
+        /// replicas.
         package static let bitFlip = Faults(rawValue: 16384)
         /// Groups are added, and shards go from one to another.
         package static let moves = Faults(rawValue: 131072)
-        /// Groups live on some of the nodes and move between them, while hosts and zones come and go.
+        /// Placement is on, so replicas move between nodes while hosts join, leave and fail, and whole zones go down.
         package static let placement = Faults(rawValue: 262144)
         /// All disk faults.
         package static let disk: Faults = [.diskError, .diskFull, .bitFlip]
@@ -91,17 +92,17 @@ package struct SimulationOptions: Sendable {
     package var spareNodes = 2
     /// The final number of data groups if `moves` is on.
     package var groups = 3
-    /// How many client operations, at least.
+    /// The minimum number of client operations in a run.
     package var operations = 500
     /// The number of concurrent clients.
     package var clients = 8
-    /// How many further clients have a key that expires again and again.
+    /// The number of extra clients that repeatedly write a key and let it expire.
     package var expiringClients = 2
     /// The number of keys that the clients share.
     package var keys = 12
     /// Whether most requests use hashes, lists, sets, sorted sets and programs.
     package var collections = false
-    /// Whether clients also use keys of several slots together, blocking commands, streams and databases.
+    /// Whether clients also use multi-slot requests, blocking commands, streams and several databases.
     package private(set) var applications = false
     /// Whether the change stream is on, with consumers that follow it.
     package var changes = false
@@ -114,9 +115,9 @@ package struct SimulationOptions: Sendable {
     /// The longest pause between two of the standard faults.
     var faultPauseNanosecondsMax = 500_000_000
     package var faults: Faults = .standard
-    /// Bugs switched on, to see that they are found.
+    /// The deliberate bugs to enable, in order to check that the simulation finds them.
     package var bugs: PlantedBugs = []
-    /// Only this node has `bugs`; nil for all.
+    /// If set, `bugs` applies only to this node; otherwise it applies to all nodes.
     package var buggyNode: NodeID?
     /// Whether a diverged replica is expected to be detected and rebuilt.
     ///
@@ -124,9 +125,9 @@ package struct SimulationOptions: Sendable {
     package var expectsRebuild = false
     /// Whether leaders serve half of the reads by lease.
     package var leases = false
-    /// Whether groups work on several loops, and read most blocks from the system's cache.
+    /// Whether groups run on several event loops, and read most blocks from the page cache.
     package var usesLoops = false
-    /// After how many ticks without a leader a replica campaigns, at least; nil for the default.
+    /// The minimum election timeout in ticks; nil for the default.
     package var electionTicks: Int?
     /// How long requests wait for a leader, in nanoseconds; nil for the default.
     package var leaderWaitNanoseconds: UInt64?
@@ -134,17 +135,18 @@ package struct SimulationOptions: Sendable {
     /// The most log bytes retained during a snapshot transfer; nil for the default.
     package var snapshotLogBytesMax: UInt64?
 
-    /// How many bytes a table has; nil for the default.
+    /// The target size of an SSTable; nil for the default.
     package var tableBytes: UInt64?
 
-    /// Where each node has its data.
     package var dataDirectory = "data"
 
-    /// How many bytes each disk holds; nil: any number.
+    /// The capacity of each disk; nil for unlimited.
     package var diskBytes: Int?
     /// Whether nodes compare their clocks.
     package var comparesClocks = true
-    /// Whether nodes ask their peers before a quorum check; the messages change the course of a run.
+    /// Whether nodes probe their peers before a quorum check.
+    ///
+    /// Regression seeds turn this off, because the extra messages would change their runs.
     package var callsRoll = true
 
     /// Prints what the nodes log.
@@ -153,7 +155,7 @@ package struct SimulationOptions: Sendable {
     /// Three nodes, 500 operations, every standard fault.
     package init() {}
 
-    /// Disables the features added since the regression seeds were recorded, which would change those runs.
+    /// Disables the features that are newer than the regression seeds, so that those seeds still reproduce their runs.
     package mutating func beAsKept() {
         faults.remove(.powerLoss)
         expiringClients = 0

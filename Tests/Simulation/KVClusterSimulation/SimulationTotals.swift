@@ -22,7 +22,7 @@ package struct SimulationTotals: Sendable {
     package var lags = 0
     /// Reads that were served by lease.
     package var leaseReads = 0
-    /// Jobs that groups gave to their loops.
+    /// Jobs that groups ran on their event loops.
     package var loopJobs = 0
     /// Blocks that were read from the system's cache.
     package var inlineReads = 0
@@ -73,7 +73,7 @@ package struct SimulationTotals: Sendable {
     package var stuckDisks = 0
     /// Leadership transfers by leaders that were unfit, for example because their disk stalled.
     package var stepsAway = 0
-    /// Writes and the like that failed.
+    /// Injected errors in writes and other modifying disk operations, excluding syncs.
     package var writeErrors = 0
     package var syncErrors = 0
     package var readErrors = 0
@@ -83,7 +83,7 @@ package struct SimulationTotals: Sendable {
     package var bitsFlipped = 0
     /// Restarts of running nodes on which a group had stopped.
     package var restarts = 0
-    /// Nodes that refuse to start for good: their log is damaged.
+    /// Nodes that permanently refuse to start because their log is damaged.
     package var refusals = 0
     /// Entries applied on all nodes.
     package var applied = 0
@@ -165,14 +165,15 @@ package struct SimulationTotals: Sendable {
         ChangeCount.allCases.filter { changes[$0, default: 0] == 0 }.map(\.rawValue)
     }
 
-    /// The expected events that never happened in runs with applications; keys are apart only if there are several
-    /// groups.
+    /// The expected events that never happened in the `applications` workload.
+    ///
+    /// `.apart` is expected only if the faults can create several data groups.
     package func missingOfApplications(with faults: SimulationOptions.Faults) -> [String] {
         ApplicationCount.allCases.filter { $0 != .apart || !faults.isDisjoint(with: [.moves, .placement]) }
             .filter { applications[$0, default: 0] == 0 }.map(\.rawValue)
     }
 
-    /// The enabled faults that never occurred, and that the batch therefore did not test.
+    /// The faults that were enabled but never occurred, and so were not tested.
     package func missing(of faults: SimulationOptions.Faults) -> [String] {
         var names: [String] = []
         func need(_ fault: SimulationOptions.Faults, _ count: Int, _ name: String) {
@@ -223,7 +224,7 @@ package struct SimulationTotals: Sendable {
         return names
     }
 
-    /// One line for each number.
+    /// The totals as text, with one counter per line.
     package var table: String {
         [
             ("runs", runs), ("operations ok", ok), ("refused", refused), ("unknown", unknown),

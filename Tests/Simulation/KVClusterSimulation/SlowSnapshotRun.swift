@@ -5,7 +5,7 @@ import KVSimulation
 /// A snapshot transfer is so slow that the retained log exceeds its limit.
 package enum SlowSnapshotRun {
     package struct Outcome: Sendable {
-        /// Whether the leader said that it gave the transfer up.
+        /// Whether the leader reported that it had abandoned the transfer.
         package var isGivenUp = false
         /// Whether the leader retried too early, within half of its backoff.
         package var isHurried = false
@@ -46,7 +46,7 @@ package enum SlowSnapshotRun {
         }
         cluster.network.lag[host.id] = nil
         world.run(for: .seconds(28))
-        // The first snapshot may still be installed, but is too old to resume the log from.
+        // The follower may still install the first snapshot, but the log no longer reaches back to it.
         let first = others.compactMap { $0.node?.firstIndexes.last }.min() ?? 0
         outcome.isHurried = host.node?.logs.last?.lastIndex ?? .max >= first
         for client in clients { client.isStopped = true }

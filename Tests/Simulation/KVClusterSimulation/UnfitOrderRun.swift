@@ -3,12 +3,12 @@ import KVNode
 package import KVRequests
 import KVService
 
-/// Sends group 0 user changes that are too long for the format, and then a valid one.
+/// Submits user management commands that exceed the format's size limits, followed by a valid command.
 ///
-/// If the oversized changes were logged, they would stop every replica permanently.
+/// If group 0 logged the oversized commands, they would stop every replica permanently.
 package enum UnfitOrderRun {
     package struct Outcome: Sendable {
-        /// The errors' codes, nil for an order that was carried out.
+        /// The error code of each command, or nil if the command succeeded.
         package var answers: [ServiceError.Code?] = []
         /// Why groups stopped.
         package var stops: [String] = []

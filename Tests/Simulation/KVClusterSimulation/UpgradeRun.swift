@@ -6,7 +6,7 @@ package enum UpgradeRun {
     package struct Outcome: Sendable {
         /// The cluster's feature level before the upgrades, with all but one node upgraded, and with all upgraded.
         package var levels: [UInt32] = []
-        /// How many groups can own shards after one was added.
+        /// The number of data groups after the test has added a group.
         package var groups = 0
         /// The downgraded node's startup error.
         package var refusal: String?
@@ -62,7 +62,7 @@ package enum UpgradeRun {
     }
 
     private static func settle(_ world: SimulatedWorld, _ cluster: SimulatedCluster) throws {
-        // Long enough for an election and for the leader to hear of what the others support.
+        // Allow time for an election, and for the leader to learn its peers' feature levels.
         world.run(for: .seconds(5))
         guard cluster.hosts.allSatisfy({ $0.node?.isReady == true }) else {
             let states = cluster.hosts.map { $0.refusal ?? $0.node?.summary ?? "down" }

@@ -2,7 +2,10 @@ import KVBase
 import KVNode
 import KVSimulation
 
-/// A founder is wiped, restarted unchanged, replaced with itself while it runs, and finally restarted to join.
+/// Tests the replacement of a founding member that has lost its data.
+///
+/// The node is wiped and restarted with its old settings. It is then replaced under its own id while running, and
+/// finally restarted to join the cluster.
 package enum WipedFounderRun {
     package struct Outcome: Sendable {
         /// Whether the wiped founder voted or acknowledged as its old replica, whose log was lost.

@@ -7,7 +7,7 @@ import KVSimulation
 package enum WrongClockRun {
     package struct Trouble: Sendable {
         package var nodes = 3
-        /// By how many seconds the clock is ahead; below 0 it is behind.
+        /// How many seconds the clock is ahead; negative if it is behind.
         package var secondsAhead: Int
         package var victim = Victim.leader
         /// Whether the victim is restarted with the wrong clock.
@@ -70,10 +70,11 @@ package enum WrongClockRun {
         return outcome
     }
 
-    /// All three nodes lose power, and only two start again, one of them with a wrong clock.
+    /// All three nodes lose power, and only two restart, one of them with a wrong clock.
     ///
-    /// One lock is taken before the outage and two after it. `leads` says whether the node with the wrong clock leads
-    /// the data's group.
+    /// One lock is taken before the outage and two after it. `leads` in the result says whether the node with the wrong
+    /// clock leads the data group.
+    ///
     /// - Throws: `SimulationViolation` if the cluster does not come up, or an invariant does not hold.
     package static func runOutage(seed: UInt64, secondsAhead: Int) throws -> Outcome {
         let calm = CalmCluster(seed: seed)
@@ -100,20 +101,19 @@ package enum WrongClockRun {
         )
     }
 
-    /// How one clock of three goes wrong.
+    /// The kind of clock fault on one of the three nodes.
     package enum Skew: Sendable, CaseIterable {
-        /// Its host restarts with the wrong time.
+        /// The host restarts with the wrong time.
         case restart
-        /// It jumps while the node runs.
+        /// The clock jumps while the node runs.
         case jump
         /// A time service corrects the wrong clock by running the host's wall and monotonic clocks 8 % faster or
         /// slower.
         case correction
     }
 
-    /// One clock goes wrong.
+    /// Transfers leadership to and from a node with a wrong clock, each time while a lock is held.
     ///
-    /// Its node is then told to lead while one lock is held, and hands over during another.
     /// - Throws: `SimulationViolation` if the cluster does not come up, or an invariant does not hold.
     package static func runHandovers(
         seed: UInt64,
@@ -178,7 +178,7 @@ private final class LockTaker: ReplySink, @unchecked Sendable {
 
     init(_ world: SimulatedWorld, _ cluster: SimulatedCluster) { (self.world, self.cluster) = (world, cluster) }
 
-    /// Takes a lock for five seconds, or until the moment that a right clock shows in five seconds.
+    /// Takes a five-second lock; with `untilMoment`, the expiry is an absolute time computed from a correct clock.
     func take(untilMoment: Bool = false) {
         let number = taken.count
         taken.append(0)

@@ -21,7 +21,7 @@ package struct DiskFaults: Sendable {
     package var crashAt: Int?
     /// The number of a single modifying operation that fails.
     package var failAt: Int?
-    /// This and every later modifying operation fail.
+    /// All modifying operations fail, starting with this operation number.
     package var failFrom: Int?
     /// The number of the read that fails, counted from 1 in `readCount`.
     package var failReadAt: Int?
@@ -35,15 +35,15 @@ package struct DiskFaults: Sendable {
     package var readErrorProbability = 0.0
     /// The file with this path cannot be read.
     package var unreadable: String?
-    /// The probability that a read returns less than is there.
+    /// The probability that a read returns fewer bytes than are available.
     package var shortReadProbability = 0.0
     /// The probability that a non-blocking read finds its bytes in the page cache.
     package var cachedReadProbability = 0.0
     /// If set, creating a hard link fails with this reason.
     package var linkRefusal: FileError.Reason?
-    /// How many bytes of content the disk holds; nil: any.
+    /// The disk's capacity in bytes; nil for unlimited.
     package var capacityBytes: Int?
-    /// How many files the disk holds; nil: any number.
+    /// The maximum number of files; nil for unlimited.
     package var capacityFiles: Int?
     /// Whether overwriting needs free space, as on btrfs.
     package var copiesOnWrite = false
@@ -63,7 +63,7 @@ package struct DiskStatistics: Sendable, Equatable {
     package var sectorsDropped = 0
     /// Sectors that crashes left half old, half new.
     package var sectorsTorn = 0
-    /// Changes of names that crashes undid.
+    /// Unsynced directory changes that were lost in crashes.
     package var namesLost = 0
     package var errorsInjected = 0
     /// Injected errors in syncs.

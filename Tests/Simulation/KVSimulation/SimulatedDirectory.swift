@@ -39,7 +39,7 @@ final class NameChange {
     }
 }
 
-/// A directory: its names as processes see them, and as the disk holds them.
+/// A directory, with both its visible entries and its durable entries.
 final class DirectoryNode {
     var entries: [String: DiskNode] = [:]
     var durable: [String: DiskNode] = [:]
@@ -69,7 +69,7 @@ final class DirectoryNode {
         for other in others where !other.pending.isEmpty { other.synchronize() }
     }
 
-    /// Every node below, each once, in a fixed order; `self` first.
+    /// Visits this directory and then everything below it, in a fixed order.
     func walk(onDisk: Bool, _ visit: (DiskNode) -> Void) {
         visit(.directory(self))
         let names = onDisk ? durable : entries

@@ -11,11 +11,11 @@ final class FileNode {
     var durable: [UInt8] = []
     /// The number of preallocated bytes.
     var reserved = 0
-    /// How many bytes of the disk it takes.
+    /// The disk space that the file uses.
     var bytesTaken: Int { max(content.count, reserved) }
     /// Sectors of `content` that may differ from the disk and that the next sync writes.
     var pendingSectors: Set<Int> = []
-    /// Whether the size differs from the disk's and the next sync writes it.
+    /// Whether the file's size has changed since the last sync.
     var hasPendingSize = false
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) {
@@ -60,7 +60,7 @@ final class FileNode {
         hasPendingSize = false
     }
 
-    /// Makes the disk's state after a crash the file's state.
+    /// Applies a crash to the file, keeping only the content that reached the disk.
     func settle(_ survival: CrashSurvival, _ randomness: SeededRandomness, _ statistics: inout DiskStatistics) {
         switch survival {
         case .keepAll: synchronize()
@@ -68,8 +68,8 @@ final class FileNode {
         case .random: settleRandomly(randomness, &statistics)
         }
         content = durable
-        // A restarted node would truncate preallocated space, but simulated file sizes do not reveal it. Release it
-        // here.
+        // Release preallocated space here. A real node would truncate it at restart, but simulated file sizes do not
+        // include it, so the node cannot see it.
         if !durable.isEmpty { reserved = 0 }
         pendingSectors = []
         hasPendingSize = false
@@ -141,7 +141,7 @@ final class SimulatedFile: File, @unchecked Sendable {
     let node: FileNode
     private let disk: SimulatedFileSystem
     private let canWrite: Bool
-    /// The disk's `life` when the file was opened.
+    /// The value of `disk.life` when the file was opened; if it changes, this handle is invalid.
     private let life: Int
     private var isClosed = false
 

@@ -307,13 +307,13 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         throw FileError(operation, path: path, reason: .inputOutput)
     }
 
-    /// How many of `bytes` more bytes of content fit on the disk.
+    /// Returns `bytes`, or the disk's free space if that is smaller.
     func room(for bytes: Int) -> Int {
         guard let capacity = faults.capacityBytes else { return bytes }
         return min(bytes, max(0, capacity - usedBytes))
     }
 
-    /// How many bytes of content the disk holds, reserved ones included.
+    /// The used disk space, including preallocated bytes.
     package var usedBytes: Int {
         var used = 0
         var seen: Set<ObjectIdentifier> = []

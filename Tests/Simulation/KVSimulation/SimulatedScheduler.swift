@@ -4,9 +4,7 @@ package import KVEnvironment
 // SENDABLE: the simulator runs in one thread.
 package final class SimulatedScheduler: Scheduler, @unchecked Sendable {
     package let name: String
-    /// Virtual nanoseconds that pass before each job starts: how busy or slow this thread is.
-    ///
-    /// 0 unless set.
+    /// The delay before each job starts, in virtual nanoseconds, which simulates a busy or slow thread.
     package var jobCost: () -> UInt64 = { 0 }
     /// How many jobs ran.
     package private(set) var jobCount = 0
@@ -54,7 +52,7 @@ package final class SimulatedScheduler: Scheduler, @unchecked Sendable {
     private func timerFired(_ timer: SimulatedTimer) {
         guard !timer.isCancelled else { return }
         guard domain.admits(again: { [self] in timerFired(timer) }) else { return }
-        // A cancel that comes while the job waits behind others still counts.
+        // The timer can still be cancelled while this job is queued.
         execute { timer.run() }
     }
 
@@ -134,7 +132,7 @@ package final class SimulatedClock: Clock, @unchecked Sendable {
     }
     /// The wall time minus the time since boot; change it to make the wall clock jump.
     package var wallOffsetMilliseconds: UInt64
-    /// How much time each reading takes, so that time can pass within one turn.
+    /// Each reading advances the clock by this much, so that time can pass within a single job.
     package var nanosecondsPerReading: UInt64 = 0
     private var baseWorld: UInt64 = 0
     private var baseShown: UInt64

@@ -34,7 +34,7 @@ package final class SimulatedWorld: @unchecked Sendable {
         SimulatedScheduler(name: name, world: self, domain: domain)
     }
 
-    /// A pool of `domain`: its jobs run one at a time but in any order.
+    /// Creates a worker pool in `domain`, whose jobs run one at a time but in any order.
     package func makeWorkerPool(_ name: String, in domain: SimulatedDomain) -> SimulatedWorkerPool {
         SimulatedWorkerPool(name: name, world: self, domain: domain)
     }
@@ -173,7 +173,7 @@ package final class SimulatedDomain: @unchecked Sendable {
         isPaused = true
     }
 
-    /// Lets jobs run again, those held back first.
+    /// Resumes the process, starting with the jobs that were held back.
     package func resume() {
         isPaused = false
         let held = waiting

@@ -8,7 +8,7 @@ import Testing
 
 @testable import KVReplication
 
-/// Shard moves in a cluster whose leader of group 0 holds neither group.
+/// Tests shard moves when the leader of group 0 has no replica of the source or the target group.
 struct ColocatedMoveTests {
     private let source = GroupID(1)
     private let target = GroupID(2)

@@ -11,7 +11,7 @@ import Testing
         let placed = try PlacedCluster(seed: 5, nodes: 3, spares: 0)
         var batch = RequestBatch()
         for number in 0..<UInt64(300) {
-            // One half expires while there is no leader.
+            // Half of the keys expire while there is no leader.
             let expiry = Expiry.after(milliseconds: number % 2 == 0 ? 300 : 5_000)
             Array("lease-\(number)".utf8).withUnsafeBytes { batch.put($0, $0, tag: number, expiry: expiry) }
         }

@@ -5,13 +5,13 @@ import KVNode
 import KVRequests
 import Testing
 
-/// Six nodes with data, of which two are about to be lost together with the majority of a group.
+/// A six-node cluster that is about to lose two nodes, and with them the majority of one group.
 private struct Disaster {
     static let key = "disputed"
 
     let placed: PlacedCluster
     let group: GroupID
-    /// The group's leader comes first.
+    /// The nodes that will be lost, starting with the group's leader.
     let lost: [NodeID]
     let survivor: NodeID
 

@@ -10,7 +10,7 @@ import Testing
 struct PlacedMemberTests {
     private let group = GroupID(1)
 
-    /// A cluster with one data group, which only the test moves.
+    /// Creates a cluster with one data group and a paused placement driver, so that only the test moves replicas.
     private func pausedCluster(seed: UInt64 = 1, nodes: Int) throws -> PlacedCluster {
         let placed = try PlacedCluster(seed: seed, nodes: nodes) {
             $0.zone = ""
@@ -45,7 +45,7 @@ struct PlacedMemberTests {
 
     @Test func `the nodes that a group has left elect no leader when they return together`() throws {
         let placed = try pausedCluster(nodes: 8)
-        // The group starts on the learners of group 0, so that group 0 keeps its majority.
+        // First move the group to nodes that do not vote in group 0, so that crashing them leaves its majority intact.
         let old = placed.running.filter { !placed.state.voterNodes(of: .controller).contains($0) }
         try #require(old.count == 3)
         let misplaced = placed.state.nodes(of: group).filter { !old.contains($0) }

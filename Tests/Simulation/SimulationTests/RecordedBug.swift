@@ -9,12 +9,14 @@ struct RecordedBug {
     private var seed: UInt64
     private let invariant: String
 
-    /// Checks that each bug of a file in Tests/Fixtures breaks its invariant, in a seed that passes without the bug.
+    /// Checks each planted bug listed in a fixture file.
+    ///
+    /// Some seed must violate the expected invariant with the bug enabled, and pass without it.
     static func checkAll(in name: String, _ options: SimulationOptions) throws {
         let fixture = Project.file("Tests/Fixtures/\(name)")
         var records = try String(contentsOf: fixture, encoding: .utf8).split(separator: "\n").map(RecordedBug.init)
         for (index, record) in records.enumerated() {
-            // Any change of timing alters the runs, so the recorded seed only shortens the search.
+            // Try the recorded seed first. Any timing change can invalidate it, so fall back to a search.
             let found = ([record.seed] + Array(1...300)).first { record.isShown(by: $0, options) }
             records[index].seed = try #require(found, "\(record.bug.rawValue) went unnoticed in 300 seeds")
         }

@@ -159,7 +159,7 @@ struct ReplicaResourceTests {
         }
         let leader = try placed.leader(of: GroupID(1))
         let value = String(repeating: "x", count: 1_000)
-        // One shard takes most of the budget. The others then fill the rest, each staying below the average.
+        // One shard takes most of the memtable budget. Other shards then fill the rest, with small memtables.
         for number in 0..<125 { try placed.put("{a}\(number)", value, at: leader) }
         for number in 0..<100 {
             try placed.put("{\(["b", "c", "d", "1", "2"][number % 5])}\(number)", value, at: leader)

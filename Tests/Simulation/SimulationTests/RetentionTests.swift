@@ -18,7 +18,7 @@ extension PlacedCluster {
         try ask(id) { $0.changeStatus(completion: $1) }.get()
     }
 
-    /// For each replica of a shard, all events that it keeps.
+    /// The change events that each replica of a shard has retained.
     fileprivate func keptEvents(of shard: ShardID) throws -> [[ChangeEvent]] {
         let group = try #require(state.shardMap).owner(of: shard).group
         return try state.nodes(of: group).map { id in
@@ -37,7 +37,7 @@ extension PlacedCluster {
         }
     }
 
-    /// The kept events of all shards; their replicas must agree.
+    /// Returns the retained events of all shards, and checks that each shard's replicas agree.
     fileprivate func agreedEvents() throws -> [ChangeEvent] {
         try run(for: .seconds(1))
         return try (0..<UInt32(#require(state.shardMap).shardCount)).flatMap { shard in

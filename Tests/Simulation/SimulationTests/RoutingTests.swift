@@ -114,7 +114,7 @@ import Testing
         }
         let start = placed.world.now
         for _ in 0..<20 { #expect(try placed.get(#require(other), at: outsider) == nil) }
-        // Behind the stuck request, each read would wait 10 ms for a tick.
+        // If the reads had queued behind the stuck request, each would have waited 10 ms for a tick.
         #expect(placed.world.now - start < 100_000_000)
 
         let error = #expect(throws: ServiceError.self) {
@@ -175,7 +175,7 @@ import Testing
             Array("{k}\(1_000 + number)".utf8).withUnsafeBytes { batch.put($0, $0, tag: number) }
         }
         _ = try placed.submit(batch, at: outsider)
-        // One node has all the keys, far more than its share of the page.
+        // All keys share a hash tag, so a single node must supply the whole page.
         let page = try placed.ask(outsider) { $0.scan(ScanRequest(limit: 300, isReversed: true), completion: $1) }.get()
         #expect(page.hasMore && page.rows.map(\.value) == (1_100..<1_400).reversed().map { Array("{k}\($0)".utf8) })
 

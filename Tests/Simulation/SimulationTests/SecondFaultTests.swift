@@ -63,7 +63,7 @@ struct SecondFaultTests {
         #expect(try placed.ask(placed.leader(of: .controller)) { $0.change(change, completion: $1) }.get())
     }
 
-    /// Moves the leadership of group 0 away from a group's leader, which then hears nothing more from group 0.
+    /// Blocks group 0's messages to the leader of `group`, after making sure that another node leads group 0.
     private func cutOffLeader(of group: GroupID, in placed: PlacedCluster) throws -> NodeID {
         let leader = try placed.leader(of: group)
         if try placed.leader(of: .controller) == leader {

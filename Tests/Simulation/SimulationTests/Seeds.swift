@@ -4,7 +4,7 @@ import Testing
 
 /// Runs batches of seeds, and reports a violation with the command that repeats it.
 enum Seeds {
-    /// The first of the new seeds, which change each day unless KV_SIMULATION_FROM sets them.
+    /// The first of today's seeds; it changes daily unless KV_SIMULATION_FROM is set.
     static let firstNew: UInt64 =
         ProcessInfo.processInfo.environment["KV_SIMULATION_FROM"].flatMap { UInt64($0) }
         ?? 1_000_000 + UInt64(Date().timeIntervalSince1970 / 86_400) * 1_000
@@ -25,10 +25,10 @@ enum Seeds {
         return totals
     }
 
-    /// Runs the seeds, and then the following ones until the events that a test is about have happened.
+    /// Runs `seeds`, and then further seeds until `isEnough` returns true.
     ///
-    /// Chance decides how often an event happens, so a fixed batch would fail on some days. The test fails if 40 more
-    /// seeds are not enough. A condition on how often an event happens must grow with `runs`.
+    /// Events happen at random, so a fixed number of seeds would fail on some days. The test fails if 40 extra seeds
+    /// are not enough. If `isEnough` checks an event's frequency, its threshold must scale with `runs`.
     @discardableResult
     static func run(
         _ seeds: Range<UInt64>,

@@ -107,7 +107,7 @@ struct SimulationTests {
     @Test(.thorough) func `groups are added and shards move between them, and no write, key or order is lost`() throws {
         var options = SimulationOptions()
         options.faults.insert(.moves)
-        // Regression: a scan used an older copy of a shard, just after the newest had been released.
+        // Regression: a scan read a stale copy of a shard just after the newest copy had been released.
         _ = try Seeds.run([2_016 as UInt64], options)
         try Seeds.run(Seeds.new(30), options) { $0.missing(of: options.faults).isEmpty && $0.moves * 3 > $0.runs }
     }
@@ -167,7 +167,7 @@ struct SimulationTests {
         #expect(alarms == [[], [.clockBehind, .clockBehind, .clockBehind], []])
     }
 
-    /// Milliseconds for which a lock of five seconds may last.
+    /// The acceptable actual duration of a five-second lock, in milliseconds.
     private static let lockLives: ClosedRange<UInt64> = 4_950...5_200
 
     @Test(arguments: [86_400, -3_600])

@@ -27,7 +27,7 @@ final class SteadyTraffic: @unchecked Sendable {
     private var openCount = 0
     private var problems: [String] = []
 
-    /// All counters have the slot of the key `tag`.
+    /// All counter keys use `tag` as their hash tag, so they share one slot.
     init(_ placed: PlacedCluster, at nodes: [NodeID], tag: String) throws {
         self.placed = placed
         self.nodes = nodes
@@ -39,7 +39,7 @@ final class SteadyTraffic: @unchecked Sendable {
                 self?.note(reply.integer == number, "increment \(number) gave \(reply.integer)", reply.error, at: id)
             }
         }
-        // Stale reads must find the keys on every replica.
+        // Wait until every replica has the keys, because stale reads must find them.
         try placed.run(for: .milliseconds(500))
     }
 

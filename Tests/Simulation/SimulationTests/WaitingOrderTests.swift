@@ -13,7 +13,7 @@ final class WaitingOrderTests: Sendable {
 
     private func block(_ placed: PlacedCluster, _ sources: (_ client: Int) -> [BlockingRequest.Source]) throws {
         for client in Self.clients {
-            // Later clients have lower numbers, so that an order by number would be wrong.
+            // Give later clients lower ids, so that the test fails if clients are served in id order.
             let claim = ClaimStamp(client: UInt64(100 - client), sequence: 0)
             let request = BlockingRequest(claim: claim, sources: sources(client), timeoutMilliseconds: nil)
             try placed.node(NodeID(UInt64(1 + client % 3))).block(request) { [self] result in
@@ -24,7 +24,7 @@ final class WaitingOrderTests: Sendable {
         try placed.run(for: .milliseconds(300))
     }
 
-    /// Pushes the numbers of the clients in three parts; each must wake exactly the clients that have waited longest.
+    /// Pushes six elements in three batches, and checks that each batch wakes the clients that have waited longest.
     private func expectOrder(_ placed: PlacedCluster, _ queue: JobQueue) throws {
         for part in [0..<1, 1..<2, 2..<6] {
             _ = try placed.submit(queue.push(Array(part)), at: NodeID(2))[0].get()

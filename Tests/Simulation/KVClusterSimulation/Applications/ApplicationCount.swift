@@ -1,4 +1,4 @@
-/// The events that runs with `applications` count; a large batch must have some of each.
+/// Coverage counters for the `applications` workload; every event must occur in a large batch of seeds.
 enum ApplicationCount: String, CaseIterable, Sendable {
     case transaction = "transactions over several slots"
     case program = "programs over several slots"

@@ -2,7 +2,7 @@ import KVBase
 import KVService
 import KVSimulation
 
-/// The clients of a run with `applications`, plus two disturbances: slow programs and keyspace subscriptions.
+/// Runs the clients of the `applications` workload, and disturbs them with slow scripts and keyspace subscriptions.
 final class ApplicationWorkload {
     /// Lets time pass until a condition holds, or throws after some seconds.
     typealias Wait = (_ goal: String, _ seconds: UInt64, _ condition: () -> Bool) throws -> Void
@@ -10,7 +10,7 @@ final class ApplicationWorkload {
     let caller: Caller
     private let transactions: TransactionWorkload
     private let queues: QueueWorkload
-    /// The earliest time at which another round of the leader executor may be prolonged.
+    /// The earliest time at which `prolongRound` may slow down another script.
     private var nextLongRound: UInt64 = 0
 
     private var random: SeededRandomness { caller.random }
@@ -44,7 +44,7 @@ final class ApplicationWorkload {
         else { return }
         nextLongRound = world.now + 2_000_000_000
         caller.count(.longRound)
-        // Delay the job with which the worker reports the end of the round to the home scheduler.
+        // The home scheduler's next job is the worker's completion callback, so delay that job.
         host.home?.delayNextJob(byNanoseconds: 500_000_000)
         world.after(1_000_000) { host.node?.transferLeadership(of: nil, to: other.id) { _ in } }
         world.after(350_000_000) { other.node?.transferLeadership(of: nil, to: host.id) { _ in } }

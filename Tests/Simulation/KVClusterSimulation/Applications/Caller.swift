@@ -45,7 +45,7 @@ final class Caller: ReplySink, @unchecked Sendable {
         return lastElement
     }
 
-    /// A number of elements above which a collection is spread over pages.
+    /// A random threshold; a collection with more elements than this is stored in separate pages.
     var packedElementsMax: Int { [0, 2, 8, CollectionLimits.packedElementsMax][random.below(4)] }
 
     /// Calls `next` after a random pause of up to `factor` times the usual maximum, unless the clients are stopped.
@@ -69,7 +69,7 @@ final class Caller: ReplySink, @unchecked Sendable {
         host?.node?.submit(tagged, to: self)
     }
 
-    /// Sends a request again until it has a reply; for the end of a run.
+    /// Retries a request until it succeeds; used for the final checks of a run.
     func insist(on request: RequestBatch, then next: @escaping (OwnedReply) -> Void) {
         send(request) { [self] outcome in
             if let reply = outcome.reply { return next(reply) }

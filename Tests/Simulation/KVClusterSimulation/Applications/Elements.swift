@@ -1,6 +1,6 @@
 package import KVRequests
 
-// Clients store numbers as elements, in a form that can be picked out of the reply of any command.
+// Clients store numbers as collection elements, formatted so that they are easy to find in any command's reply.
 
 extension Int {
     /// The number as an element.
@@ -23,7 +23,7 @@ extension OwnedReply {
         return found?.map { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// The replies to the requests of a transaction, or of a program that `RequestBatch.asProgram` made.
+    /// The individual replies inside the reply to a transaction, or to a program built with `asProgram`.
     var parts: [Result<OwnedReply, ServiceError>] {
         var parts: [Result<OwnedReply, ServiceError>] = []
         try? value?.withUnsafeBytes { bytes in

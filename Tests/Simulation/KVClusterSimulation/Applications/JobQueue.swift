@@ -9,7 +9,7 @@ package struct JobQueue: Hashable, Sendable {
 
     package init(_ name: String, _ type: ValueType = .list) { (self.name, self.type) = (name, type) }
 
-    /// The requests of BLPOP, BZPOPMIN or XREADGROUP for this key; with a `target`, those of BLMOVE.
+    /// Builds the requests for BLPOP, BZPOPMIN or XREADGROUP on this key, or for BLMOVE if `target` is set.
     package func source(movingTo target: JobQueue? = nil) -> BlockingRequest.Source {
         let commands: [KeyCommand] =
             switch type {

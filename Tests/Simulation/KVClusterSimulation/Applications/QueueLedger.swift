@@ -1,6 +1,7 @@
-/// Accounts for every element that was pushed to a queue: it is delivered once, or it is still there.
+/// Checks that every pushed element was either delivered exactly once or is still in its queue.
 ///
-/// A wait whose node died, or whose client got "unknown outcome", excuses the loss of one element of one of its queues.
+/// If a blocking command's outcome is unknown, for example because its node died, one element may be missing from its
+/// queues.
 package struct QueueLedger {
     /// The queues of a blocking command.
     package struct Wait: Sendable {
@@ -28,7 +29,7 @@ package struct QueueLedger {
     /// Notes a wait whose outcome its client never learns.
     package mutating func excuse(_ wait: Wait) { excuses.append(wait) }
 
-    /// Compares the ledger with the elements that the queues and the targets of moves have in the end.
+    /// Compares the ledger with the final contents of the queues, including the destination lists of moves.
     package func check(_ contents: [JobQueue: [Int]]) throws(SimulationViolation) {
         var places: [Int: JobQueue] = [:]
         for (queue, elements) in contents.sorted(by: { $0.key.name < $1.key.name }) {
@@ -55,7 +56,9 @@ package struct QueueLedger {
         }
     }
 
-    /// Matches a lost element to a wait that excuses it, reassigning earlier matches if necessary.
+    /// Finds a wait with an unknown outcome that could have taken a missing element.
+    ///
+    /// Each wait explains at most one element, so earlier matches may be reassigned.
     private func findExcuse(
         for element: Int,
         _ places: [Int: JobQueue],

@@ -25,7 +25,7 @@ final class QueueWorkload: @unchecked Sendable {
     private static let targets = (0..<3).map { JobQueue("{done-\($0)}") }
 
     private let caller: Caller
-    /// If set, all consumers use this host, which random crashes skip; so no crash can excuse a lost element.
+    /// If set, all consumers use this host and it is exempt from random crashes, so a crash cannot hide a lost element.
     private let sparedHost: SimulatedCluster.Host?
     private var queues = shared + targets
     private var ledger = QueueLedger()
@@ -181,7 +181,7 @@ final class QueueWorkload: @unchecked Sendable {
             }
         }
         try wait("each wait with a time limit ends", 15) { ofMembers().allSatisfy { $0.earliestTimeout == nil } }
-        // Allow five seconds. Waits are renewed after a minute, which would hide a missed wake-up.
+        // Allow only five seconds. A wait is renewed every minute, so a longer limit could hide a missed wake-up.
         for second in 0... {
             let contents = try readQueues(wait)
             guard let sleeper = ofMembers().first(where: { $0.wait.queues.contains { contents[$0] != [] } }) else {

@@ -3,11 +3,11 @@ import KVLinearizability
 import KVRequests
 import KVSimulation
 
-/// Clients that append to lists, strings and streams of several shards and read them, for the `SerializabilityChecker`.
+/// Clients that append to and read lists, strings and streams in several shards, for the `SerializabilityChecker`.
 ///
-/// A transaction is sent as a plain request, as a transaction over several slots, with a watched key, or as a program.
-/// Some steps take a detour through a key of another slot, so that RENAME, COPY and LMOVE across slots must keep every
-/// element.
+/// Each transaction is sent in one of four forms: a plain request, a multi-slot transaction, a transaction with a
+/// watched key, or a program. Some steps pass data through a temporary key, to check that RENAME, COPY and LMOVE lose
+/// nothing across slots.
 final class TransactionWorkload {
     /// A key that only grows.
     private struct Log {
@@ -34,9 +34,9 @@ final class TransactionWorkload {
     private struct Draft {
         var batch = RequestBatch()
         var steps: [SerializabilityChecker.Step] = []
-        /// The positions of the requests whose replies are the results of the reads.
+        /// The indexes of the read requests in `batch`.
         var reads: [Int] = []
-        /// The elements that the watched key had; they count as read by the transaction if its condition holds.
+        /// The watched key's elements; if the transaction commits, the history records that it read them.
         var watched: [[Int]] = []
     }
 
@@ -62,7 +62,7 @@ final class TransactionWorkload {
         }
     }
 
-    /// Reads every log; two rounds of this show any transaction that has taken effect in part.
+    /// Reads every log; calling this twice lets the checker detect any partially applied transaction.
     func readAll(_ wait: ApplicationWorkload.Wait) throws {
         var missing = logCount
         for log in (0..<logCount).map(Log.init) {

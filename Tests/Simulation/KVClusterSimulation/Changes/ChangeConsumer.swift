@@ -9,7 +9,7 @@ import KVSimulation
 // SENDABLE: the simulator runs in one thread.
 final class ChangeConsumer: @unchecked Sendable {
     let filter: ChangeFilter
-    /// By stored key.
+    /// The consumer's copy of the rows, indexed by stored key.
     private(set) var copy: [[UInt8]: ScanPage.Row] = [:]
     private(set) var stretches: [ChangeLedger.Stretch] = []
     /// If set, the consumer only catches up, and then stops.
@@ -41,7 +41,7 @@ final class ChangeConsumer: @unchecked Sendable {
         }
     }
 
-    /// Makes a consumer that has finished catch up once more.
+    /// Restarts a finished consumer, so that it catches up again.
     func finishAgain() {
         isFinished = false
         follow()

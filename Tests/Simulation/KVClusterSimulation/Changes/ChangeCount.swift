@@ -1,4 +1,4 @@
-/// The events that runs with `changes` count; a large batch must have some of each.
+/// Coverage counters for the `changes` workload; every event must occur in a large batch of seeds.
 enum ChangeCount: String, CaseIterable, Sendable {
     case event = "changes told"
     case superseded = "changes whose value was superseded"

@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-/// The writes that were acknowledged, against which the consumers are judged.
+/// Records acknowledged writes, in order to check that the consumers saw them all.
 struct ChangeLedger {
     struct Write {
         let key: [UInt8]
@@ -10,17 +10,19 @@ struct ChangeLedger {
         let value: [UInt8]
     }
 
-    /// An unbroken part of a consumer's life: from a listing until `compacted`, or until the end of the run.
+    /// A period in which a consumer followed the stream without gaps.
+    ///
+    /// It starts with a full listing, and ends with a `compacted` error or with the run.
     struct Stretch {
         let start: ChangePosition
         var end: ChangePosition
-        /// By shard and revision.
+        /// The events received, indexed by shard and revision.
         var events: [ShardID: [UInt64: ChangeEvent]] = [:]
     }
 
     var writes: [Write] = []
 
-    /// Checks that a stretch reported every write in its range, and returns their number.
+    /// Checks that the consumer saw every matching write during `stretch`, and returns the number of such writes.
     func check(_ stretch: Stretch, _ filter: ChangeFilter) throws -> Int {
         let due = writes.filter {
             filter.matches(stored: $0.key) && $0.version > stretch.start[$0.shard]

@@ -5,8 +5,7 @@ import KVNode
 import KVRequests
 import KVSimulation
 
-/// The clients of a run with `changes`: writers that keep a ledger, consumers, and an operator who sets the retention.
-///
+/// Runs the `changes` workload: writers, change stream consumers, and an operator who changes the retention.
 // SENDABLE: the simulator runs in one thread.
 final class ChangeWorkload: @unchecked Sendable {
     /// Longer than a query's wait and all of its retries.
@@ -146,7 +145,7 @@ final class ChangeWorkload: @unchecked Sendable {
         return (try? ShardMap(shardCount: count, group: GroupID(1)))?.shard(of: Slot(key: key)) ?? ShardID(0)
     }
 
-    /// Sets a retention that is mostly tiny, and sometimes turns the stream off for a moment.
+    /// Repeatedly sets a random retention, usually a tiny one, and sometimes turns the stream off briefly.
     private func operate(turnsOff: Bool) {
         let retentions = [
             ChangeRetention(milliseconds: 1_000, bytes: 1 << 30), ChangeRetention(milliseconds: 1_000, bytes: 1 << 30),

@@ -7,7 +7,7 @@ import KVStorage
 
 /// Reads the tablets of every replica, and compares the pages on disk with the pages that the keys use.
 enum CollectionAudit {
-    /// The collector visits one shard of each group a second.
+    /// How long to wait for the garbage collector, which visits one shard per group each second.
     private static let collectorSecondsMax = 30
 
     /// Verifies every collection, and lets time pass until no orphaned page is left; call it when the clients have

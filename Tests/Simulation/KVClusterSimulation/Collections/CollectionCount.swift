@@ -1,4 +1,4 @@
-/// The events that runs with collections count; a large batch must have some of each.
+/// Coverage counters for the collections workload; every event must occur in a large batch of seeds.
 enum CollectionCount: String, CaseIterable, Sendable {
     case modelled = "commands checked against a model"
     case unmodelled = "other commands on collections"

@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-/// One request of a workload, before it is encoded; the words that begin with a hash tag are its keys.
+/// One request of a workload, before encoding; arguments that start with `{` are treated as keys.
 enum KeyCommand {
     case collection(CollectionCommand, [String])
     case get(String)
@@ -23,7 +23,7 @@ enum KeyCommand {
         return Set(keys.map { Slot(key: Array($0.utf8)) }).count > 1
     }
 
-    /// Adds the request; a collection that it changes is spread once it has more than `packedElementsMax` elements.
+    /// Appends the request to `batch`; collections with more than `packedElementsMax` elements are stored in pages.
     func append(
         to batch: inout RequestBatch,
         in database: Database = .first,

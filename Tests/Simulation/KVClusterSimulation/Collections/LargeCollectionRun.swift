@@ -2,16 +2,17 @@ import KVBase
 import KVRequests
 import KVSimulation
 
-/// One set with thousands of pages, which the random workload never builds.
+/// Tests a set with thousands of pages, which is larger than anything in the random workload.
 ///
-/// It is renamed, copied, sent to a replica that was down, read in parts while it is deleted, and collected as a range.
+/// The test renames and copies the set, sends it to a replica that was down, and deletes it during a read. Its pages
+/// must then be garbage-collected.
 package enum LargeCollectionRun {
     package struct Outcome: Sendable {
-        /// The parts of the reply to SMEMBERS.
+        /// The number of parts in the reply to SMEMBERS.
         package var parts = 0
         /// The members that SMEMBERS returned.
         package var members: [String] = []
-        /// The pages that waited for the collector after the deletion, on all replicas together.
+        /// The number of pages awaiting garbage collection after the deletion, summed over all replicas.
         package var orphanedPages = 0
         /// The size of the copy at the end.
         package var copyCount: Int64?

@@ -2,7 +2,7 @@ import KVLinearizability
 import KVRequests
 import KVSimulation
 
-/// A random call of a model, and the requests that carry it out.
+/// A random operation on a reference model, with the real request that performs it.
 struct ModelledCall<Call> {
     let call: Call
     let key: String
@@ -13,7 +13,7 @@ struct ModelledCall<Call> {
     var program: TestProgram?
 }
 
-/// The members of modelled sets are long, so that a few of them fill several pages; histories show their short names.
+/// Pads member names, so that a few members fill several pages; histories show the names without padding.
 enum LongMember {
     private static let padding = UInt8(ascii: ".")
 

@@ -1,9 +1,9 @@
 import KVBase
 import KVRequests
 
-/// A program that reads an element and writes what it computed from it.
+/// A test script that imitates a command by reading an element and then writing it.
 ///
-/// It has the effect and the reply of the command that it imitates, unless another write comes between its two steps.
+/// It behaves exactly like that command only if no other write runs between the two steps.
 struct TestProgram {
     enum Kind: String {
         case hincrby
@@ -49,9 +49,10 @@ struct TestProgram {
 }
 
 extension RequestBatch {
-    /// A program that runs these requests in order, and answers as a transaction does.
+    /// Wraps these requests in a program that runs them in order and replies like a transaction.
     ///
-    /// Its first byte says whether it commits; the bytes of a `TestProgram` begin with a letter.
+    /// The first byte is 1 to commit or 0 to abort. That also distinguishes it from a `TestProgram`, which starts with
+    /// a letter.
     func asProgram(isCommitted: Bool) -> RequestBatch {
         var (code, batch) = ([UInt8(isCommitted ? 1 : 0)], RequestBatch())
         for item in items { code.append(lengthPrefixed: Array(bytes[Int(item.offset)...].prefix(Int(item.length)))) }
@@ -67,7 +68,9 @@ extension RequestBatch {
     }
 }
 
-/// Runs the bytes of a `TestProgram`, whose answer is empty if it failed, or those of `RequestBatch.asProgram`.
+/// Runs programs encoded by `TestProgram` or `RequestBatch.asProgram`.
+///
+/// A failed `TestProgram` returns an empty answer.
 struct TestProgramRunner: ProgramRunner {
     var onRun: @Sendable () -> Void = {}
 

@@ -1,15 +1,16 @@
 import KVRequests
 import KVSimulation
 
-/// Random commands whose replies no model predicts; `CollectionAudit` and the comparison of replicas judge what they
-/// store.
+/// Generates random commands whose replies are not checked against a model.
+///
+/// The data that they store is checked by `CollectionAudit`, and by comparing replicas.
 struct UnmodelledCommands {
     private let types: [ValueType]
     private let random: SeededRandomness
-    /// The tag of all keys of one request; nil if each key draws its own.
+    /// The hash tag shared by all keys of a request; if nil, each key gets a random tag.
     private let hashTag: String?
 
-    /// With `spansSlots`, the commands need feature level 5, so they use streams too.
+    /// `spansSlots` also enables stream commands, because both features need feature level 5.
     init(_ random: SeededRandomness, spansSlots: Bool = false) {
         self.random = random
         types = [.hash, .list, .set, .sortedSet] + (spansSlots ? [.stream] : [])

@@ -76,7 +76,7 @@ extension PlacedCluster {
             && replica.appliedIndex == cluster.leader(of: replica.id)?.node?.hostedReplica(of: replica.id)?.lastIndex
     }
 
-    /// Waits until `flaw` finds nothing at any running member.
+    /// Waits until `flaw` returns nil for every running member.
     private func eventually(_ invariant: String, _ flaw: (SimulatedCluster.Host, Node) -> String?) throws {
         // An abandoned snapshot keeps its files for 30 s.
         let deadline = world.now + 45_000_000_000

@@ -23,10 +23,10 @@ package final class PlacedCluster: @unchecked Sendable {
     let watch: PlacementWatch
     var workload = Workload()
 
-    /// Founds a cluster with three replicas and eight shards, and waits until the driver is at rest.
+    /// Creates a cluster with three replicas and eight shards, and waits until the placement driver is idle.
     ///
-    /// Nodes are numbered from 1 and lie in the zones a, b and c in turn. The spare hosts follow them, and start with
-    /// `add`. `configure` changes the settings of each node.
+    /// Nodes are numbered from 1, and assigned to zones a, b and c round-robin. Spare hosts get the next numbers, and
+    /// stay down until `add` is called. `configure` changes each node's settings.
     package convenience init(
         seed: UInt64,
         nodes: Int,
@@ -138,7 +138,7 @@ package final class PlacedCluster: @unchecked Sendable {
         cluster.host(id).refusal = nil
     }
 
-    /// Changes a node's settings from its next start on.
+    /// Changes a node's settings; takes effect at its next start.
     package func configure(_ id: NodeID, _ change: (inout NodeSettings) -> Void) {
         cluster.configure(cluster.host(id), change)
     }

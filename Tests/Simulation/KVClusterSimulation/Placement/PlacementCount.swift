@@ -1,4 +1,4 @@
-/// The events and faults that a large batch of runs with placement must contain.
+/// Coverage counters for placement simulations; every event must occur in a large batch of seeds.
 enum PlacementCount: String, CaseIterable {
     case hostAdded = "hosts added"
     case hostRemoved = "hosts removed"

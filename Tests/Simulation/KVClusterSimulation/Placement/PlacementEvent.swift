@@ -1,13 +1,13 @@
 import KVBase
 
-/// A step of a placed cluster, reported at the moment when the first node takes it.
+/// A placement change, reported as soon as it happens on any node.
 enum PlacementEvent {
     /// Group 0 has begun to wait for a host with an empty disk.
     case hostAwaited(NodeID)
     case hostRemoved(NodeID)
     case groupAdded(GroupID)
     case groupRemoved(GroupID)
-    /// Group 0 has placed a further replica of an existing group.
+    /// Group 0 has assigned a new replica of an existing group to a node.
     case replicaPlaced(GroupID, on: NodeID)
     case transferBegun(GroupID, from: NodeID, to: NodeID)
     case jointEntered(GroupID, leader: NodeID)

@@ -4,21 +4,20 @@ import KVNode
 import KVRequests
 import KVSimulation
 
-/// The faults of a placed cluster, most of which strike at a critical moment of a move.
+/// Injects faults into a cluster with placement on, mostly at critical points of a replica or shard move.
 ///
-/// Such a moment lasts about a millisecond, so faults at random times would almost never hit it.
-///
+/// Each such window lasts about a millisecond, so randomly timed faults would almost never hit it.
 // SENDABLE: the simulator runs in one thread.
 final class PlacementFaults: @unchecked Sendable {
     private unowned let placed: PlacedCluster
     private let cluster: SimulatedCluster
     private let randomness: SeededRandomness
-    /// The share of the critical moments at which a fault strikes.
+    /// The probability of injecting a fault at each critical point of a move.
     private let probability: Double
     private var isStopped = false
     /// The hosts that are kept down.
     private var stopped: Set<NodeID> = []
-    /// The group that is driven off its nodes, and the nodes that it has left so far.
+    /// The group that `beginExodus` is moving to all-new nodes, and the nodes that it has already left.
     private var exodus: (group: GroupID, left: [NodeID])?
     /// The host that stays down after the faults have ended.
     private(set) var dead: NodeID?
@@ -78,7 +77,7 @@ final class PlacementFaults: @unchecked Sendable {
         leader.node?.transferLeadership(of: .controller, to: nil) { _ in }
     }
 
-    /// Hides a move from a node's view of group 0, and then makes that node lead the group.
+    /// Blocks group 0's messages to a node so that it misses a move, then makes that node the group's leader.
     private func electWithOldView(_ group: GroupID) {
         let leaders = [group, .controller].map { cluster.leader(of: $0)?.id }
         guard let node = randomness.pick(placed.watch.voterNodes(of: group).filter { !leaders.contains($0) }) else {
@@ -108,7 +107,7 @@ final class PlacementFaults: @unchecked Sendable {
         }
     }
 
-    /// Strikes while only the leader knows that an entry is committed.
+    /// Injects a fault while only the leader knows that a configuration change is committed.
     private func disturbChange(of group: GroupID, leader: NodeID) {
         let nodes = placed.state.nodes(of: group)
         switch randomness.below(5) {
@@ -141,7 +140,7 @@ final class PlacementFaults: @unchecked Sendable {
     }
 
     private func killHost() {
-        // The upgrade in place needs every member.
+        // Do not kill a host before placement is on, because turning it on needs every member.
         guard placed.state.placement != nil, let id = randomness.pick(placed.running) else { return }
         count(.hostDied)
         stop([id])
@@ -149,7 +148,7 @@ final class PlacementFaults: @unchecked Sendable {
         dead = id
     }
 
-    /// Lets a node serve clients without news of group 0 until the faults end.
+    /// Blocks group 0's messages to a non-voter until the faults end, so that it serves clients with stale metadata.
     private func holdBackView() {
         let voters = placed.watch.voterNodes(of: .controller)
         guard let id = randomness.pick(placed.running.filter { !voters.contains($0) }) else { return }
@@ -157,7 +156,9 @@ final class PlacementFaults: @unchecked Sendable {
         placed.deafen(id, to: .controller, for: .seconds(3_600))
     }
 
-    /// Moves a group off its nodes, stopping each node before it learns of its removal; then restarts them together.
+    /// Moves a group to all-new nodes, stopping each old node before it learns of its removal.
+    ///
+    /// The old nodes are then restarted together.
     private func beginExodus() {
         guard let group = randomness.pick(placed.state.dataGroups) else { return }
         exodus = (group, [])

@@ -14,7 +14,7 @@ final class PlacementOperator: @unchecked Sendable {
     private unowned let placed: PlacedCluster
     private let randomness: SeededRandomness
     private var isStopped = false
-    /// The node that each group left last.
+    /// For each group, the node from which a replica was most recently removed.
     private var formerNodes: [GroupID: NodeID] = [:]
     /// Whether a member may still lose its disk; two losses could cost a group its majority.
     private var mayWipe: Bool
@@ -29,7 +29,7 @@ final class PlacementOperator: @unchecked Sendable {
 
     private var state: ControllerState { placed.state }
 
-    /// Whether the operator has no request in flight, and no remaining order that restricts the placement driver.
+    /// Whether all of the operator's requests are answered, and all its pauses, pins and drains are undone.
     var isFinished: Bool {
         guard let control = placed.cluster.leader(of: .controller)?.node?.hostedReplica(of: .controller) else {
             return false
@@ -44,7 +44,7 @@ final class PlacementOperator: @unchecked Sendable {
         }
     }
 
-    /// From now on, only withdraws the orders that hold the driver back.
+    /// Stops the random requests; from now on, the operator only undoes its pauses, pins and drains.
     func end() { isStopped = true }
 
     func note(_ event: PlacementEvent) {
@@ -76,7 +76,7 @@ final class PlacementOperator: @unchecked Sendable {
         }
     }
 
-    /// Moves a replica, usually the one in the target's zone, because other moves are refused.
+    /// Moves a replica to `target`, usually from within the same zone, because other moves are refused.
     private func move(_ group: GroupID, to target: NodeID) {
         let nodes = state.nodes(of: group)
         let neighbor = nodes.first { state.nodes[$0]?.zone == state.nodes[target]?.zone }
@@ -124,7 +124,7 @@ final class PlacementOperator: @unchecked Sendable {
         ask { $0.change(change, completion: $1) }
     }
 
-    /// The orders that let the driver pursue all of its goals.
+    /// The commands that turn placement on, or lift all current restrictions on the placement driver.
     private var withdrawals: [ParsedPlacementChange] {
         guard let policy = state.placement else { return [.turnOn(replicas: 3)] }
         return (policy.isPaused ? [.resume] : []) + state.pinnedGroups.sorted().map { .unpin($0) }
@@ -139,7 +139,7 @@ final class PlacementOperator: @unchecked Sendable {
         ask { $0.changePlacement(change, isDryRun: false, completion: $1) }
     }
 
-    /// Sends a request to the leader of group 0, which owes exactly one answer.
+    /// Sends a request to the leader of group 0, and checks that it is answered exactly once.
     private func ask<Value>(_ request: (Node, @escaping @Sendable (Value) -> Void) -> Void) {
         guard let host = placed.cluster.leader(of: .controller), let node = host.node else { return }
         orderCount += 1

@@ -31,11 +31,11 @@ struct PlacementRun {
         options.faultPauseNanosecondsMax = [1, 3, 8][choice.below(3)] * 1_000_000_000
         options.faults.formUnion([[], [], [], [], .diskFull, [.diskFull, .diskError]][choice.below(6)])
         if choice.chance(0.15) { options.serveByLease() }
-        // A cluster that is founded with `all` is upgraded in place, under faults.
+        // With `all`, the cluster starts with placement off, and it is turned on later while faults are active.
         let replicas = [PlacementSettings.Replicas.three, .three, .three, .auto, .all][choice.below(5)]
         let shardsPerGroup = [0, 0, 2][choice.below(3)]
         let shardCount = [4, 4, 6][choice.below(3)]
-        // If the driver does not divide, the operator has room for groups of its own.
+        // Sometimes keep the driver from splitting groups, so that the operator can add groups instead.
         let divide: PlacementSettings.Divide = choice.chance(0.3) ? .never : options.applications ? .auto : .ask
         let repairSeconds = UInt64(2 + choice.below(3))
         killsHost = choice.chance(0.4)
@@ -104,7 +104,7 @@ struct PlacementRun {
     }
 
     private func repair() throws {
-        // Nodes that a disk has stopped are restarted within this time.
+        // Allow time for restarting the nodes that stopped because of a full disk.
         try placed.run(for: .seconds(placed.cluster.options.faults.contains(.diskFull) ? 1 : 0))
         for host in placed.cluster.hosts where host.isWanted && state.nodes[host.id] != nil {
             guard let refusal = host.refusal else { continue }

@@ -5,7 +5,7 @@ import KVRaft
 import KVReplication
 import KVSimulation
 
-/// Follows a placed cluster from outside, and passes its events to the invariants and the fault drivers.
+/// Observes a cluster with placement on, and passes its events to the invariant checks and the fault injectors.
 final class PlacementWatch {
     let cluster: SimulatedCluster
     var invariants = Invariants()
@@ -119,7 +119,8 @@ final class PlacementWatch {
             replicas.placed(id, of: group, on: placement.node)
         }
         for (id, placement) in before.sorted(by: { $0.key < $1.key }) where placements[id] == nil {
-            // Without placement a replica ends only with its node, under weaker rules.
+            // Skip this check with placement off. Replicas are then removed only with their node, and weaker rules
+            // apply.
             if state.placement != nil { replicas.givenUp(id, of: group) }
             emit(.replicaGone(group, from: placement.node))
         }

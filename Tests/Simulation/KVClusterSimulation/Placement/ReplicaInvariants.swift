@@ -92,7 +92,7 @@ struct ReplicaInvariants {
         }
     }
 
-    /// Checks a replica that its node begins to delete, or that group 0 has forgotten.
+    /// Checks that a replica is no longer needed when its node starts deleting it or group 0 stops listing it.
     mutating func givenUp(_ replica: ReplicaID, of group: GroupID) {
         guard let history = groups[group], !history.isRemoved else { return }
         groups[group]?.gone.insert(replica)
@@ -133,16 +133,16 @@ struct ReplicaInvariants {
         )
     }
 
-    /// Checks that every majority of a shard's new owner holds the shard once its move is settled.
+    /// Checks that after a move settles, every majority of the new group includes a replica with the shard.
     mutating func settled(_ shard: ShardID, _ epoch: Epoch, in group: GroupID) {
         let nodes = quorum(of: group) { $0.tablet(of: shard).map { $0.presentEpoch >= epoch } ?? false }
         guard let nodes else { return }
         report("every majority holds a settled shard", "nodes \(nodes) of group \(group) lack shard \(shard)")
     }
 
-    /// The nodes whose replicas lack a property, if they are a quorum of the group's newest configuration.
+    /// Returns the nodes whose replicas fail `property`, or nil if they are too few to form a quorum.
     ///
-    /// A host that is down cannot be inspected, so it is assumed to have the property.
+    /// A host that is down cannot be inspected, so it is assumed to pass.
     private func quorum(of group: GroupID, lacking property: (GroupReplica) -> Bool) -> [NodeID]? {
         guard let history = groups[group], history.index > 0 else { return nil }
         func lacks(_ id: ReplicaID) -> Bool {
