@@ -70,7 +70,7 @@ package enum ControllerCommand: Sendable, Equatable {
     case nodeReplaced(NodeID, by: NodeID, addresses: [String: String])
     /// These replicas have left their groups' configurations.
     case replicasGone([Replica])
-    /// Raises the feature level to one that all members support; nodes that lack it are refused from then on.
+    /// Raises the feature level, which all members must support; older nodes are refused from then on.
     case levelRaised(UInt32)
     /// Adds a group on the nodes of the first data group.
     case groupAdded(GroupID)
@@ -89,7 +89,7 @@ package enum ControllerCommand: Sendable, Equatable {
 
     /// Pauses or resumes the placement driver.
     case placementPaused(Bool)
-    /// The operator agrees to divide groups that served requests over several slots, or takes that back.
+    /// Gives or revokes the operator's consent to divide groups that have served multi-slot requests.
     case divideAgreed(Bool)
     /// A node reports its zone.
     case zoneSet(NodeID, String)
@@ -105,22 +105,23 @@ package enum ControllerCommand: Sendable, Equatable {
     case replicaMoveCancelled(GroupID, to: NodeID)
     /// A node's replica of group 0 becomes a voter or a learner.
     case voteChanged(NodeID, isVoter: Bool)
-    /// Reports a group's confirmed configuration: the `ready` replicas have their roles, and the `gone` ones left.
+    /// Reports a finished configuration change: the `ready` replicas have their roles, and the `gone` replicas have
+    /// left.
     case replicasConfirmed(ready: [Replica], gone: [Replica], reversals: UInt64)
-    /// Adds an empty group on the nodes of another one.
+    /// Adds an empty group on the same nodes as the group `like`.
     case colocatedGroupAdded(GroupID, like: GroupID, isManual: Bool)
     /// Removes a group that owns no shards.
     case groupRemoved(GroupID)
     /// Pins a group to its nodes, or unpins it.
     case groupPinned(GroupID, Bool)
-    /// A majority of the new owner's replicas has stored the shard that moved under this epoch.
+    /// Reports that a majority of the new owner's replicas has stored a moved shard; the epoch identifies the move.
     case shardSettled(ShardID, Epoch)
     /// A group served a request over several slots at this time, in milliseconds since 1970.
     case multiSlotUsed(GroupID, atMilliseconds: UInt64)
     /// A group that lost its majority continues from this replica alone.
     case groupRecovered(GroupID, survivor: ReplicaID)
 
-    /// The feature level that this command sets, if earlier releases may not support that level.
+    /// The feature level that this command sets; nil if it sets none, or only a level that every release supports.
     package var raisedLevel: UInt32? {
         switch self {
         case .levelRaised(let level): level

@@ -1,4 +1,4 @@
-/// The numbers and bounds of everything that group 0 logs and stores.
+/// The type codes and limits of group 0's commands and stored state.
 ///
 /// The layouts are in docs/formats/controller.md. Lists are sorted and have no duplicates, so equal states have equal
 /// bytes.

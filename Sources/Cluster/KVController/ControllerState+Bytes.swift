@@ -1,6 +1,6 @@
 package import KVBase
 
-// The rows `controller` and `shards`. docs/formats/controller.md
+// Encodes and decodes the state's `controller` and `shards` rows. See docs/formats/controller.md.
 
 extension ControllerState {
     /// The canonical encoding of the state, excluding `encodedShards` and `encodedPlacement`.
@@ -40,7 +40,7 @@ extension ControllerState {
         return bytes
     }
 
-    /// The bytes of added groups and moves; nil if no group was added and placement is off.
+    /// The `shards` row, which encodes added groups and shard moves; nil if no group was added and placement is off.
     package var encodedShards: [UInt8]? {
         guard !founders.isEmpty || placement != nil else { return nil }
         var bytes = [ControllerFormat.shardsVersion]
@@ -117,7 +117,7 @@ extension ControllerState {
         )
     }
 
-    /// Adds the bytes of `encodedShards` to a state that was decoded from `encoded`.
+    /// Decodes the `shards` row into this state; the `controller` row must be decoded first.
     ///
     /// - Throws: `truncated`, `badVarint` or `invalid`.
     package mutating func takeShards(_ bytes: UnsafeRawBufferPointer) throws(DecodingError) {

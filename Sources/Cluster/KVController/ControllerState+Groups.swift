@@ -23,7 +23,7 @@ extension ControllerState {
 
     // MARK: Commands
 
-    /// Makes a group on the nodes of the first data group, which is on every node while placement is off.
+    /// Adds a group on the same nodes as the first data group; if placement is off, that means all nodes.
     mutating func add(_ group: GroupID, _ plantedBugs: PlantedBugs) -> Outcome {
         if groups[group] != nil, group.rawValue > 1 { return .unchanged }
         if placement != nil, let model = dataGroups.first {
@@ -51,7 +51,9 @@ extension ControllerState {
         return .applied
     }
 
-    /// Ends all replicas of an empty group together, which is safe because nothing depends on its log any more.
+    /// Removes a group that owns no shards.
+    ///
+    /// All its replicas are removed together, which is safe because nothing depends on its log any more.
     mutating func remove(_ group: GroupID, _ plantedBugs: PlantedBugs) -> Outcome {
         if groups[group] == nil, group < nextGroup { return .unchanged }
         if let reason = refusalOfDataGroup(group) ?? refusalWhileShardsMove(group) { return .refused(reason) }

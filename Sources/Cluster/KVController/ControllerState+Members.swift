@@ -82,8 +82,8 @@ extension ControllerState {
 
     mutating func replace(_ old: NodeID, by new: NodeID, _ addresses: [String: String]) -> Outcome {
         guard let known = nodes[old] else { return .refused("node \(old) is not a member") }
-        // Repeating a replacement changes nothing. The exception is a node that replaces itself and has already
-        // announced its new incarnation: the command then declares that incarnation lost too.
+        // Repeating a replacement normally changes nothing. But if a node is replaced under its own id and its new
+        // incarnation has already joined, the command replaces that incarnation too.
         if let present = nodes[new], present.replaces == old, new != old || present.incarnation == nil {
             return .unchanged
         }
@@ -105,7 +105,9 @@ extension ControllerState {
         return .applied
     }
 
-    /// Removes replicas that have left their groups, and leaving nodes that have no replicas left.
+    /// Forgets replicas that have left their groups.
+    ///
+    /// A departing node is forgotten with its last replica.
     mutating func forget(_ replicas: [ControllerCommand.Replica]) -> Outcome {
         var isChanged = false
         for gone in replicas where groups[gone.group]?[gone.replica]?.isLeaving == true {
@@ -138,7 +140,8 @@ extension ControllerState {
             if let old = node.replaces {
                 let before = groups[group]?.first { $0.value.node == old && !$0.value.isLeaving }
                 if let before {
-                    // If the lost replica was itself still replacing another, the new one inherits that task.
+                    // If the lost replica was still replacing an older replica, the new replica replaces that older
+                    // replica.
                     placement.replaces = before.value.replaces ?? before.key
                     groups[group]?[before.key]?.replaces = nil
                     groups[group]?[before.key]?.isLeaving = true
@@ -170,7 +173,7 @@ extension ControllerState {
         removed[id] = (removed[id] ?? []).suffix(ControllerFormat.removedMax - 1) + [incarnation]
     }
 
-    /// Keeps the node that `id` was meant to replace, unless that node has already left a group.
+    /// Cancels a replacement by node `id`: the old node stays, unless it has already left one of its groups.
     private mutating func keepReplaced(by id: NodeID) {
         guard let old = nodes[id]?.replaces, old != id, nodes[old]?.isLeaving == true else { return }
         var kept: [GroupID: ReplicaID] = [:]

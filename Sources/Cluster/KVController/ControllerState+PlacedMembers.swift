@@ -1,12 +1,12 @@
 import KVBase
 
-// The replicas of members that join or leave while placement is on.
+// Assigns and removes replicas when nodes join or leave while placement is on.
 //
-// Group 0 takes the steps that involve no choice, so a cluster with no more nodes than replicas needs no driver. The
-// placement driver takes the other steps.
+// Group 0 itself makes the changes that involve no choice of node, and the placement driver makes the rest. So a
+// cluster in which every node holds every group needs no driver.
 
 extension ControllerState {
-    /// Gives a node that has just announced itself its first replicas.
+    /// Assigns the first replicas to a node that has just joined.
     mutating func placeNewcomer(_ id: NodeID, _ node: Node) {
         if let old = node.replaces, replica(of: .controller, on: old) != nil { return handReplicas(of: old, to: id) }
         nodes[id]?.replaces = nil
@@ -21,7 +21,7 @@ extension ControllerState {
         for group in groups.keys.ordered() {
             guard let (id, before) = replica(of: group, on: old) else { continue }
             markLeaving(id, of: group)
-            // If the old replica was itself still replacing another, the new one inherits that task.
+            // If the old replica was still replacing an earlier replica, the new replica replaces that earlier replica.
             place(group, on: new, isVoter: before.isVoter, replacing: before.isArriving ? before.replaces ?? id : id)
         }
         if old != new { nodes[old]?.isLeaving = true }
@@ -60,14 +60,15 @@ extension ControllerState {
         return .applied
     }
 
-    /// Takes the steps for leaving nodes that have become possible; called after every change.
+    /// Removes any replicas of departing nodes that can now be removed; called after every state change.
     mutating func advanceDepartures() {
         let leaving = nodes.filter(\.value.isLeaving).keys.ordered()
         guard !leaving.isEmpty else { return }
         let staying = joinedVoters
         for id in leaving {
             let held = dataGroups.filter { placements(of: $0).contains { $0.node == id } }
-            // If every other node has the group, the replica has nowhere to move. A refused drop is tried again.
+            // If all remaining nodes already hold the group, drop the replica instead of moving it. If that is refused,
+            // the next call retries.
             for group in held where staying.isSubset(of: voterNodes(of: group)) { _ = dropReplica(of: group, on: id) }
             guard held.isEmpty, let own = replica(of: .controller, on: id) else { continue }
             let others = placements(of: .controller).count { $0.isVoter && !$0.isArriving && staying.contains($0.node) }
@@ -81,6 +82,6 @@ extension ControllerState {
     /// The members that have a replica of group 0, may vote, and are not leaving.
     private var joinedVoters: Set<NodeID> { Set(voters).intersection(nodes(of: .controller)) }
 
-    /// Whether every group needs every node that may vote.
+    /// Whether the cluster has no more voting nodes than a group has replicas.
     private var hasNoSpareNode: Bool { voters.count <= placement?.replicas ?? .max }
 }

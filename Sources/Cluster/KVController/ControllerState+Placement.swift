@@ -1,7 +1,7 @@
 package import KVBase
 
-// Questions about the nodes of each group, and the commands that steer the placement driver.
-// See docs/design/placement.md.
+// Queries for the nodes of each group, and the commands that control the placement driver. See
+// docs/design/placement.md.
 
 extension ControllerState {
     /// The nodes that should hold a group, ascending: arriving replicas count, and leaving ones do not.
@@ -19,9 +19,9 @@ extension ControllerState {
         groups[group]?.first { $0.value.node == node && !$0.value.isLeaving }.map { ($0.key, $0.value) }
     }
 
-    /// Whether a replica has ended for good, so that its node may delete it.
+    /// Whether a replica was permanently removed, so that its node may delete it.
     ///
-    /// An old view can wrongly answer false, but never true, because no replica number is used twice.
+    /// An outdated state may wrongly return false. It never wrongly returns true, because replica ids are not reused.
     package func isGone(_ replica: ReplicaID, of group: GroupID) -> Bool {
         placement != nil && group < nextGroup && replica.rawValue < nextReplica && groups[group]?[replica] == nil
     }
@@ -31,7 +31,7 @@ extension ControllerState {
         placements(of: group).contains { $0.isArriving || $0.isLeaving }
     }
 
-    /// The data groups, in sets of groups on the same nodes, ordered by their lowest group.
+    /// Partitions the data groups into sets that share the same nodes; the sets are ordered by their lowest group id.
     package var groupsByNodes: [Set<GroupID>] {
         Dictionary(grouping: dataGroups) { nodes(of: $0) }.values.ordered { $0[0] < $1[0] }.map { Set($0) }
     }
@@ -68,7 +68,7 @@ extension ControllerState {
         return groups[group] == nil ? "there is no group \(group); see 'kvctl group list'" : nil
     }
 
-    /// The refusal to give while a replica is arriving or leaving; only replicas that `counts` accepts are considered.
+    /// Returns an error message if a replica that matches the predicate is arriving or leaving; otherwise nil.
     func refusalWhileChanging(_ group: GroupID, counts: (Placement) -> Bool = { _ in true }) -> String? {
         let counted = placements(of: group).filter(counts)
         if let node = counted.filter(\.isArriving).map(\.node).min() {
@@ -94,7 +94,8 @@ extension ControllerState {
         if let reason = refusalWhileMembersChange { return .refused(reason) }
         if let shard = moves.keys.min() { return .refused("shard \(shard) is moving; wait until that has finished") }
         placement = PlacementPolicy(replicas: replicas)
-        // Earlier moves ended without proof that the target has stored the shard.
+        // Treat all earlier moves as unsettled: without placement, group 0 did not record whether the target stored the
+        // shard.
         unsettledShards = Set(arrivals.keys)
         manualGroups = Set(founders.keys)
         return .applied

@@ -1,10 +1,10 @@
 package import KVBase
 
-// The row `placement`. It adds fields to the nodes, groups, replicas, moves and arrivals of the other two rows, in the
-// order of those rows. docs/formats/controller.md
+// Encodes and decodes the `placement` row. It holds extra fields for the items in the `controller` and `shards` rows,
+// in the same order. See docs/formats/controller.md.
 
 extension ControllerState {
-    /// The bytes of everything that placement adds to the state; nil while placement is off.
+    /// The encoded `placement` row; nil while placement is off.
     package var encodedPlacement: [UInt8]? {
         guard let placement else { return nil }
         var bytes = [ControllerFormat.placementVersion, UInt8(clamping: placement.replicas)]
@@ -28,7 +28,7 @@ extension ControllerState {
         return bytes
     }
 
-    /// Adds the bytes of `encodedPlacement` to a state that was read from the other two rows.
+    /// Decodes the `placement` row into this state; the `controller` and `shards` rows must be decoded first.
     ///
     /// - Throws: `truncated`, `badVarint`, or `invalid`; the state is then unchanged.
     package mutating func takePlacement(_ bytes: UnsafeRawBufferPointer) throws(DecodingError) {

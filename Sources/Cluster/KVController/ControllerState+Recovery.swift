@@ -9,7 +9,7 @@ extension ControllerState {
         return groups[group]?.first { $0.key.rawValue < firstNew && $0.value.isArriving }?.key
     }
 
-    /// Whether a data group could lose its majority, and be recovered, while group 0 keeps its own majority.
+    /// Whether a data group could lose its majority while group 0 keeps a majority; only then can it be recovered.
     package var mayRecoverGroups: Bool {
         guard let placement else { return false }
         let controllerVoters = voterNodes(of: .controller)
@@ -22,8 +22,9 @@ extension ControllerState {
             return .refused("group \(group) has no replica \(survivor); try again")
         }
         guard recoveringReplica(of: group) != survivor else { return .unchanged }
-        // A shard's new owner may still need the frozen copy on a replica that this command deletes, so it must be
-        // recovered first. Owners that are giving shards away too are exempt, or two groups could block each other.
+        // If a shard is moving out of this group, recover its new owner first: the owner may need the frozen copy on a
+        // replica that this command deletes. Skip this check if the owner is also the source of a move, or two groups
+        // could block each other.
         let sources = Set(unsettledShards.compactMap { arrivals[$0]?.source })
         for owner in dataGroups where !sources.contains(owner) {
             for shard in shardMap.shards(of: owner)

@@ -85,7 +85,8 @@ extension ControllerState {
             }
         } else {
             guard voterNodes(of: .controller).count > 1 else { return .refused("node \(node) is the last voter") }
-            // Promotions finish first, so that an exchange of voters never lowers their number.
+            // Wait for pending promotions before demoting, so that swapping two voters never reduces the number of
+            // voters.
             if !own.placement.isArriving, let reason = refusalWhileVoterArrives(.controller) { return .refused(reason) }
         }
         setVote(own.id, of: .controller, isVoter)
@@ -136,7 +137,9 @@ extension ControllerState {
         reversals &+= 1
     }
 
-    /// Takes an arriving replica back, and keeps its predecessor if possible; returns false if no voter would remain.
+    /// Cancels the addition of a replica; returns false if no voter would remain.
+    ///
+    /// If it was replacing another replica, that replica is kept if possible.
     mutating func withdraw(_ id: ReplicaID, of group: GroupID) -> Bool {
         guard let new = groups[group]?[id] else { return false }
         if let oldID = new.replaces, let old = groups[group]?[oldID], nodes[old.node]?.incarnation == old.incarnation,
@@ -150,7 +153,7 @@ extension ControllerState {
         return true
     }
 
-    /// Reverses a move instead of erasing it, because the group may have carried it out already.
+    /// Undoes a replica move by starting the opposite move, because the group may already have carried it out.
     mutating func reverse(_ new: ReplicaID, to old: ReplicaID, of group: GroupID) {
         markLeaving(new, of: group)
         groups[group]?[old]?.isLeaving = false

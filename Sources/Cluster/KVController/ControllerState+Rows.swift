@@ -4,7 +4,7 @@ extension ControllerState {
         case controller, shards, placement, changes
     }
 
-    /// The rows that this state needs, with their bytes.
+    /// The state, encoded as rows; unused rows are omitted.
     package var rows: [(row: Row, bytes: [UInt8])] {
         let all: [(Row, [UInt8]?)] = [
             (.controller, encoded), (.shards, encodedShards), (.placement, encodedPlacement),

@@ -41,7 +41,7 @@ extension ControllerState {
         }
     }
 
-    /// The planned move of the lowest shard, which is the only one that runs while placement is off.
+    /// The planned move with the lowest shard id; while placement is off, only this move runs.
     package var currentMove: (shard: ShardID, move: Move)? {
         moves.min { $0.key < $1.key }.map { ($0.key, $0.value) }
     }
@@ -61,7 +61,7 @@ extension ControllerState {
         placement == nil ? currentMove.map { [$0.shard] } ?? [] : startedShards.ordered()
     }
 
-    /// Whether a planned or unsettled move has a group as its source or target.
+    /// Whether the group is the source or target of a planned or unfinished shard move.
     package func isMovingShards(_ group: GroupID) -> Bool { lowestShard(movingAt: group) != nil }
 
     func refusalWhileShardsMove(_ group: GroupID) -> String? {
@@ -121,7 +121,9 @@ extension ControllerState {
         return .applied
     }
 
-    /// Starts the planned moves for which there is room; a started move is never displaced, as its shard may be frozen.
+    /// Starts as many planned moves as the concurrency limits allow.
+    ///
+    /// A started move is never preempted, because its shard may already be frozen.
     mutating func startMoves() {
         startedShards = startedShards.filter { moves[$0] != nil }
         for (shard, move) in moves.ordered(by: { $0.key < $1.key }) where !unsettledShards.contains(shard) {

@@ -21,11 +21,11 @@ package struct ControllerState: Sendable, Equatable {
         package var isVoter = true
         /// Whether the node is being removed from its groups and from the cluster.
         package var isLeaving = false
-        /// The node that this one replaces; its own id if it lost its data.
+        /// The node that this node replaces; this is the node's own id if it rejoins after losing its data.
         package var replaces: NodeID?
         /// The node's failure domain; empty if it has none or placement is off.
         package var zone = ""
-        /// Whether the placement driver moves its data to other nodes, while it stays a member.
+        /// Whether the node's data is being moved to other nodes; the node stays a member.
         package var isDraining = false
 
         package init(incarnation: Incarnation? = nil, addresses: [String: String]) {
@@ -41,7 +41,7 @@ package struct ControllerState: Sendable, Equatable {
         package var incarnation: Incarnation?
         /// Whether the replica is being removed from the group.
         package var isLeaving = false
-        /// The replica that is removed in the same configuration change that makes this one a voter.
+        /// The replica that this replica replaces; one configuration change swaps the two.
         package var replaces: ReplicaID?
         /// Whether the replica should vote; while placement is off, this equals its node's `isVoter`.
         package var isVoter: Bool
@@ -90,14 +90,14 @@ package struct ControllerState: Sendable, Equatable {
     package internal(set) var manualGroups: Set<GroupID> = []
     /// When each group last served a request over several slots, in milliseconds since 1970.
     package internal(set) var lastMultiSlotUse: [GroupID: UInt64] = [:]
-    /// The shards that changed owner, until a majority of the new owner has stored them.
+    /// The shards that have a new owner, but are not yet stored on a majority of that owner's replicas.
     package internal(set) var unsettledShards: Set<ShardID> = []
-    /// How often a leaving replica was kept after all, or a replica's vote was changed.
+    /// Counts how often a replica's removal was cancelled or its voting role changed.
     ///
-    /// Either can make a report about that replica false while the report travels. So a report carries the count from
-    /// its sender's view, and is ignored if the count has changed.
+    /// Both events can invalidate a `replicasConfirmed` report that is in transit. So each report carries the count
+    /// that its sender saw, and is ignored if the count has changed.
     package internal(set) var reversals: UInt64 = 0
-    /// For each recovered group, the lowest number of a replica that was added after its latest recovery.
+    /// For each recovered group, the first replica id after its latest recovery; lower ids predate the recovery.
     package internal(set) var recoveries: [GroupID: UInt64] = [:]
     /// The shards whose planned move has started.
     var startedShards: Set<ShardID> = []

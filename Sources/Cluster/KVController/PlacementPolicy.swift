@@ -7,7 +7,7 @@ package struct PlacementPolicy: Sendable, Equatable {
 
     /// The number of voting replicas of each data group, if the cluster has that many nodes.
     package var replicas: Int
-    /// Whether the placement driver orders no new steps.
+    /// Whether the placement driver is paused, so that it starts no new steps.
     package var isPaused = false
     /// Whether the operator agreed to divide groups that served requests over several slots.
     package var mayDivide = false

@@ -2,7 +2,7 @@ package import KVBase
 
 /// How much of the history of changes the cluster keeps. docs/formats/controller.md
 package struct RetentionSetting: Sendable, Equatable {
-    /// Higher limits would overflow the arithmetic of trims.
+    /// The maximum for both limits; higher values would cause an overflow when the history is trimmed.
     package static let limitMax: UInt64 = 1 << 60
 
     /// Increases with every change, so that shards can detect a leader with an outdated setting; 0 if never set.
@@ -27,7 +27,7 @@ package struct RetentionSetting: Sendable, Equatable {
 extension ControllerState {
     /// Sets the limits and advances the generation to at least `time`.
     ///
-    /// Using the time keeps the generation above any that were lost in a recovery of group 0.
+    /// A recovery of group 0 can lose recent changes; using the time ensures that the generation still increases.
     mutating func setRetention(milliseconds: UInt64, bytes: UInt64, at time: UInt64) -> Outcome {
         guard featureLevel >= FeatureLevel.changes else {
             return .refused(

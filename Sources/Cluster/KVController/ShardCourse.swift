@@ -32,12 +32,12 @@ package enum ShardCourse: Sendable, Equatable {
     case resume(Epoch, since: Epoch)
     /// Stop serving the shard.
     case freeze(Epoch)
-    /// Delete the data of this epoch, which a majority of the new owner's replicas has stored.
+    /// Delete the tablet that was frozen at this epoch; a majority of the new owner's replicas has the shard now.
     case release(Epoch)
 }
 
 extension ControllerState {
-    /// The next step for a shard by the leader of `group`; nil if there is nothing to do.
+    /// The next command that the leader of `group` must log for a shard; nil if there is nothing to do.
     ///
     /// `holding` is the shard's state in the group, or nil if the group never had it. `isSafe` says whether a majority
     /// of the owner's replicas is known to have adopted the shard.
@@ -50,7 +50,7 @@ extension ControllerState {
         guard let shardMap, shard.rawValue < shardMap.shardCount else { return nil }
         let owner = shardMap.owner(of: shard)
         guard owner.group == group else {
-            // A view of group 0 that predates the freeze cannot tell who owns the shard now.
+            // Keep the data if the tablet's epoch is newer than the shard map's: the map is then outdated.
             guard let holding, holding.isFrozen, !holding.isReleased, holding.epoch <= owner.epoch, isSafe else {
                 return nil
             }
@@ -67,7 +67,7 @@ extension ControllerState {
     /// Whether any shard move was ever planned; a finished or aborted move shows as an epoch above 1.
     package var hasMoves: Bool { !moves.isEmpty || shardMap?.owners.contains { $0.epoch > Epoch(1) } == true }
 
-    /// Whether a majority of the group that got a shard under `epoch` is known to have stored it.
+    /// Whether the shard's move at `epoch` is complete: a majority of the target group has stored the shard.
     package func isSettled(_ shard: ShardID, _ epoch: Epoch) -> Bool {
         guard placement != nil, let arrival = arrivals[shard] else { return false }
         return arrival.epoch > epoch || (arrival.epoch == epoch && !unsettledShards.contains(shard))

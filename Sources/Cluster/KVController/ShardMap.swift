@@ -83,7 +83,7 @@ package struct ShardMap: Sendable, Equatable {
 
 /// The reason why a shard map or a move is invalid.
 package enum ShardMapError: Error, Equatable, Sendable {
-    /// Not between 1 and the greatest number of shards.
+    /// The count is not in `1...ShardMapFormat.shardsMax`.
     case badShardCount(Int)
     /// The controller's group owns no shards.
     case ownedByController(ShardID)

@@ -15,10 +15,10 @@ package enum ShardPlacement {
         }
     }
 
-    /// The moves that spread the shards over `groups`, so that their counts differ by at most one.
+    /// The moves that spread the shards evenly over `groups`, to within one shard per group.
     ///
-    /// The largest groups keep the remainder, which avoids needless moves. The result is deterministic. Shards of the
-    /// `ignored` groups neither move nor count.
+    /// If the shards do not divide evenly, the largest groups keep the extra shards, which avoids needless moves. The
+    /// result is deterministic. Shards of the `ignored` groups neither move nor count.
     ///
     /// - Complexity: O(shards × groups).
     /// - Precondition: `groups` is not empty and excludes the controller.
@@ -28,7 +28,7 @@ package enum ShardPlacement {
         var owned = Dictionary(uniqueKeysWithValues: groups.map { ($0, map.shards(of: $0)) })
         let count = map.owners.count { !ignored.contains($0.group) }
         let (least, odd) = count.quotientAndRemainder(dividingBy: groups.count)
-        // The remainder stays with the groups that own the most shards.
+        // If the shards do not divide evenly, the largest groups keep one extra shard each.
         let bySize = groups.ordered { ((owned[$1]?.count ?? 0), $0) < ((owned[$0]?.count ?? 0), $1) }
         var room: [GroupID: Int] = [:]
         for (index, group) in bySize.enumerated() { room[group] = least + (index < odd ? 1 : 0) }

@@ -104,7 +104,7 @@ final class BulkSender: @unchecked Sendable {
             envelope.messages = [message.wire(payloads: &payloads)]
             try PeerFrameEncoder.encode(envelope, payloads: payloads, into: &frame)
         } catch {
-            // A message that fits the frame limit fits the length fields.
+            // Unreachable: `send` checked the frame limit, so the length fields cannot overflow.
             preconditionFailure("\(error)")
         }
         lastUse = now

@@ -31,7 +31,9 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
 
     /// The limit on accepted connections that are still in their handshake; further ones are closed.
     private static let unidentifiedMax = 256
-    /// Above this number of peers, pings are sent less often; they would be a third of an idle node's messages.
+    /// With more peers than this, pings are sent less often.
+    ///
+    /// Otherwise they would make up a third of an idle node's messages.
     private static let denseLinksMax = 4
 
     /// Creates a transport without starting it; this node's own entry in `peers` is ignored.
@@ -141,7 +143,9 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         if wasUp { receiver?.peerDisconnected(node, closedByPeer: false) }
     }
 
-    /// The last failure or refusal of a node that is unreachable; call on the event loop.
+    /// Why the node is unreachable; nil if it is connected.
+    ///
+    /// Call on the event loop.
     package func lastProblem(of node: NodeID) -> String? {
         loop.preconditionInEventLoop()
         guard let link = links[node], !link.isUp else { return nil }
@@ -253,7 +257,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
 
     private func connect(_ link: PeerLink, purpose: WirePurpose) -> PeerConnection {
         let connection = PeerConnection(.dialing(link.node), purpose: purpose, owner: self, settings: settings)
-        // Send snapshots to the address that the stream uses, since the node's other addresses may be stale.
+        // Send snapshots to the same address as the main connection, since the node's other addresses may be stale.
         let target = purpose == .bulk ? link.dialled ?? link.target : link.target
         if purpose == .stream { link.dialled = target }
         ClientBootstrap(group: loop)
@@ -303,7 +307,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         }
     }
 
-    /// Closes what is left of a link and dials again.
+    /// Closes a link's remaining connections and schedules a redial.
     private func takeDown(_ link: PeerLink, _ closure: PeerClosure) {
         let wasUp = link.isUp
         link.isUp = false
@@ -334,7 +338,8 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
             return
         }
         guard hello.process == caller.hello?.process else {
-            // The caller is a copy of the node, or its previous process. Keep the process that answered our dial.
+            // The incoming connection is from a copy of the node or from its previous process. Close it, and keep the
+            // process that we dialed.
             link.incoming = nil
             caller.abandon("another process answers as node \(link.node) at \(link.target)")
             return
@@ -358,7 +363,7 @@ extension NIOPeerTransport: PeerConnectionOwner {
     ) {
         let isKnown = links[hello.node] != nil
         receiver?.admit(hello) { [ownNode] verdict in
-            // If the receiver refuses too, prefer its more specific reason.
+            // Refuse unknown nodes. If `receiver` has already refused, use its reason, which is more specific.
             guard verdict == .admitted, !isKnown else { return completion(verdict) }
             completion(.refused("node \(hello.node) is not a peer of node \(ownNode): add it with kvctl member add"))
         }

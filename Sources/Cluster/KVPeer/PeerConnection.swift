@@ -24,15 +24,15 @@ protocol PeerConnectionOwner: AnyObject {
     /// The peer says that this node was removed from the cluster.
     func peerSaysRemoved(_ connection: PeerConnection, reason: String)
     func peerRefuses(_ connection: PeerConnection, reason: String)
-    /// The peer says that this process is a copy of a node that runs.
+    /// The peer reports that another running process has this node's identity.
     func peerSaysDuplicate(_ connection: PeerConnection, reason: String)
-    /// The peer belongs to another cluster; called whichever side refuses first.
+    /// The peer belongs to another cluster; called regardless of which side refuses the connection.
     func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?)
     /// Both sides admitted each other.
     func connectionIsReady(_ connection: PeerConnection)
     /// This node's answer to a ping; nil once the node has stopped.
     var ownClockReading: ClockReading? { get }
-    /// The peer took this reading during a round trip that has just ended.
+    /// The peer answered a ping with this clock reading.
     func connection(_ connection: PeerConnection, clockShows reading: ClockReading, roundTripNanoseconds: UInt64)
     /// Messages arrived, in order.
     func connection(_ connection: PeerConnection, received messages: [PeerMessage])
@@ -130,8 +130,8 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
 
     /// Sends a ping if this side dialed, and closes the connection if nothing has arrived for too long.
     ///
-    /// `partner` is the connection from the same peer. Its traffic also counts as a sign of life, so fewer pings need
-    /// answers. If only this connection breaks, the peer notices the silence and closes both.
+    /// `partner` is the incoming connection from the same peer. Traffic on it also shows that the peer is alive, so
+    /// fewer pings are needed. If only the outgoing connection breaks, the peer times out and closes both.
     func tick(now: NIODeadline, partner: PeerConnection? = nil) {
         guard stage == .ready else { return }
         let silence = now - max(lastArrival, partner?.lastArrival ?? lastArrival)
@@ -302,7 +302,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         close(saying: envelope, withMagic: true, payload: bytes)
     }
 
-    /// The reason to refuse a peer whose certificate names a different node; nil if it matches or names no node.
+    /// Returns an error message if the peer's certificate names a different node; nil if it matches or names none.
     private func foreignCertificate(_ theirs: PeerHello) -> String? {
         guard let channel, let named = settings.certifiedNodes?(channel), !named.isEmpty, !named.contains(theirs.node)
         else { return nil }
@@ -310,7 +310,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         return "node \(theirs.node) presented the certificate of node \(ids)"
     }
 
-    /// The reason to refuse a peer for its protocol version, certificate or node id; nil if these are fine.
+    /// Checks the peer's protocol version, certificate and node id; returns the reason for a refusal, or nil.
     private func mismatch(_ own: PeerHello, _ theirs: PeerHello, wanted: UInt64) -> String? {
         if !own.protocolRange.overlaps(theirs.protocolRange) {
             return

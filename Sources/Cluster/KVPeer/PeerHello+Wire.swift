@@ -71,7 +71,9 @@ extension WireEnvelope {
         return envelope
     }
 
-    /// A keepalive that needs no response; it has the form of an answer to a ping, which every release accepts.
+    /// A keepalive that needs no response.
+    ///
+    /// It is encoded as a ping reply, so that older releases accept it.
     static var signOfLife: WireEnvelope {
         var envelope = WireEnvelope()
         envelope.ping.isAnswer = true

@@ -14,7 +14,7 @@ final class PeerLink: @unchecked Sendable {
     /// Earlier or self-reported addresses, tried in turn with `address` while the node is unreachable.
     private var others: [PeerAddress] = []
     private var turn = 0
-    /// The address of the last dialed stream.
+    /// The address that was last dialed for the outgoing stream.
     var dialled: PeerAddress?
     /// The stream that is being opened.
     var dialing: PeerConnection?
@@ -57,7 +57,7 @@ final class PeerLink: @unchecked Sendable {
         turn = 0
     }
 
-    /// Adds an address that the node reports for itself; it may have moved before the cluster could record that.
+    /// Adds the address that the node advertises, which may be newer than the address recorded by the cluster.
     func says(_ said: PeerAddress) {
         guard said != address, !others.contains(said) else { return }
         others = [said] + others.prefix(1)
@@ -82,7 +82,7 @@ final class PeerLink: @unchecked Sendable {
         bulk.close(reason, isStopping: isStopping)
     }
 
-    /// Forgets failed attempts: the next wait is the shortest.
+    /// Resets the redial delay to its minimum.
     func resetBackOff() { attempts = 0 }
 
     /// Calls `dial` after a delay that grows with the number of failed attempts.

@@ -313,7 +313,7 @@ private struct FieldReader {
         while offset < bytes.count {
             let byte = bytes[offset]
             offset += 1
-            // The tenth byte has room for one bit.
+            // Nine bytes hold 63 bits, so a tenth byte above 1 would overflow 64 bits.
             if shift == 63, byte > 1 { return nil }
             number |= UInt64(byte & 0x7f) << shift
             if byte < 0x80 { return number }

@@ -10,7 +10,7 @@ extension PlacementDriver {
 
     /// All steps that the driver would take after group 0 accepts `commands`.
     ///
-    /// The forecast ignores a pause, and assumes that unreachable nodes stay unreachable.
+    /// The forecast assumes that placement is not paused, and that unreachable nodes stay unreachable.
     package func forecast(_ present: Situation, after commands: [ControllerCommand] = []) -> PlacementPlan {
         var (driver, future, plan) = (self, present, PlacementPlan())
         for command in commands { _ = future.state.apply(command) }
@@ -59,7 +59,7 @@ extension PlacementDriver {
 }
 
 extension Situation {
-    /// For each zone, the groups that have no majority without it.
+    /// For each zone, the groups that would lose their majority if the zone failed.
     fileprivate var vitalZones: [String: [GroupID]] {
         let zoneOfNode = Dictionary(uniqueKeysWithValues: Layout(self).hosts.map { ($0.id, $0.zoneName) })
         var vital: [String: [GroupID]] = [:]
@@ -72,7 +72,7 @@ extension Situation {
         return vital
     }
 
-    /// Completes everything that is under way, and makes the groups' reports agree.
+    /// Simulates the completion of all steps in progress, and updates the groups' reports to match.
     fileprivate mutating func finishSteps() {
         for (shard, move) in state.moves.ordered(by: { $0.key < $1.key }) {
             _ = state.apply(.shardMoved(shard, move.epoch, revision: 0, chainedHash: 0))
@@ -80,7 +80,7 @@ extension Situation {
         for shard in state.unsettledShards {
             if let arrival = state.arrivals[shard] { _ = state.apply(.shardSettled(shard, arrival.epoch)) }
         }
-        // One departure can start the next: a node leaves group 0 after its last data group.
+        // Repeat until nothing changes: once a node has left its last data group, it starts to leave group 0.
         var before: ControllerState
         repeat {
             before = state

@@ -13,15 +13,17 @@ package struct PlacementDriver: Sendable {
     package struct Decision: Sendable, Equatable {
         /// The commands to propose, in this order; group 0 accepts them all unless its state changes first.
         package var commands: [ControllerCommand] = []
-        /// The steps that begin now; those of kind `lead` have no command, and the caller asks the leader instead.
+        /// The steps that begin now.
+        ///
+        /// A `lead` step has no entry in `commands`; the caller must ask the group's leader to transfer leadership.
         package var steps: [PlacementStep] = []
-        /// The cluster with these steps under way.
+        /// The placement status, including the new steps.
         package var status = ClusterPlacement()
         /// The conditions that an operator should look at.
         package var problems: [Problem: String] = [:]
         /// How many groups lack live replicas.
         package var underReplicatedCount = 0
-        /// For how long each unmet goal has had no new step.
+        /// How long each unmet goal has gone without progress.
         package var unmetNanoseconds: [PlacementGoal: UInt64] = [:]
 
         package init() {}
@@ -49,7 +51,7 @@ package struct PlacementDriver: Sendable {
         return copy.decide(situation).status
     }
 
-    /// Lets balancing move every group again, because an operator changed the rules.
+    /// Ends the cooldown of all recently moved groups; called after an operator changes the placement rules.
     package mutating func endRests() { memory.endRests() }
 
     mutating func decide(_ situation: Situation, limitsTransfers: Bool) -> Decision {

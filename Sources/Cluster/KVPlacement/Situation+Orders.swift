@@ -3,11 +3,11 @@ package import KVController
 package import KVRequests
 package import KVService
 
-// Checks operators' orders against the facts that only the reports have: zones, room, and which nodes answer.
+// Validates operators' placement commands against the nodes' reports of zones, free space and reachability.
 
 extension Situation {
-    /// The commands that carry out an order.
-    /// - Throws: if the order is refused, with the reason and the remedy.
+    /// Translates an operator's request into commands for group 0.
+    /// - Throws: if the request is refused, with the reason and the remedy.
     package func commands(for change: ParsedPlacementChange) throws(ServiceError) -> [ControllerCommand] {
         let command = try command(for: change)
         var next = state
@@ -84,9 +84,9 @@ extension Situation {
             "the group is already in zone \(host.zoneName), on \(Words.list("node", neighbours)). Choose a node in another zone"
     }
 
-    /// Why the other nodes cannot take a node's data, with the numbers; nil if they can.
+    /// Explains why the other nodes cannot take a node's data; nil if they can.
     ///
-    /// A removal may leave a group with fewer replicas if all remaining nodes hold it. A drain may not.
+    /// If all remaining nodes already hold a group, a removal may reduce its number of replicas, but a drain may not.
     package func refusalOfEmptying(_ node: NodeID, isRemoval: Bool) -> String? {
         var layout = Layout(self)
         guard state.placement != nil, let host = layout.hostIndexes[node] else { return nil }
@@ -110,7 +110,7 @@ extension Situation {
         return nil
     }
 
-    /// The warning for an operator who adds a node that cannot be filled, because the only group must stay whole.
+    /// A warning that an added node will get no data, because the only data group may not be divided.
     package var noteOnDividing: String? {
         guard state.placement != nil, !state.hasFurtherGroups, state.voters.count > replicas else { return nil }
         let never = "the cluster has one group and placement.divide is never. Set it to ask or auto to use more nodes"

@@ -15,9 +15,13 @@ package struct Effects: Sendable {
     package var messagesNow: [Message] = []
     /// Entries to write.
     package var entries: [Entry] = []
-    /// The term, vote and commit to write, if they changed; a new commit index alone waits for the next write.
+    /// The term, vote and commit index to write, if they changed.
+    ///
+    /// If only the commit index changed, it is saved with the next write.
     package var hardState: HardState?
-    /// Identifies this batch's write, or the latest earlier write if it has none; 0 before the first write.
+    /// Identifies this batch's log write.
+    ///
+    /// A batch that writes nothing has the previous ticket, which is 0 before the first write.
     package var ticket: UInt64 = 0
     /// Messages to send once all writes through `ticket` are durable.
     package var messagesAfterPersist: [Message] = []
@@ -143,7 +147,7 @@ package enum RaftEvent: Sendable, Equatable {
     case steppedDown(term: Term, lostQuorum: Bool)
     /// A campaign did not start, because a committed configuration change is unapplied or the replica is ineligible.
     case campaignRefused(hasUnappliedChange: Bool)
-    /// A follower refused the append after `index`, and may agree at `hint`.
+    /// A follower refused the append after `index`; its log may match the leader's at `hint`.
     case appendRefused(by: ReplicaID, index: LogIndex, hint: LogIndex)
     /// A follower lost entries that it had acknowledged.
     case acknowledgedLogMissing(at: ReplicaID, match: LogIndex, last: LogIndex)

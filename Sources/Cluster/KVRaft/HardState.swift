@@ -1,6 +1,8 @@
 package import KVBase
 
-/// The state besides the entries that must be durable before messages that depend on it are sent.
+/// A replica's persistent Raft state, apart from its log entries.
+///
+/// It must be durable before any message that depends on it is sent.
 package struct HardState: Sendable, Equatable {
     /// The highest term seen.
     package var term: Term

@@ -1,6 +1,8 @@
 package import KVBase
 
-/// A replica's settings; all but the limits must be the same throughout a group.
+/// A replica's Raft settings.
+///
+/// Limits may differ between the replicas of a group, but the other settings must match.
 package struct RaftSettings: Sendable {
     /// The minimum election timeout, in ticks.
     ///
@@ -8,7 +10,7 @@ package struct RaftSettings: Sendable {
     package var electionTicks = 10
     /// Ticks between a leader's heartbeats; below `electionTicks`.
     package var heartbeatTicks = 1
-    /// Ticks between heartbeats while the leader's whole log is committed and on every replica.
+    /// Ticks between heartbeats while the group is idle, with all entries committed and replicated.
     ///
     /// Must be below `electionTicks`, and has no effect unless it is above `heartbeatTicks`.
     package var restingHeartbeatTicks = 1
@@ -18,24 +20,25 @@ package struct RaftSettings: Sendable {
     ///
     /// Also enables stickiness: replicas refuse to vote for an election timeout after hearing from a leader.
     package var checksQuorum = true
-    /// Whether leases may rely on replicas not voting for an election timeout after a heartbeat.
+    /// Whether leader leases are allowed.
     ///
-    /// If set, a follower never forgets its leader early.
+    /// If set, a follower never votes within an election timeout of the last heartbeat, even if the leader disconnects.
     package var isLeaseEnabled = false
-    /// How long a leader may serve reads after sending a round that a quorum confirmed; 0 disables leases.
+    /// The duration of a leader's lease; 0 disables leases.
     ///
-    /// The lease must end on the slowest clock before `electionTicks` pass on the fastest; see
-    /// `leaseNanoseconds(ticks:of:)`. Requires `isLeaseEnabled` and `checksQuorum`. Replicas that promise less time do
-    /// not count toward a lease.
+    /// It is counted from when the leader sent the heartbeats that a quorum confirmed. The lease must end before any
+    /// follower's `electionTicks` have passed, despite clock drift; see `leaseNanoseconds(ticks:of:)`. Requires
+    /// `isLeaseEnabled` and `checksQuorum`. Followers with a shorter setting do not count toward a lease.
     package var leaseNanoseconds: UInt64 = 0
     /// Whether a new commit index waits for the next append or tick instead of being sent immediately.
     ///
-    /// This saves a message per follower and commit, but followers apply up to a tick later. A forwarded read still has
-    /// the commit index sent immediately.
+    /// This saves a message per follower and commit, but followers apply up to a tick later. If a follower asks for a
+    /// read index, the commit index is still sent immediately.
     package var tellsCommitAtTicks = false
-    /// Whether rounds for reads ask only the followers that formed the last quorum, unless leases are on.
+    /// Whether the leader confirms reads with only the followers that answered fastest last time.
     ///
-    /// That halves the messages of reads. If one of these followers stops, reads wait until the next tick.
+    /// That halves the messages for reads. If one of these followers stops, reads wait until the next tick. Ignored if
+    /// leases are on.
     package var asksQuickestForReads = false
     /// Whether a leader steps down when it applies a change that removes it from the voters.
     package var stepsDownOnRemoval = true
@@ -53,7 +56,7 @@ package struct RaftSettings: Sendable {
     package var applyPageBytesMax = 4 << 20
     /// The limit on bytes that the host is still applying; one page may exceed it.
     package var applyingBytesMax = 16 << 20
-    /// The limit on reads that wait for a round, for the term's first commit, or for the leader's response.
+    /// The maximum number of reads that wait for their read index.
     package var pendingReadsMax = 64 << 10
     /// The group, which is part of each entry's checksum.
     package var group = GroupID(0)
@@ -66,8 +69,8 @@ package struct RaftSettings: Sendable {
 
     /// The longest safe lease if followers promise not to vote for `ticks`.
     ///
-    /// One tick is subtracted because a follower may tick immediately, and one as a margin. The lease is four fifths of
-    /// the rest, since clock rates may differ by a fifth.
+    /// Two ticks are subtracted: one because a follower's first tick may come immediately, and one as a margin. The
+    /// result is reduced by 20% to allow for clock drift.
     package static func leaseNanoseconds(ticks: Int, of tickNanoseconds: UInt64) -> UInt64 {
         UInt64(max(0, ticks - 2)) * tickNanoseconds * 4 / 5
     }

@@ -1,10 +1,10 @@
-/// How well a node's time is supported by other clocks.
+/// How far a node's time can be trusted, based on comparisons with other nodes' clocks.
 ///
 /// The raw values are sent in pings (docs/formats/peer-frame.md).
 package enum TimeConfidence: UInt32, Sendable, Comparable {
     /// The time comes from the host's clock alone.
     case unchecked = 0
-    /// The node chose its time without a majority of clocks that agree.
+    /// The node had to guess, because no majority of clocks agreed.
     case guessed = 1
     /// The time is derived from a majority of clocks.
     case confirmed = 2
@@ -12,11 +12,11 @@ package enum TimeConfidence: UInt32, Sendable, Comparable {
     package static func < (lhs: Self, rhs: Self) -> Bool { lhs.rawValue < rhs.rawValue }
 }
 
-/// A node's answer to a question about the time, in milliseconds since 1970.
+/// The time that a node reports in reply to a ping, in milliseconds since 1970.
 package struct ClockReading: Sendable, Equatable {
-    /// The host's clock, right or wrong.
+    /// The host's uncorrected wall clock.
     package let wallMilliseconds: UInt64
-    /// The time that the node uses.
+    /// The corrected time that the node uses.
     package let steadyMilliseconds: UInt64
     /// How far `steadyMilliseconds` can be trusted.
     package let confidence: TimeConfidence

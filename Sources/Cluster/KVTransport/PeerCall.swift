@@ -1,6 +1,6 @@
-/// A question, an answer or a notice between two nodes, outside any group's log. docs/formats/peer-call.md
+/// An RPC message between two nodes, sent outside Raft: a request, a response or a one-way notice.
 ///
-/// Only nodes that support feature level 3 understand it.
+/// It requires feature level 3. See docs/formats/peer-call.md.
 package struct PeerCall: Sendable, Equatable {
     package enum Kind: UInt8, Sendable {
         /// The sender expects no answer.
@@ -14,7 +14,7 @@ package struct PeerCall: Sendable, Equatable {
     }
 
     package var kind: Kind
-    /// The caller's number for a question, which the answer repeats; 0 in a notice.
+    /// The request id, which the response echoes; 0 in a notice.
     package var id: UInt64
     /// Selects the receiver's handler and the format of the payload.
     package var topic: UInt32

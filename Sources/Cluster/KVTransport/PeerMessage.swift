@@ -13,7 +13,7 @@ package enum PeerMessage: Sendable, Equatable {
     case snapshotChunk(SnapshotChunk)
     /// The receiver's response to snapshot chunks.
     case snapshotProgress(SnapshotProgress)
-    /// A question, an answer or a notice for the node itself.
+    /// An RPC message that is addressed to the node instead of a group.
     case call(PeerCall)
 }
 

@@ -6,8 +6,8 @@ package import KVBase
 package protocol PeerTransport: AnyObject, Sendable {
     /// Queues messages for a node, in one frame if they fit; returns whether they were queued.
     ///
-    /// Messages are dropped if the node is not connected or its queue is full. Raft resends its own, and a proxied
-    /// request fails on `peerDisconnected` or at its deadline.
+    /// Messages are dropped if the node is not connected or its queue is full. Raft retries lost messages by itself. A
+    /// lost forwarded request fails on `peerDisconnected` or at its deadline.
     @discardableResult
     func send(_ messages: [PeerMessage], to node: NodeID) -> Bool
     /// Whether the node is connected and the handshake is complete.
@@ -55,7 +55,7 @@ package protocol PeerReceiver: AnyObject, Sendable {
     func peerDisconnected(_ node: NodeID, closedByPeer: Bool)
     /// This node's answer to a ping.
     var clockReading: ClockReading { get }
-    /// A node took this reading during a round trip that has just ended.
+    /// A node answered a ping with this clock reading.
     func peerClock(_ node: NodeID, shows reading: ClockReading, roundTripNanoseconds: UInt64)
     /// Messages arrived, in the order they were sent.
     func receive(_ messages: [PeerMessage], from node: NodeID)
@@ -77,7 +77,9 @@ package struct PeerHello: Sendable, Equatable {
     ///
     /// If so, a new incarnation under a known id is harmless.
     package var isBlank: Bool
-    /// A random id chosen at process start, which distinguishes a restart from a running copy; 0 if not sent.
+    /// A random id chosen at process start; 0 if not sent.
+    ///
+    /// Peers use it to detect two running processes with the same node identity.
     package var process: UInt64 = 0
     /// The remote address as the receiver sees it; never sent.
     package var source = ""

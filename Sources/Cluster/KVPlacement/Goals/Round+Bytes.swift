@@ -6,9 +6,9 @@ import KVService
 extension Round {
     private typealias Move = (group: Int, source: Int, target: Int)
 
-    /// The tolerated imbalance, as a fraction of a node's share, while some shard weights are unconfirmed.
+    /// How far loads may differ while shard weights are still estimates, as a fraction of a node's target load.
     private static let unsettledTolerance = 0.5
-    /// Shares are computed by bisection, so they are not exact.
+    /// The tolerance for comparisons with target loads, which are computed by bisection and so are inexact.
     private static let slack = 1e-6
 
     mutating func balanceBytes() {
@@ -31,8 +31,8 @@ extension Round {
 
     /// Starts other moves while the best move has to wait.
     ///
-    /// Such a move must be as good as the best, or take neither node past its share. Otherwise it might be undone
-    /// later.
+    /// An alternative must address an equally large load gap, or push neither node past its target load. Any other move
+    /// might have to be undone later.
     private mutating func takeAlternatives(to best: Move) {
         let bestGap = gap(of: best)
         func qualifies(_ move: Move) -> Bool {
@@ -60,7 +60,9 @@ extension Round {
         "node \(hosts[host].id) has \(Words.percent(hosts[host].load, of: hosts[host].share)) of its share"
     }
 
-    /// The best useful move that `passes` accepts: the largest group, from the fullest node to the emptiest.
+    /// Finds the best move that satisfies the predicate and improves the balance.
+    ///
+    /// It prefers the emptiest target, then the fullest source, and then the largest group.
     private func bestMove(to targets: [Int]? = nil, where passes: (Move) -> Bool) -> Move? {
         let tolerance = situation.observations.sizes.isSettled ? Shares.tolerance : Self.unsettledTolerance
         let ascending = liveHoldersByLoad

@@ -2,8 +2,8 @@ import KVBase
 import KVController
 import KVService
 
-// Chooses the voters of group 0. An exchange takes two rounds: a better node is promoted, and then the worst voter is
-// demoted.
+// Chooses the voters of group 0. Replacing a voter takes two rounds: a better node is promoted, and then the worst
+// voter is demoted.
 
 extension Round {
     mutating func chooseControllers() {

@@ -6,7 +6,7 @@ import KVService
 // shards into them.
 
 extension Round {
-    /// How far the groups are from the size that balance needs.
+    /// The progress of dividing groups that are too large to balance.
     enum Division {
         case done
         case underWay
@@ -21,11 +21,11 @@ extension Round {
 
         func size(of shards: [ShardID]) -> Double { shards.reduce(0) { $0 + size($1) } }
 
-        /// Whether a group of some size can take a shard; an empty group takes any shard.
+        /// Whether the shard fits into a group whose current size is `present`; any shard fits into an empty group.
         func admits(_ shard: ShardID, to present: Double) -> Bool { present == 0 || present + size(shard) <= sizeMax }
     }
 
-    /// About how many shard moves are planned together; a repair of the group has to wait for them.
+    /// The approximate limit on shard moves per batch; the group cannot be repaired until the batch is done.
     private static let batchShardsMax = 48
 
     mutating func divide() {
@@ -63,7 +63,7 @@ extension Round {
         return Bound(sizeMax: weightMax, size: situation.observations.sizes.weight, reason: reason)
     }
 
-    /// Whether the driver made a group, and may fill or remove it.
+    /// Whether the driver created the group, and so may move shards into it or remove it.
     private func isOwn(_ group: Layout.Group) -> Bool {
         state.founders[group.id] != nil && !state.manualGroups.contains(group.id) && !group.isPinned
     }

@@ -53,9 +53,9 @@ extension Round {
     }
 
     private func mayLead(_ host: Layout.Host) -> Bool {
-        // An operator who takes a leader off a node does not want another one there.
+        // If an operator recently moved leadership off this node, do not move other leaders onto it.
         let wasRelieved = situation.observations.nodes[host.id]?.handedGroups.isEmpty == false
-        // A leader that does not follow group 0 can neither adopt shards nor change its group.
+        // Skip a node whose replica of group 0 is failing: as leader, it could neither adopt shards nor change members.
         guard situation.observations.failingSince(.controller, on: host.id) == nil else { return false }
         return host.isHolder && !host.isLogFull && !wasRelieved && !situation.wrongClocks.contains(host.id)
     }

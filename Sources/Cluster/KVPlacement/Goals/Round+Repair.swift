@@ -5,11 +5,11 @@ import KVService
 // The goals `replicas` and `drain`: replaces the replicas on lost nodes and on nodes that are being emptied.
 
 extension Round {
-    /// How long a new replica may fail before its move is cancelled; a quick restart of the target does not cancel it.
+    /// How long a new replica may be down before its move is cancelled; long enough for a quick restart.
     private static let arrivalPatienceNanoseconds: UInt64 = 30_000_000_000
     private static let failedTargetsMax = 4
 
-    /// For how many nanoseconds a group's replica on a host has not worked; nil if it works.
+    /// How long the group's replica on a host has been failing, in nanoseconds; nil if it is healthy.
     func failureAge(_ group: GroupID, on host: Int) -> UInt64? {
         situation.observations.failingSince(group, on: hosts[host].id).map { situation.now - $0 }
     }
@@ -20,7 +20,7 @@ extension Round {
 
     /// The nodes on which adding a voter to a group has failed, with the reasons.
     ///
-    /// A replica that already votes is left to finish, and is repaired like any other.
+    /// Replicas that already vote are not listed; if they fail, the normal repair replaces them.
     func failedArrivals(of group: GroupID) -> [(node: NodeID, reason: String)] {
         guard let report = situation.observations.groups[group] else { return [] }
         let patience = min(Self.arrivalPatienceNanoseconds, situation.settings.repairAfterNanoseconds)
@@ -51,7 +51,7 @@ extension Round {
         }
     }
 
-    /// Gives every group its number of live replicas, starting with the groups that have the fewest.
+    /// Replaces lost replicas and adds missing replicas, starting with the groups that have the fewest healthy voters.
     mutating func repair() {
         for index in groups.indices.ordered(by: { groups[$0].fit.count < groups[$1].fit.count }) {
             let group = groups[index]
@@ -80,7 +80,9 @@ extension Round {
         }
     }
 
-    /// Moves a replica to the best other host, or drops it if the group has a surplus; adds one if `source` is nil.
+    /// Moves the replica on `source` to the best other host, or drops it if the group has too many replicas.
+    ///
+    /// If `source` is nil, it adds a new replica.
     private mutating func replace(_ index: Int, on source: Int?, _ goal: PlacementGoal, _ reason: String) {
         let (group, fill) = (groups[index], Layout.urgentFillMax)
         if let source, group.voters.count > situation.replicas { return drop(index, from: source, goal, reason) }

@@ -90,7 +90,7 @@ extension Round {
         let lacking = groups.map(\.id).filter { id in
             let placements = situation.state.groups[id] ?? [:]
             let live = placements.count { replica, placement in
-                // A drop cannot be reversed, so a dropped replica does not make up for a failed one.
+                // Do not count a replica that is being dropped: unlike a move, a drop cannot be cancelled.
                 if placement.isLeaving, !placements.values.contains(where: { $0.replaces == replica }) { return false }
                 let since = situation.observations.failingSince(id, on: placement.node)
                 let hasData = !placement.isArriving || situation.observations.groups[id]?.isFit(replica) == true
@@ -117,8 +117,9 @@ extension Round {
             + " Check \(Words.list("node", nodes)). If a majority is lost for good, see 'kvctl group recover --help'"
     }
 
-    /// Raises an alarm only if the members are in three or more zones, because otherwise no layout survives every
-    /// zone's loss.
+    /// Raises an alarm if a group has a majority of its voters in one zone.
+    ///
+    /// With fewer than three zones that is unavoidable, so no alarm is raised.
     private mutating func findCrowdedZones() {
         guard Set(hosts.map(\.zoneName)).subtracting([""]).count >= 3 else { return }
         let exposed = groups.filter { group in

@@ -1,10 +1,10 @@
 import KVBase
 import KVRequests
 
-// The goals `zones` and `disks`. Both move pinned groups too.
+// The goals `zones` and `disks`: spread replicas over zones, and relieve full disks. Both goals may move pinned groups.
 
 extension Round {
-    /// Moves replicas out of zones in which their group has more than necessary.
+    /// Spreads each group's replicas as evenly as possible over the zones.
     mutating func spreadOverZones() {
         for (index, group) in groups.enumerated() where group.voters.count <= situation.replicas {
             let crowds = group.voters.map { layout.crowd(at: $0, among: group.voters, without: $0) }
@@ -34,7 +34,7 @@ extension Round {
         }
     }
 
-    /// Moves groups off the nodes that are nearly full, as far as the zones allow.
+    /// Moves replicas off nearly full nodes, unless that would worsen their spread over zones.
     mutating func relieveFullDisks() {
         for source in layout.holders where hosts[source].isFilled(above: Layout.urgentFillMax) {
             var isHeldByZones = false

@@ -3,13 +3,14 @@ import KVBase
 import KVController
 import KVService
 
-/// One run of the driver: the goals take turns, and each sees the steps of the earlier goals as done.
+/// One run of the placement driver.
 ///
-/// This file has the helpers that start a step or explain why it must wait. The goals are in the extension files.
+/// The goals are processed in order, and each goal treats the steps of earlier goals as done. This file has the helpers
+/// that start a step or explain why it must wait. The goals are in the extension files.
 struct Round {
-    /// The limit on waiting steps that the status lists for one goal.
+    /// How many waiting steps the status lists per goal.
     static let waitsPerGoalMax = 6
-    /// How many commands one round proposes, which keeps group 0 free for operators.
+    /// The maximum number of commands per round, so that group 0 stays responsive to operators.
     private static let commandsMax = 256
     private static let multiSlotIntervalMilliseconds: UInt64 = 3_600_000
 
@@ -19,10 +20,10 @@ struct Round {
     var layout: Layout
     var memory: DriverMemory
     var decision = PlacementDriver.Decision()
-    /// The goals that have a step starting now, or one that will start later without an operator's help.
+    /// The goals that are still in progress: a step starts now, or will start later without an operator's help.
     private(set) var pendingGoals: Set<PlacementGoal> = []
     private(set) var waitCounts: [PlacementGoal: Int] = [:]
-    /// Explanations for goals that are met only as far as possible.
+    /// For each goal that cannot be fully met, the reason why.
     var remarks: [PlacementGoal: String] = [:]
     var division = Division.done
     private let limitsTransfers: Bool
@@ -44,7 +45,9 @@ struct Round {
     var groups: [Layout.Group] { layout.groups }
     var isPaused: Bool { state.placement?.isPaused == true }
 
-    /// Stores the reported facts that must outlive their reporter: zones, and the time of requests over several slots.
+    /// Stores each node's zone and the time of the last multi-slot request in group 0.
+    ///
+    /// Both must stay known even if the node that reported them goes down.
     mutating func recordFacts() {
         for host in hosts where host.zoneName != state.nodes[host.id]?.zone {
             _ = propose(.zoneSet(host.id, host.zoneName))
@@ -86,7 +89,7 @@ struct Round {
         return nil
     }
 
-    /// Whether new steps are allowed; if not, says which step is held back.
+    /// Returns false if placement is paused, and then reports the step as blocked.
     mutating func mayBegin(_ step: PlacementStep, for goal: PlacementGoal) -> Bool {
         pendingGoals.insert(goal)
         if isPaused { block(goal, "\(step.action): placement is paused. Run 'kvctl placement resume'") }
@@ -111,7 +114,9 @@ struct Round {
         return true
     }
 
-    /// A node receives one transfer at a time and sends two; repairs may use twice as many.
+    /// The limit on a node's incoming transfers, in cost units: one large group, or two during a repair.
+    ///
+    /// The outgoing limit is twice as high.
     private func incomingMax(for goal: PlacementGoal) -> Int { Layout.transferCost * (goal == .replicas ? 2 : 1) }
 
     func canReceive(_ host: Int, cost: Int, for goal: PlacementGoal) -> Bool {

@@ -1,16 +1,16 @@
 import KVBase
 
-/// Spreads items evenly over nodes, if each item may use only some of the nodes.
+/// Spreads items evenly over nodes, where each item is restricted to certain nodes.
 ///
-/// It chooses leaders among voters, and the replicas to keep among too many. Single exchanges can get stuck, so it
-/// looks for chains: A passes an item to B, B passes another to C, and only the loads of A and C change. Nodes are
-/// indexes into `loads`.
+/// It is used to choose leaders, and to choose which replicas to keep when a group has too many. Moving single items
+/// can get stuck, so it looks for chains: A passes an item to B, B passes another to C, and only the loads of A and C
+/// change. Nodes are indexes into `loads`.
 struct Assignment {
     struct Item {
         let weight: Double
-        /// The nodes that carry the item.
+        /// The nodes to which the item is assigned.
         var chosen: [Int]
-        /// The nodes that could carry it.
+        /// The nodes to which the item may be assigned.
         let candidates: [Int]
     }
 
@@ -19,16 +19,17 @@ struct Assignment {
 
     private typealias Link = (item: Int, source: Int, target: Int)
 
-    /// An item moves only if the two loads differ by this multiple of its weight.
+    /// An item moves only if the load difference is at least `gapMin` times the item's weight.
     ///
-    /// Above 1, every move lowers the sum of the squared loads, so leveling terminates and never reverses a move.
+    /// Because the factor is above 1, every move lowers the sum of the squared loads. So balancing terminates and never
+    /// reverses a move.
     static let gapMin = 1.25
 
     var items: [Item] = []
     /// The load of each node, including the items.
     var loads: [Double]
 
-    /// Passes items on until no chain makes the loads more even.
+    /// Moves items between nodes until the loads cannot be made more even.
     mutating func level(allowing rule: Rule = { _, _, _ in true }) {
         var carried = [[Int]](repeating: [], count: loads.count)
         for (index, item) in items.enumerated() where item.weight > 0 {
@@ -56,7 +57,9 @@ struct Assignment {
         return nil
     }
 
-    /// The shortest chain of items of one weight to a node that is light enough.
+    /// Finds the shortest chain of moves from `start` to a node with a low enough load.
+    ///
+    /// Only items of the given `weight` are moved.
     private func chain(from start: Int, weight: Double, _ carried: [[Int]], _ rule: Rule) -> [Link]? {
         var chains: [Int: [Link]] = [start: []]
         var frontier = [start]

@@ -3,9 +3,9 @@ import KVService
 
 /// The state that the driver keeps between rounds.
 ///
-/// It only delays and explains steps, so a new leader of group 0 can start without it.
+/// It holds only timers and explanations, so a new leader of group 0 can start without it.
 struct DriverMemory: Sendable {
-    /// A step whose failure group 0 does not record, so the driver tracks its retries.
+    /// A step for which the driver tracks retries itself, because group 0 does not record its failure.
     enum Attempt: Hashable {
         case lead(GroupID, NodeID)
         case link(ShardID, from: GroupID)
@@ -15,13 +15,13 @@ struct DriverMemory: Sendable {
     private static let doublingsMax = 7
     private static let attemptLifeNanoseconds: UInt64 = 600_000_000_000
 
-    /// The goal and the reason of each group's step that is under way.
+    /// For each group with a step in progress, the goal and the reason for that step.
     var causes: [GroupID: (goal: PlacementGoal, reason: String)] = [:]
-    /// The nodes on which adding a replica of each group failed.
+    /// For each group, the nodes on which adding a replica failed.
     var failedTargets: [GroupID: [NodeID]] = [:]
     /// Requested leadership transfers, which are assumed to have succeeded until their deadline.
     var handovers: [GroupID: (target: NodeID, until: UInt64)] = [:]
-    /// Since when each goal has been unmet without a new step.
+    /// For each unmet goal, the time since which it has made no progress.
     var unmetSince: [PlacementGoal: UInt64] = [:]
     /// Since when each group has had no leader.
     var leaderlessSince: [GroupID: UInt64] = [:]
@@ -40,9 +40,9 @@ struct DriverMemory: Sendable {
         handovers = handovers.filter { now < $0.value.until }
     }
 
-    /// Starts the cooldown of the groups that moved.
+    /// Starts the cooldown of the groups that moved; called when the driver becomes idle.
     ///
-    /// It does not start with each move, because one change of the cluster may need several moves of one group.
+    /// Starting it after each move would be too early, because a group may have to move several times.
     mutating func cameToRest(now: UInt64) {
         for group in moved { restingSince[group] = now }
         (moved, failedTargets) = ([], [:])
@@ -50,7 +50,7 @@ struct DriverMemory: Sendable {
 
     mutating func endRests() { (restingSince, attempts) = ([:], [:]) }
 
-    /// How many nanoseconds a step must wait because it was tried before; nil if it may be taken.
+    /// The remaining backoff before a step may be retried, in nanoseconds; nil if it may run now.
     func delay(of attempt: Attempt, now: UInt64) -> UInt64? {
         attempts[attempt].flatMap { $0.retryAt > now ? $0.retryAt - now : nil }
     }

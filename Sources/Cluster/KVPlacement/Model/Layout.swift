@@ -10,7 +10,7 @@ struct Layout {
     struct Host {
         let id: NodeID
         let zoneName: String
-        /// Equal for the hosts of one zone; a host without a zone is alone in its own.
+        /// Identifies the host's zone; a host without a zone gets a unique value.
         let zone: Int
         /// Whether the node answers and is not shutting down.
         let isUp: Bool
@@ -71,9 +71,11 @@ struct Layout {
 
     /// Balancing fills a node only up to this fraction of its capacity.
     static let fillMax = 0.8
-    /// Above this fraction of its capacity a node gives groups away; repairs and drains may fill a node this far.
+    /// The fraction of capacity above which groups are moved off a node.
+    ///
+    /// Repairs and drains may fill a node up to this level.
     static let urgentFillMax = 0.88
-    /// The cost of transferring a group; a group of at most `smallBytesMax` costs only 1.
+    /// How much a transfer counts toward a node's transfer limit; a group of at most `smallBytesMax` counts only 1.
     static let transferCost = 4
     private static let smallBytesMax: UInt64 = 8 << 20
 
@@ -114,7 +116,9 @@ struct Layout {
     /// The hosts that could get a replica of a group if they have room.
     func spareHosts(for group: Int) -> [Int] { holders.filter { hosts[$0].isUp && !groups[group].voters.contains($0) } }
 
-    /// The best new host for a replica: not among `avoided` if possible, in the least used zone, and with the least
+    /// Picks a new host for a replica.
+    ///
+    /// It prefers hosts outside `avoided`, then the zone with the fewest of the group's voters, and then the lowest
     /// load.
     func bestTarget(for group: Int, from source: Int?, upTo fill: Double, avoiding avoided: [NodeID] = []) -> Int? {
         func rank(_ host: Int) -> (Int, Int, Double) {
@@ -157,7 +161,7 @@ struct Layout {
         }
     }
 
-    /// Counts a transfer at its receiver and at the leader, which sends it.
+    /// Adds a transfer's cost to the receiver, and to the group's leader as the sender.
     mutating func countTransfer(of group: Int, to target: Int) {
         hosts[target].incoming += groups[group].transferCost
         if let leader = groups[group].leader { hosts[leader].outgoing += groups[group].transferCost }
@@ -177,7 +181,7 @@ struct Layout {
             let silence = failedAt.map { situation.now - $0 }
             let isLost = silence.map { $0 >= situation.settings.repairAfterNanoseconds } ?? false
             let isEmptying = node.isDraining || node.isLeaving
-            // A founder has its replicas before group 0 knows its incarnation.
+            // A founding node has replicas even before group 0 knows its incarnation.
             let hasJoined = node.incarnation != nil || situation.state.replica(of: .controller, on: id) != nil
             hostIndexes[id] = hosts.count
             hosts.append(

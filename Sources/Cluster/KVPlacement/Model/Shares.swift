@@ -1,12 +1,12 @@
-/// Computes which part of the data each node should hold, and how small the groups must be for that.
+/// Computes each node's fair share of the data, and how small groups must be to achieve those shares.
 enum Shares {
     /// How far a node's load may be from its share, as a fraction of the share.
     static let tolerance = 0.1
 
-    /// The part of all groups that one node of each zone should hold, from 0 to 1.
+    /// For each zone, the fraction of all groups that each of its nodes should hold, from 0 to 1.
     ///
-    /// The parts are as equal as the zones allow. With three replicas in three zones, each zone holds one whole copy,
-    /// so the nodes of a larger zone hold less.
+    /// The fractions are as equal as the zones allow. With three replicas in three zones, each zone holds one whole
+    /// copy, so the nodes of a larger zone hold less.
     static func parts(zoneSizes sizes: [Int], replicas: Int) -> [Double] {
         guard sizes.reduce(0, +) > replicas else { return sizes.map { _ in 1 } }
         // Every group has `level` or `level + 1` replicas in each zone that has that many nodes.
@@ -27,11 +27,13 @@ enum Shares {
         return sizes.map { copies($0, at: high) / Double(max($0, 1)) }
     }
 
-    /// The largest group weight that lets every node lead a group and come within the tolerance of its share.
+    /// The largest group weight at which the cluster can be balanced.
     ///
-    /// The result is a power of two, so that groups divide evenly when the cluster grows again. `shares` has the weight
-    /// that each node should hold, and `total` is the weight of all shards. With `isUniform`, every shard weighs 1, so
-    /// a few large groups may fit the shares exactly.
+    /// Every node must be able to lead a group, and to get within `tolerance` of its target load. The result is a power
+    /// of two, so that groups divide evenly when the cluster grows again.
+    ///
+    /// `shares` has each node's target load, and `total` is the weight of all shards. With `isUniform`, every shard
+    /// weighs 1, so a few large groups may fit the targets exactly.
     static func groupWeightMax(shares: [Double], total: Double, isUniform: Bool) -> Double {
         func fits(_ weight: Double) -> Bool {
             weight * Double(shares.count) <= total

@@ -46,7 +46,7 @@ extension Situation {
         return overview
     }
 
-    /// The changes that group 0 has recorded and the groups have not finished, without texts.
+    /// The steps that are recorded in group 0 but not finished; their explanations are not filled in.
     var stepsUnderWay: [PlacementStep] {
         let divisions = Set(state.shardsInTransit.map(\.source)).ordered().map { PlacementStep(.divide, $0) }
         return divisions + state.groups.keys.filter(state.isChanging).ordered().flatMap(stepsUnderWay)

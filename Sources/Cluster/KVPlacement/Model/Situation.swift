@@ -14,9 +14,9 @@ package struct Situation: Sendable {
     package var now: UInt64 = 0
     /// The time since 1970.
     package var wallMilliseconds: UInt64 = 0
-    /// The nodes with a wrong clock, which give leadership away.
+    /// The nodes whose clock is wrong; they should not lead.
     package var wrongClocks: Set<NodeID> = []
-    /// By how much the logged times of two groups may differ if a shard moves between them.
+    /// How far a group's logged time may be ahead of the clock before its shard moves are blocked.
     package var clockToleranceMilliseconds: UInt64 = 0
     /// Bugs that a test switched on.
     package var plantedBugs: PlantedBugs = []
@@ -39,9 +39,10 @@ package struct Situation: Sendable {
         }
     }
 
-    /// The age in milliseconds of the last multi-slot request that a division could break; nil if over a week.
+    /// Milliseconds since the last multi-slot request; nil if that was over a week ago.
     ///
-    /// Only the first division matters: with several groups, such requests are already limited to one group.
+    /// Dividing the only data group could break such requests. Also nil with several groups, because the requests are
+    /// then already limited to one group.
     var multiSlotAge: UInt64? {
         guard !state.hasFurtherGroups,
             let last = [reportedMultiSlotUse, state.lastMultiSlotUse.values.max()].compactMap(\.self).max()
@@ -50,7 +51,7 @@ package struct Situation: Sendable {
         return age < Self.weekMilliseconds ? age : nil
     }
 
-    /// The question to the operator if the only group may not be divided without agreement.
+    /// A message that asks the operator for consent to divide the only data group; nil if no consent is needed.
     var questionOnDividing: String? {
         guard settings.divide == .ask, state.placement?.mayDivide != true, let age = multiSlotAge else { return nil }
         return "the cluster served a request over several slots \(Words.time(age * 1_000_000)) ago, so its only group"

@@ -1,8 +1,9 @@
 package import KVBase
 
-/// A node's answer when the leader of group 0 asks about its disk and its groups.
+/// A node's report on its disk and its groups, sent to the leader of group 0 on request.
 ///
-/// Reports are soft state. They guide the driver and the checks of operators' orders, but never decide who owns data.
+/// Reports are soft state. They are used to plan moves and to validate operators' commands, but never decide who owns
+/// data.
 package struct NodeReport: Sendable, Equatable {
     /// The node's `node.zone`.
     package var zone = ""
@@ -29,7 +30,7 @@ package struct NodeReport: Sendable, Equatable {
 
 /// A group as its leader sees it.
 package struct GroupReport: Sendable, Equatable {
-    /// A replica's part in the applied configuration.
+    /// A replica's role in the applied configuration.
     package enum Role: UInt8, Sendable {
         case voter
         case learner
@@ -50,7 +51,7 @@ package struct GroupReport: Sendable, Equatable {
         package var isSilent = false
         /// Whether the replica needs entries that the leader's log no longer has.
         package var needsSnapshot = false
-        /// How much of its snapshot has arrived.
+        /// How many bytes of a snapshot the replica has received.
         package var arrivedBytes: UInt64 = 0
 
         /// A replica that has caught up.

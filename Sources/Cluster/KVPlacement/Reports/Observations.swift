@@ -1,8 +1,9 @@
 package import KVBase
 
-/// The latest reports of the nodes, and for how long nodes and replicas have been failing.
+/// The nodes' latest reports, and how long each node or replica has been failing.
 ///
-/// Nothing here is stored. A new leader of group 0 starts empty, so it waits the full time before a repair.
+/// Nothing here is persisted. A new leader of group 0 therefore waits the full `placement.repair_after` again before a
+/// repair.
 package struct Observations: Sendable {
     private struct Place: Hashable {
         let group: GroupID
@@ -19,7 +20,7 @@ package struct Observations: Sendable {
 
     package init() {}
 
-    /// Takes one round of reports; the members without a report did not answer.
+    /// Records one round of reports; a member without a report counts as unreachable.
     package mutating func note(_ reports: [NodeID: NodeReport], members: [NodeID], now: UInt64) {
         let (wasSilent, wasFailing) = (silentSince, failingSince)
         (nodes, groups, silentSince, failingSince) = (reports, [:], [:], [:])
@@ -35,7 +36,8 @@ package struct Observations: Sendable {
         }
         for group in groups.values.ordered(by: { $0.id < $1.id }) {
             for (shard, bytes) in group.shardBytes { sizes.note(bytes, of: shard) }
-            // A host that lost its data has a silent old replica next to its new one.
+            // Ignore a silent replica if its node also has a responsive replica, as happens after the node lost its
+            // data.
             for replica in group.replicas
             where replica.isSilent && !group.replicas.contains(where: { $0.node == replica.node && !$0.isSilent }) {
                 failing.append(Place(group: group.id, node: replica.node))
@@ -45,13 +47,13 @@ package struct Observations: Sendable {
         sizes.weigh(now: now)
     }
 
-    /// Since when a group's replica on a node is unreachable, stopped, or silent toward its leader; nil if it works.
+    /// When the group's replica on a node stopped or became unreachable; nil if it is healthy.
     func failingSince(_ group: GroupID, on node: NodeID) -> UInt64? {
         let replica = failingSince.isEmpty ? nil : failingSince[Place(group: group, node: node)]
         return silentSince[node].map { min($0, replica ?? $0) } ?? replica
     }
 
-    /// Forgets the failures of single replicas that have not stopped, for a forecast.
+    /// For a forecast, assumes that silent replicas on reachable nodes will respond again, unless they have stopped.
     mutating func assumeReplicasAnswer() {
         failingSince = failingSince.filter { nodes[$0.key.node]?.stoppedGroups.contains($0.key.group) == true }
     }

@@ -1,11 +1,11 @@
 import KVBase
 
-/// Turns the reported sizes of shards, which swing with flushes and compactions, into weights that rarely change.
+/// Derives stable weights from shard sizes, which fluctuate with flushes and compactions.
 ///
-/// Keys are hashed, so most shards are about as large as the median shard. These weigh exactly 1. Another shard's
-/// weight is its ratio to the median, and changes only after it has been clearly wrong for ten minutes.
+/// Keys are hashed, so most shards are close to the median size, and get a weight of exactly 1. Any other shard's
+/// weight is its size divided by the median. A weight changes only after it has been clearly wrong for ten minutes.
 struct ShardSizes: Sendable {
-    /// A period in which a shard was always heavier, or always lighter, than its weight.
+    /// A period in which a shard's measured size stayed above, or stayed below, its assigned weight.
     private struct Deviation {
         let since: UInt64
         let isHeavier: Bool
@@ -16,7 +16,7 @@ struct ShardSizes: Sendable {
     private struct Shard {
         var bytes: UInt64
         var weight: Double?
-        /// When a weight other than 1 was guessed from the shard's first report; nil once the weight is confirmed.
+        /// When the weight was estimated from the shard's first report; nil if the weight is 1 or has been confirmed.
         var guessedAt: UInt64?
         var deviation: Deviation?
     }

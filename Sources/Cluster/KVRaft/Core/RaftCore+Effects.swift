@@ -14,9 +14,10 @@ extension RaftCore {
             || !output.events.isEmpty
     }
 
-    /// Reads computed properties without copying the core; for hot paths of a class that stores it.
+    /// Reads computed properties without copying the core.
     ///
-    /// The compiler copies the whole core out of a class before it calls a getter, but not before a mutating method.
+    /// Use it on hot paths if the core is stored in a class. There, the compiler copies the whole core before it calls
+    /// a getter, but not before a mutating method.
     @inlinable @inline(never)
     package mutating func peek<Value>(_ read: (borrowing RaftCore) -> Value) -> Value { read(self) }
 
@@ -43,7 +44,8 @@ extension RaftCore {
         let changed = hardStateChanged
         let state = hardState
         if log.takeUnwritten(hardState: state, hardStateChanged: changed, into: &effects.entries) != nil {
-            // A new commit index is only saved along with another write; after a restart, applied entries imply it.
+            // A new commit index is only saved along with another write. That is safe: after a restart, all applied
+            // entries are known to be committed.
             if state != givenHardState { effects.hardState = state }
             givenHardState = state
         }
@@ -60,7 +62,7 @@ extension RaftCore {
 
     private var owesCommit: Bool { maySendCommit && hasUntoldCommit }
 
-    /// Whether an unpaused follower has yet to be sent the commit index, which the next tick will do.
+    /// Whether an unpaused follower still lacks the latest commit index; the next tick sends it.
     package var hasUntoldCommit: Bool {
         guard role == .leader else { return false }
         for position in tracker.replicas.indices where tracker[position].replica != replica {
@@ -75,7 +77,7 @@ extension RaftCore {
 
     /// Reports that the entries, term and vote of all batches through `ticket` are durable.
     ///
-    /// The host may skip tickets, but may only report those that it was given.
+    /// `ticket` must come from an `Effects` batch. The host need not report every ticket.
     package mutating func persisted(ticket: UInt64) {
         precondition(ticket <= log.writes.lastTicket, "ticket \(ticket), given \(log.writes.lastTicket)")
         while let write = log.takeDurable(through: ticket) {
@@ -104,7 +106,7 @@ extension RaftCore {
         log.truncatePrefix(through: index)
     }
 
-    /// Evicts the entries through `index` from memory, as far as they are committed and durable.
+    /// Evicts the committed, durable entries through `index` from memory.
     ///
     /// They stay on disk, and the core asks the host for them if it needs them.
     package mutating func evict(through index: LogIndex) {

@@ -121,10 +121,10 @@ extension RaftCore {
         .init(lastIndex: log.lastIndex, lastTerm: log.lastTerm, isTransfer: isTransfer, commit: knownCommit)
     }
 
-    /// The commit index and term that election messages carry.
+    /// The commit index and its term, which are sent with election messages.
     ///
-    /// A configuration takes effect when it is applied, so a voter that missed a commit may campaign under an old one.
-    /// Without this hint it might never win, because the removed voters may be gone or have longer logs.
+    /// A configuration takes effect when it is applied, so a voter that missed a commit may campaign with an outdated
+    /// configuration. Without this hint it might never win, because the removed voters may be gone or have longer logs.
     private var knownCommit: Message.KnownCommit { .init(index: log.commit, term: log.term(at: log.commit) ?? 0) }
 
     /// Adopts the commit index of an election message if this log has the same term at that index.

@@ -6,8 +6,8 @@ extension RaftCore {
         guard installing == nil else { return }
         try checkAcknowledged(through: append.acknowledged)
         let previous = append.previousIndex
-        // A replica without a configuration must get it from a snapshot, since the log holds only changes (see
-        // RestoredState.founding). A refusal at index 0 asks the leader for one.
+        // A replica without a configuration needs a snapshot, since the log holds only configuration changes (see
+        // `RestoredState.founding`). Refusing with hint 0 leads the leader to send a snapshot.
         guard !tracker.configuration.replicas.isEmpty else {
             refuse(.init(index: previous, hintIndex: 0), to: leader)
             return
@@ -48,7 +48,7 @@ extension RaftCore {
 
     /// Acknowledges entries once they are durable.
     ///
-    /// This also applies to duplicates, whose first copy may not be synced yet.
+    /// Even a duplicate append must wait, because the original may not be synced yet.
     mutating func acknowledge(through index: LogIndex, to leader: ReplicaID) {
         let answer = message(.appendAccepted(through: index), to: leader)
         if settings.plantedBugs.contains(.acknowledgeBeforeSync) { send(answer) } else { sendDurable(answer) }

@@ -129,7 +129,7 @@ extension RaftCore {
             tracker[position].becomeReplicate()
         case .snapshot:
             if tracker[position].match >= log.truncatedIndex {
-                // The follower can catch up from the log again, whatever became of the snapshot.
+                // The follower can catch up from the log again, whether or not the snapshot arrived.
                 tracker[position].becomeReplicate()
             } else if let snapshot = tracker[position].snapshotMessage, tracker[position].match >= snapshot.index {
                 // The follower has the snapshot, but needs another because the log was truncated past it.
@@ -156,13 +156,14 @@ extension RaftCore {
             if let snapshot = tracker[position].snapshotMessage {
                 send(message(.snapshot(snapshot), to: follower))
             } else if tracker[position].match < log.lastIndex || tracker[position].state == .probe {
-                // An append or its response may have been lost. The response to this append will show it.
+                // An earlier append or its response may have been lost, so send another append to find out.
                 sendAppend(position, evenEmpty: true)
             }
         }
         if response.readRound > tracker[position].confirmedRead, response.readRound <= leaderReads.started {
             tracker[position].confirmedRead = response.readRound
-            // Ignore a promise shorter than the lease; the follower may have other settings or an older version.
+            // Count the response toward the lease only if the follower withholds its vote for the full lease duration.
+            // It may have other settings or run an older version.
             if response.leaseNanoseconds >= settings.leaseNanoseconds {
                 tracker[position].promisedRead = response.readRound
             }

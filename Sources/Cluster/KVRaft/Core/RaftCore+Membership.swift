@@ -17,10 +17,11 @@ extension RaftCore {
         }
     }
 
-    /// After a restart, commits all configuration entries in the log except the last.
+    /// After a restart, commits all configuration entries in the log except the newest.
     ///
-    /// A leader proposes a change only after it has applied the previous one. A crash can keep the new entry and lose
-    /// the commit index that came with it. This replica would then campaign among voters that may have been deleted.
+    /// They must be committed, because a leader proposes a change only after applying the previous change. A crash can
+    /// lose the commit index that showed this. The replica would then ask for votes from replicas that may have been
+    /// deleted.
     mutating func commitEarlierChanges() {
         guard settings.validatesChanges, let implied = log.configurations.dropLast().last else { return }
         log.commit(through: implied)
@@ -34,7 +35,7 @@ extension RaftCore {
         }
     }
 
-    /// Puts into effect the configuration entry that the host is applying.
+    /// Switches to the configuration in `entry`; the host calls this when it applies the entry.
     ///
     /// - Returns: the new configuration, which the host stores with the applied index.
     /// - Throws: `configurationRefused` if the change is invalid; every replica then keeps its configuration.

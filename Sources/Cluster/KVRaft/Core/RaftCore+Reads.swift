@@ -22,7 +22,9 @@ extension RaftCore {
 
     // MARK: Leases
 
-    /// The read index if this leader holds a lease at `now` on the host's clock; otherwise nil, so use `readIndex`.
+    /// Returns the read index if this leader holds a lease at `now`, by the host's clock.
+    ///
+    /// If the result is nil, the caller must use `readIndex`.
     package func leaseIndex(at now: UInt64) -> LogIndex? {
         guard settings.leaseNanoseconds > 0, role == .leader, hasCommittedInTerm else { return nil }
         // A single voter needs no confirmation.

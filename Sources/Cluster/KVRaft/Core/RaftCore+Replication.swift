@@ -20,7 +20,7 @@ extension RaftCore {
         }
         var entries: [Entry] = []
         var bytes = 0
-        // A full window lets only an empty append through, to learn whether the ones before arrived.
+        // If the window is full, send at most an empty append. Its response shows whether the earlier appends arrived.
         if !tracker[position].inflight.isFull, next <= log.lastIndex {
             guard next >= log.firstInMemory else {
                 askForEntries(position)
@@ -49,7 +49,7 @@ extension RaftCore {
 
     /// Sends the commit index to followers that have not received it with an append.
     ///
-    /// Called when effects are taken, so that one message covers many commits, or none is needed.
+    /// This is deferred until `takeEffects`, so that at most one message covers many commits.
     mutating func tellCommit() {
         guard role == .leader, maySendCommit else { return }
         isCommitDue = false

@@ -71,13 +71,15 @@ extension RaftCore {
         isRebuilding = true
     }
 
-    /// Asks the leader for a snapshot; to be repeated until one comes.
+    /// Asks the leader for a snapshot; the host repeats this call until the snapshot arrives.
     package mutating func askForRebuild() {
         guard isRebuilding, installing == nil, role == .follower, let leader else { return }
         refuse(.init(index: 0, hintIndex: log.lastIndex, wantsRebuild: true), to: leader)
     }
 
-    /// Whether a rebuild accepts this snapshot even if the log already holds its last entry.
+    /// Whether this replica needs the snapshot for a rebuild.
+    ///
+    /// If so, it installs the snapshot even if its log already covers the same entries.
     private func takesForRebuild(_ snapshot: Message.Snapshot) -> Bool {
         isRebuilding && snapshot.index >= log.applied && snapshot.index > 0
     }
@@ -107,7 +109,7 @@ extension RaftCore {
     }
 
     private mutating func begin(_ snapshot: Message.Snapshot, from leader: ReplicaID, _ configuration: Configuration) {
-        // A snapshot whose configuration lacks this replica dates from before it joined or after it left.
+        // Ignore a snapshot that does not list this replica: it was taken before the replica joined or after it left.
         guard installing == nil, configuration.contains(replica) else { return }
         let offer = SnapshotOffer(
             from: leader,

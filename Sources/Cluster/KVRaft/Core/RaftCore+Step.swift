@@ -132,8 +132,8 @@ extension RaftCore {
     private mutating func answerLowerTerm(_ stale: Message) {
         switch stale.payload {
         case .append, .heartbeat, .snapshot:
-            // This replica rejects the leader's lower term, and its peers ignore its vote requests. Answering makes the
-            // leader step down, so that this replica can rejoin.
+            // Reply with the higher term to make the leader step down. Otherwise this replica could never rejoin: it
+            // rejects the leader's messages, and its peers ignore its vote requests.
             guard settings.checksQuorum || settings.preVotes else { return }
             sendDurable(message(.appendAccepted(through: 0), to: stale.from))
         case .preVote:
@@ -163,7 +163,7 @@ extension RaftCore {
         }
     }
 
-    /// The number of ticks, at least 1, until a tick may do more than advance counters.
+    /// The number of ticks until the next timer may fire; at least 1.
     ///
     /// An idle host may deliver that many ticks together. Elections and quorum checks are reported one tick early, so
     /// that a process that was paused reads its sockets before they fire.
@@ -184,7 +184,7 @@ extension RaftCore {
         role == .leader ? max(1, heartbeatInterval - heartbeatElapsed) : nil
     }
 
-    /// Brings the next heartbeat forward to `ticks` from now, if at least half its interval has passed by then.
+    /// Reschedules the next heartbeat to `ticks` from now, unless that shortens the interval by more than half.
     ///
     /// This aligns the heartbeats of all groups that a node leads.
     package mutating func hastenHeartbeat(toTick ticks: Int) {
@@ -217,7 +217,7 @@ extension RaftCore {
                 }
                 tracker.startActivityInterval(own: replica)
             }
-            // A transfer that took this long will not happen: accept proposals again.
+            // The leadership transfer has timed out, so accept proposals again.
             transferTarget = nil
         }
         let mustAskAll = leaderReads.awaitsQuickest
@@ -245,7 +245,7 @@ extension Message.Payload {
 }
 
 extension MessageKind {
-    /// Whether this kind is a response to a leader or a candidate; `readIndexResponse` goes to a follower.
+    /// Whether this is a response to a leader or a candidate; false for `readIndexResponse`, which goes to a follower.
     fileprivate var isAnswer: Bool {
         switch self {
         case .preVoteResponse, .voteResponse, .appendResponse, .heartbeatResponse: true

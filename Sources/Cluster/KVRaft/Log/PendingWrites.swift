@@ -3,8 +3,8 @@ import KVBase
 
 /// The writes that the host has not yet reported durable, oldest first.
 ///
-/// Each write records the last index that it makes durable. Overwriting entries lowers that index in pending writes. So
-/// an old write never makes a new entry count as durable, even if the index and term are the same.
+/// Each write records its last log index. If entries are overwritten, that index is lowered in the pending writes.
+/// Otherwise, completing an old write could mark the replacement entries as durable.
 struct PendingWrites: Sendable {
     struct Write: Sendable {
         let ticket: UInt64
@@ -36,7 +36,7 @@ struct PendingWrites: Sendable {
         return writes.removeFirst()
     }
 
-    /// Excludes the entries from `index` on, which are being overwritten, from all pending writes.
+    /// Called when the entries from `index` on are overwritten; pending writes then no longer cover them.
     mutating func shorten(to index: LogIndex) {
         for position in writes.indices where writes[position].last >= index { writes[position].last = index - 1 }
     }

@@ -75,7 +75,7 @@ package struct RaftLog: Sendable {
         term > lastTerm || (term == lastTerm && index >= lastIndex)
     }
 
-    /// The entries from `first` through `last` that fit `bytesMax` together, at least one.
+    /// Returns the entries from `first` through `last`, limited to `bytesMax` but always at least one entry.
     /// - Precondition: `firstInMemory <= first <= last <= lastIndex`.
     func slice(from first: LogIndex, through last: LogIndex, bytesMax: Int) -> (entries: [Entry], bytes: Int) {
         precondition(
@@ -147,7 +147,7 @@ package struct RaftLog: Sendable {
         return writes.add(last: lastIndex, term: hardState.term, vote: hardState.vote)
     }
 
-    /// Marks the oldest pending write as durable and returns it; nil if none through `ticket` remains.
+    /// Marks the oldest pending write as durable and returns it; nil if all writes through `ticket` are done.
     mutating func takeDurable(through ticket: UInt64) -> PendingWrites.Write? {
         guard let write = writes.removeFirst(through: ticket) else { return nil }
         durable = max(durable, min(write.last, given))
@@ -192,7 +192,7 @@ package struct RaftLog: Sendable {
         truncatedIndex = index
     }
 
-    /// Evicts the entries through `index` from memory, as far as they are committed and durable.
+    /// Evicts the committed, durable entries through `index` from memory.
     ///
     /// Unapplied entries are read back from disk later.
     mutating func evict(through index: LogIndex) {

@@ -46,9 +46,9 @@ package struct ConfigurationChange: Sendable, Equatable {
     /// The change that leaves a joint configuration.
     package static let leaveJoint = ConfigurationChange(items: [])
 
-    /// The replicas that this change removes and adds again, so that their progress must be reset.
+    /// The replicas that this change removes and adds again; their progress must be reset.
     ///
-    /// Replicas that still vote in the outgoing half of `changed` are excluded.
+    /// Replicas in `changed.outgoing` are excluded, because they still vote.
     func replaced(in changed: Configuration) -> [ReplicaID] {
         items.filter { $0.step == .remove }.map(\.replica)
             .filter { changed.contains($0) && !changed.outgoing.contains($0) }
@@ -58,6 +58,6 @@ package struct ConfigurationChange: Sendable, Equatable {
 
     package var entersJoint: Bool { transition != .automatic || items.count > 1 }
 
-    /// Whether the joint configuration that this enters is left without being asked.
+    /// Whether this change enters a joint configuration that the leader leaves automatically.
     package var leavesAutomatically: Bool { entersJoint && transition != .jointExplicit }
 }

@@ -62,7 +62,7 @@ package enum ConfigurationChanger {
         return result
     }
 
-    /// The present voters become the outgoing ones, and `items` are carried out on the incoming ones.
+    /// Enters a joint configuration: copies the current voters to `outgoing`, and then applies `items`.
     /// - Throws: `alreadyJoint`, `noVoterToStartFrom` or `removesAllVoters`.
     package static func enterJoint(
         _ configuration: Configuration,
@@ -101,7 +101,7 @@ package enum ConfigurationChanger {
                 configuration.voters.insertSorted(replica)
             case .addLearner:
                 configuration.voters.removeSorted(replica)
-                // A voter that still counts among the outgoing ones cannot be a learner at the same time.
+                // An outgoing voter cannot also be a learner, so its demotion waits until the joint configuration ends.
                 if configuration.outgoing.contains(replica) {
                     configuration.learnersNext.insertSorted(replica)
                 } else {

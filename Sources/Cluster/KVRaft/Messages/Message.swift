@@ -18,7 +18,7 @@ package struct Message: Sendable, Equatable {
         case snapshot(Snapshot)
         /// "Campaign immediately": the leader transfers its leadership.
         case timeoutNow
-        /// A follower asks for a read index; `request` is the follower's own number for the question.
+        /// A follower asks for a read index; `request` is an id that the response echoes.
         case readIndex(request: UInt64)
         /// The index that the follower must apply before it serves the reads; nil if the request is refused.
         case readIndexResponse(request: UInt64, index: LogIndex?)
@@ -26,7 +26,7 @@ package struct Message: Sendable, Equatable {
 
     package var from: ReplicaID
     package var to: ReplicaID
-    /// The sender's term; in a pre-vote and in its grant, the term of the planned campaign.
+    /// The sender's term; a pre-vote request or a granted pre-vote carries the planned campaign's term instead.
     package var term: Term
     package var payload: Payload
 
@@ -52,7 +52,7 @@ extension Message {
     package struct VoteRequest: Sendable, Equatable {
         package var lastIndex: LogIndex
         package var lastTerm: Term
-        /// Whether the leader asked for this election; voters then answer even if they have just heard from it.
+        /// Whether this election is a leadership transfer; if so, voters respond even though they have a live leader.
         package var isTransfer = false
         package var commit = KnownCommit()
     }
@@ -114,7 +114,7 @@ extension Message {
     package struct Heartbeat: Sendable, Equatable {
         /// Never above the index that the follower acknowledged.
         package var commit: LogIndex
-        /// The newest round of reads; the response confirms it.
+        /// The number of the latest read round; the follower echoes it to confirm the sender's leadership.
         package var readRound: UInt64
 
         // The host sets and reads the following fields; the core ignores them.
@@ -123,13 +123,13 @@ extension Message {
         package var agreedState = StateDigest()
         /// Whether the leader accepts only removals because disks are full.
         package var refusesWrites = false
-        /// The encoded list of replicas that are too far behind, or too silent, to take over leadership.
+        /// The encoded list of replicas that cannot take over leadership, because they lag or do not respond.
         package var standings: [UInt8] = []
     }
 
     package struct HeartbeatResponse: Sendable, Equatable {
         package var readRound: UInt64
-        /// The longest leader lease that is safe, given how long this follower promises not to vote.
+        /// The longest lease that the leader may rely on; this follower withholds its vote at least that long.
         package var leaseNanoseconds: UInt64
 
         // The host sets and reads the following fields; the core ignores them.

@@ -3,7 +3,7 @@ package import KVBase
 // On the wire, all kinds of message share one set of fields (docs/formats/peer-frame.md). This file maps payloads to
 // those fields and back.
 
-/// The number by which the wire identifies a kind of message.
+/// The message type's code on the wire.
 package enum MessageKind: UInt8, Sendable, CaseIterable {
     case preVote = 1
     case preVoteResponse = 2
@@ -19,9 +19,9 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
     case readIndexResponse = 12
 }
 
-/// The scalar fields of a payload, under their names in Protos/peer/v1/peer.proto.
+/// The scalar fields of a payload, named as in Protos/peer/v1/peer.proto.
 ///
-/// A field that a kind does not use is sent as zero and ignored on arrival.
+/// Unused fields are sent as zero and ignored on arrival.
 package struct MessageFields: Sendable {
     package var logTerm: UInt64
     package var index: UInt64

@@ -3,7 +3,7 @@ import KVBase
 
 /// The unacknowledged appends to one follower, limited in number and in bytes.
 ///
-/// One message may exceed the byte limit; otherwise a larger entry could never be sent.
+/// One message may exceed the byte limit; otherwise an entry above the limit could never be sent.
 struct InflightWindow: Sendable {
     private struct Sent {
         let last: LogIndex

@@ -2,9 +2,11 @@ import KVBase
 
 /// How a leader sends entries to a follower.
 ///
-/// - `probe`: one append at a time. An acknowledgement leads to `replicate`, a truncated log to `snapshot`.
-/// - `replicate`: a window of appends. A refusal or a lost connection leads to `probe`.
-/// - `snapshot`: no appends. Leads to `replicate` once the follower reaches the log's start, or to `probe` on failure.
+/// - `probe`: one append at a time. Switches to `replicate` on an acknowledgement, or to `snapshot` if the needed
+///   entries were truncated.
+/// - `replicate`: pipelined appends. Switches to `probe` on a refusal or a lost connection.
+/// - `snapshot`: no appends. Switches to `replicate` once the follower can continue from the log, or to `probe` on
+///   failure.
 package enum ReplicationState: UInt8, Sendable {
     case probe
     case replicate
@@ -42,7 +44,7 @@ struct Progress: Sendable {
     var sentCommit: LogIndex = 0
     /// The latest read round that the replica confirmed in this term.
     var confirmedRead: UInt64 = 0
-    /// The latest read round that the replica confirmed with a promise long enough for this leader's lease.
+    /// Like `confirmedRead`, but counts only responses that promise not to vote for the whole lease duration.
     var promisedRead: UInt64 = 0
     /// Whether the replica asked for a snapshot to replace its applied state, although its log is intact.
     var isRebuilding = false

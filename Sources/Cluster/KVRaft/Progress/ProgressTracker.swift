@@ -7,7 +7,7 @@ struct ProgressTracker: Sendable {
     /// Sorted by replica id; a group is small, so a linear search is faster than a dictionary.
     private(set) var replicas: [Progress]
     private var votes: [ReplicaID: Bool] = [:]
-    /// The voters before the last change, for a planted bug only.
+    /// The quorum before the last configuration change; used only by a bug that tests inject.
     private var formerQuorum: JointQuorum?
 
     init(_ configuration: Configuration, lastIndex: LogIndex, settings: RaftSettings) {
@@ -102,7 +102,7 @@ struct ProgressTracker: Sendable {
         return true
     }
 
-    /// Whether the quorum was heard from since the last reset of `isRecentlyActive`; `own` counts always.
+    /// Whether a quorum has responded since the last quorum check; `own` always counts as active.
     func isQuorumActive(own: ReplicaID) -> Bool {
         let outcome = quorum.outcome { replica in
             guard let position = position(of: replica) else { return nil }
@@ -119,7 +119,7 @@ struct ProgressTracker: Sendable {
     /// The latest read round that a quorum has confirmed; `own` counts as having confirmed every round.
     func confirmedRead(own: ReplicaID) -> UInt64 { reached(own: own) { $0.pointee.confirmedRead } }
 
-    /// The latest read round that a quorum has confirmed with a promise not to vote during the lease.
+    /// Like `confirmedRead`, but counts only responses that promise not to vote during the lease.
     func promisedRead(own: ReplicaID) -> UInt64 { reached(own: own) { $0.pointee.promisedRead } }
 
     /// The highest value of a progress field that a quorum has reached; `own` counts as having reached every value.

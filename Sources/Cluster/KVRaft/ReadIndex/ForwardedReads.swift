@@ -18,7 +18,7 @@ struct ForwardedReads: Sendable {
 
     var isInFlight: Bool { !inFlight.isEmpty }
 
-    /// Adds a read; returns whether to send a request with `number`.
+    /// Adds a read; returns whether the caller must now send a request, with `number` as its id.
     mutating func add(_ context: UInt64) -> Bool {
         next.append(context)
         return startIfIdle()

@@ -3,13 +3,14 @@ import KVBase
 
 /// The reads that wait at a leader (Ongaro 6.4).
 ///
-/// - A read records the commit index on arrival. That index may be too low until the term's first commit, so earlier
-///   reads wait.
-/// - Each read gets a position, the number of its round. Heartbeats carry the latest started position, and followers
-///   echo it.
-/// - A quorum's echo proves that this replica still led after the reads up to that position arrived, so they are ready.
-/// - While a round is in flight, new reads join the next round, which starts as soon as the current one ends.
-/// - The first round after a tick asks all voters. Until the next tick, rounds may ask only the quickest of them.
+/// - A read records the commit index on arrival. A new leader's commit index may be too low, so reads first wait for
+///   the term's first commit.
+/// - Each read is assigned to a round of heartbeats, whose number is the read's `position`. Heartbeats carry the latest
+///   round number, and followers echo it.
+/// - Once a quorum has echoed a number, the reads of that round are ready: this replica was still the leader after they
+///   arrived.
+/// - While a round is in flight, new reads join the next round, which starts as soon as the current round ends.
+/// - The first round after a tick goes to all voters. Until the next tick, rounds may go to only the fastest voters.
 struct LeaderReads: Sendable {
     struct Read: Sendable {
         /// The replica that requested the read: the leader itself or a follower.
@@ -25,7 +26,7 @@ struct LeaderReads: Sendable {
     /// The number of the latest round started, which heartbeats carry.
     private(set) var started: UInt64 = 0
     private(set) var confirmed: UInt64 = 0
-    /// The followers that formed the quorum of a round since the last tick; empty if there was none.
+    /// The followers that were first to confirm a read round; cleared on every tick.
     var quickest: [ReplicaID] = []
 
     var count: Int { early.count + waiting.count }
@@ -73,7 +74,7 @@ struct LeaderReads: Sendable {
         return true
     }
 
-    /// Removes all reads; returns the contexts of those from `own`.
+    /// Removes all reads; returns the contexts of the local reads, which came from the replica `own`.
     mutating func removeAll(own: ReplicaID) -> [UInt64] {
         let failed = early.filter { $0.from == own }.map(\.context) + waiting.filter { $0.from == own }.map(\.context)
         self = LeaderReads()

@@ -12,9 +12,10 @@ package import KVRequests
 package enum ProxyFormat {
     /// The size limit of a payload, in bytes; further requests go into the next payload.
     package static let payloadBytesMax = Limits.entryBytesMax
-    /// The limit on all replies to one payload of requests, in bytes; see `IncomingProxy` for when it applies.
+    /// The maximum total size of the replies to one batch of requests, in bytes.
     ///
-    /// A reply beyond the limit is replaced by an error. A write then gets "outcome unknown".
+    /// `IncomingProxy` decides when the limit applies. A reply that would exceed it is replaced by an error, which for
+    /// a write is "outcome unknown".
     package static let repliesBytesMax = 48 << 20
     /// The size at which a payload of replies is full, in bytes; a single reply may be larger.
     package static let repliesPayloadBytes = 1 << 20

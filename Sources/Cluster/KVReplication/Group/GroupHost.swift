@@ -18,13 +18,13 @@ package final class GroupHost: @unchecked Sendable {
     /// Runs the leaders' searches for expired rows.
     package let sweepers: any WorkerPool
     let largeReads = LargeReads()
-    /// Bounds the answers that readers and scanners hand to the home scheduler.
+    /// Limits how much reply data the `readers` and `scanners` may queue for the home scheduler.
     let answerGate = AnswerGate()
     /// Nil if the node has no memory limit.
     package var replyBudget: ReplyBudget?
     /// The node's clock, whose wall time is corrected against the other nodes.
     package let clock: SteadyClock
-    /// The nodes whose wall clocks are wrong, as far as a majority can tell; this one may be among them.
+    /// The nodes whose wall clocks disagree with the majority, possibly including this node.
     package var wrongClocks: Set<NodeID> = []
     /// Randomizes election timeouts.
     package let randomness: any Randomness
@@ -47,14 +47,14 @@ package final class GroupHost: @unchecked Sendable {
     /// Each group's share of the memory for recent log entries, in bytes.
     package var logBytesInMemoryPerGroup = Int.max
 
-    /// Whether groups live on only some of the nodes, so that replicas come and go.
+    /// Whether placement is on; if so, each group runs on a subset of the nodes, and its replicas can move.
     package var isPlacementOn = false
 
     /// Whether this node's view of group 0 is recent enough for its replicas to serve.
     package var viewLease = ViewLease()
     /// Whether a replica's configuration includes all replicas that group 0 lists for its group.
     ///
-    /// A recovery could choose any of those as the survivor.
+    /// After a loss of quorum, a recovery could rebuild the group from any listed replica.
     package var includesPossibleSurvivors: (GroupReplica) -> Bool = { _ in false }
 
     /// Runs the programs that clients send to this node's leaders.
@@ -63,9 +63,9 @@ package final class GroupHost: @unchecked Sendable {
     /// Pauses the election timers while a large write is applied.
     var electionGrace = ElectionGrace()
 
-    /// Whether blocked clients wait at this node's leaders.
+    /// Whether any client is blocked on a group that this node leads.
     package var hasWaiters = false
-    /// Whether the cluster has ever had a history of changes, so that replicas call `historyChanged`.
+    /// Whether replicas call `historyChanged`; true if the change history has ever been enabled in the cluster.
     package var reportsHistory = false
     private var work: [NodeLogWork] = []
 
@@ -129,11 +129,11 @@ package protocol GroupObserver: AnyObject {
     func entryApplied(_ group: GroupReplica, _ entry: AppliedEntry)
     /// A follower needs the group's snapshot.
     func snapshotNeeded(_ group: GroupReplica, _ request: SnapshotRequest)
-    /// A leader asks this replica to install the snapshot whose data it received before.
+    /// The leader asks this replica to install a snapshot that has already been transferred.
     func installSnapshot(_ group: GroupReplica, _ offer: SnapshotOffer)
-    /// Finds the tablet that another group's replica on this node froze under this epoch.
+    /// Looks on this node for the tablet that `group` froze when it began to move the shard at this epoch.
     func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource
-    /// Whether another group's replica on this node is about to take a shard over from this one.
+    /// Whether the local replica of `group` is about to adopt this shard.
     func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking
     /// Takes back a request that had no effect because its shard is moving or has moved.
     func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin)

@@ -5,9 +5,9 @@ package import KVRaft
 ///
 /// See docs/formats/configuration.md.
 package struct GroupMembership: Sendable, Equatable {
-    /// Ties a configuration change to the state of group 0 from which it was derived.
+    /// Records which version of group 0's state a configuration change was based on.
     package struct Stamp: Sendable, Equatable {
-        /// The index of group 0 that the proposing node had applied.
+        /// The proposing node's applied index in group 0.
         package var viewIndex: LogIndex
         /// Whether the entry changes nothing and only confirms the configuration before it.
         package var isSeal: Bool
@@ -23,7 +23,7 @@ package struct GroupMembership: Sendable, Equatable {
         package func fences(_ otherViewIndex: LogIndex) -> Bool { otherViewIndex < viewIndex }
     }
 
-    /// The context of a configuration change, which the Raft core only carries.
+    /// Extra data attached to a configuration change; it is opaque to the Raft core.
     package struct Context: Sendable, Equatable {
         /// The nodes of the added replicas.
         package var newcomers: [ReplicaID: NodeID] = [:]

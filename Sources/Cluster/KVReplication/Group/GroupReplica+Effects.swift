@@ -65,7 +65,7 @@ extension GroupReplica {
         host.turnEnd.ask()
     }
 
-    /// Reads entries that left memory, for a follower that is behind or to apply them.
+    /// Reads evicted entries back from disk, either to send them to a lagging follower or to apply them.
     private func readEntries(_ need: EntryRequest) {
         host.log.read(id, from: need.first, to: need.last + 1, bytesMax: need.bytesMax) { [weak self] result in
             guard let self, self.stopReason == nil else { return }

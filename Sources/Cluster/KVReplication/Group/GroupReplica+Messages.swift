@@ -2,7 +2,7 @@ package import KVBase
 import KVEnvironment
 package import KVRaft
 
-// Messages to and from other replicas, and news about their connections.
+// Sends and receives Raft messages, and reacts to lost connections.
 
 extension GroupReplica {
     private static let unknownSendersMax = 64
@@ -57,14 +57,15 @@ extension GroupReplica {
 
     /// Whether the entries are intact and fit on the disk.
     ///
-    /// Otherwise their append counts as lost: the leader sends it again, and meanwhile this replica can still vote.
+    /// If not, the append message is dropped and the leader resends it. This replica can still vote in the meantime.
     private func admits(_ entries: [Entry]) -> Bool {
         for entry in entries where !entry.holdsChecksum(group: id) {
             counters.damagedAppends += 1
             return false
         }
         guard host.log.isDiskFull, entries.contains(where: { $0.kind == .commands }) else { return true }
-        // A node with a full disk must still accept removals, and learn from group 0 that it may delete a replica.
+        // Even with a full disk, accept entries that may free space. These are deletions, and entries of group 0, which
+        // may tell this node to delete a replica.
         let mayFreeSpace = pressure.leaderRefusesWrites || (id == .controller && host.isPlacementOn)
         return !host.log.takesNoEntries(entries.reduce(0) { $0 + $1.size }, areOrdinary: !mayFreeSpace)
     }
@@ -88,7 +89,7 @@ extension GroupReplica {
         host.turnEnd.ask()
     }
 
-    /// A node's connection went away: probe it before sending more.
+    /// Reports a lost connection, so that the leader probes the node before sending it more entries.
     package func peerUnreachable(_ node: NodeID) {
         guard stopReason == nil, let peer = membership.replica(on: node) else { return }
         catchUp()

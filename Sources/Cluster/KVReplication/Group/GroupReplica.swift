@@ -34,7 +34,7 @@ package final class GroupReplica: @unchecked Sendable {
     var membership: GroupMembership
     /// The nodes of replicas that sent a message but are not in the applied configuration yet.
     var unknownSenders: [ReplicaID: NodeID] = [:]
-    /// Replicas with lower numbers were lost before a recovery, so their messages are dropped.
+    /// Messages from replica ids below this value are dropped, because a recovery has declared those replicas lost.
     var peerReplicaMin: UInt64
     var leadership = Leadership()
     var standings: ReplicaStandings
@@ -104,7 +104,7 @@ package final class GroupReplica: @unchecked Sendable {
         standings = ReplicaStandings(silenceNanoseconds: settings.silenceNanoseconds)
     }
 
-    /// Advances time by `count` ticks of `tickNanoseconds`; `host.pace` decides how many pass together.
+    /// Advances time by `count` ticks of `tickNanoseconds` each; `host.pace` determines `count`.
     package func tick(_ count: Int) {
         guard stopReason == nil else { return }
         noteRest(count)
@@ -127,9 +127,9 @@ package final class GroupReplica: @unchecked Sendable {
         host.turnEnd.ask()
     }
 
-    /// Measures storage pressure and looks for damaged tablets.
+    /// Checks whether storage is full or behind, and looks for damaged tablets.
     ///
-    /// It asks every tablet, so it runs for each tick or flush, not for each write.
+    /// This queries every tablet, so it runs once per tick or flush instead of once per write.
     func noteStorage() {
         let tablets = machine.activeTablets
         let local = StoragePressure.Local(

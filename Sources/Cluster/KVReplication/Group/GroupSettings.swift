@@ -11,7 +11,7 @@ package struct GroupSettings: Sendable {
     package var electionTicks = 25
     /// Whether leaders may serve reads from a lease if the client asks for that; must be the same on all nodes.
     package var leases = false
-    /// Whether rounds for reads ask only a majority; `RaftSettings` has the details.
+    /// Whether a leader confirms reads with only the fastest majority of voters; see `RaftSettings`.
     package var asksQuickestForReads = true
     /// The size at which an entry takes no more requests; a single request may be larger.
     package var entryBytesMax = 64 * 1024
@@ -26,9 +26,9 @@ package struct GroupSettings: Sendable {
     /// With this many log writes in flight, the next proposal waits and collects more requests.
     package var logWritesInFlightMax = 1
     package var atomicLimits = AtomicLimits()
-    /// How many reads may wait for their round.
+    /// How many reads may wait for a heartbeat round to confirm leadership.
     package var readsWaitingMax = 200_000
-    /// How many scans and counts may wait for their index.
+    /// How many scans and counts may wait for their read index to be applied.
     package var barriersMax = 1_000
     /// How long a request may wait; a logged write then fails with "outcome unknown", and a read with "timeout".
     package var requestTimeoutNanoseconds: UInt64 = 5_000_000_000

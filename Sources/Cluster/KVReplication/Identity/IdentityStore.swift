@@ -32,7 +32,7 @@ package final class IdentityStore: @unchecked Sendable {
 
     private let durable: DurableState<NodeIdentity>
 
-    /// The identity as it was last changed.
+    /// The current identity, including changes that are not durable yet.
     package var identity: NodeIdentity { durable.state }
 
     private init(_ durable: DurableState<NodeIdentity>) {
@@ -41,8 +41,8 @@ package final class IdentityStore: @unchecked Sendable {
 
     /// Opens a data directory's identity, or creates one with a new incarnation if the directory is new.
     ///
-    /// `isJoined` applies only to a new identity. Once a directory has taken part in its cluster, only `name` is
-    /// checked: `cluster` is derived from the configured list of nodes, which may have changed.
+    /// `isJoined` applies only to a new identity. Once the cluster has formed, `name` is checked instead of `cluster`,
+    /// because the cluster id is derived from the configured list of nodes, which may have changed.
     /// - Throws: `foreign` if the directory belongs to another node or cluster; `damaged`; `file`. A directory with
     ///   data but no identity is `damaged`, never new.
     package static func open(
@@ -123,7 +123,7 @@ package final class IdentityStore: @unchecked Sendable {
 
     /// Stores a peer's incarnation.
     ///
-    /// `completion` is called on the home scheduler after it is on stable storage.
+    /// `completion` runs on the home scheduler once the change is durable.
     package func remember(
         _ peer: NodeID,
         _ incarnation: Incarnation,
@@ -132,9 +132,9 @@ package final class IdentityStore: @unchecked Sendable {
         durable.change({ $0.peers[peer] = incarnation }, completion: completion)
     }
 
-    /// Stores that the cluster removed this node.
+    /// Records that the cluster has removed this node.
     ///
-    /// `completion` is called on the home scheduler after it is on stable storage.
+    /// `completion` runs on the home scheduler once the change is durable.
     package func markRemoved(completion: @escaping @Sendable ((any Error)?) -> Void) {
         durable.change({ $0.isRemoved = true }, completion: completion)
     }
@@ -154,9 +154,9 @@ package final class IdentityStore: @unchecked Sendable {
         )
     }
 
-    /// Stores that every member met this incarnation.
+    /// Records that every member has seen this node's incarnation.
     ///
-    /// `completion` is called on the home scheduler after it is on stable storage.
+    /// `completion` runs on the home scheduler once the change is durable.
     package func markFormed(completion: @escaping @Sendable ((any Error)?) -> Void) {
         durable.change(
             {

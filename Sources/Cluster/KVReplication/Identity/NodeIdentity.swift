@@ -22,26 +22,27 @@ package struct NodeIdentity: Equatable, Sendable {
     package var node: NodeID
     /// Distinguishes this directory from earlier and later ones of the same node.
     package var incarnation: Incarnation
-    /// Whether every member of the cluster met this incarnation, so that the node may vote and acknowledge.
+    /// Whether every member has seen this node's incarnation; only then may the node vote and acknowledge entries.
     package var isFormed = false
-    /// Whether the node joined an existing cluster, so that the cluster id does not follow from its configuration.
+    /// Whether the node joined an existing cluster; if so, the cluster id is not derived from its configuration.
     package var isJoined = false
     /// Whether the cluster removed the node; this incarnation can never rejoin.
     package var isRemoved = false
     /// The cluster id in the log's files, which differs from `cluster` after a recovery.
     package var logCluster: ClusterID
-    /// The incarnations of the peers that were met.
+    /// The incarnation of each peer that this node has connected with.
     package var peers: [NodeID: Incarnation] = [:]
 
-    /// The digest of the cluster's name when the directory was created; nil for a joined node or an older version.
+    /// A hash of the cluster's original name; nil if the node joined later, or an older version wrote the file.
     package var nameDigest: UInt64? {
         get { peers[Self.nobody]?.rawValue }
         set { peers[Self.nobody] = newValue.map { Incarnation($0) } }
     }
 
-    /// Whether the directory was restored from a backup and must still meet every member before it takes part.
+    /// Whether the directory was restored from a backup, and the node has not yet connected to every member.
     ///
-    /// `isFormed` cannot say this: a directory that is not formed counts as empty, and may be discarded.
+    /// Until then it does not take part in Raft. Clearing `isFormed` would not work for this, because an unformed
+    /// directory counts as empty and may be discarded.
     package var isNewlyRestored: Bool {
         get { peers[node] != nil }
         set { peers[node] = newValue ? incarnation : nil }
@@ -62,7 +63,9 @@ package struct NodeIdentity: Equatable, Sendable {
         self.incarnation = incarnation
     }
 
-    /// How the directory contradicts the configuration, worded to follow the directory's name; nil if it matches.
+    /// Describes how the directory contradicts the configuration; nil if it matches.
+    ///
+    /// The caller puts the directory's name in front of the text.
     package func mismatch(node: NodeID, cluster: ClusterID, nameDigest: UInt64?) -> String? {
         guard self.node == node else {
             return "belongs to node \(self.node), the configuration says node \(node): correct node.id or node.data_dir"
@@ -79,7 +82,7 @@ package struct NodeIdentity: Equatable, Sendable {
         return "\(text): cluster.name is not what the cluster was created with; correct it or node.data_dir"
     }
 
-    /// Why a file is not an identity.
+    /// Why `node.yaml` cannot be parsed.
     package struct Malformed: Error, Equatable, Sendable, CustomStringConvertible {
         /// The problem and its line.
         package let description: String

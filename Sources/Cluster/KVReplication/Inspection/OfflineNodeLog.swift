@@ -107,7 +107,7 @@ package struct OfflineNodeLog: Sendable {
         }
     }
 
-    /// The data that a group's log has lost, judging by its manifest; nil if none.
+    /// Compares a group's log with its manifest to detect lost entries; nil if nothing is lost.
     package func loss(_ group: GroupID, _ truncation: ManifestTruncation) -> LogDamage? {
         LogReplay.loss(group, indexes[group] ?? GroupLogIndex(), truncation, contents.segments)
     }

@@ -10,7 +10,7 @@ package final class TabletReplay {
     private let applier: EntryApplier<Tablet>
     private let shard: ShardID
     private let settle: () -> Void
-    /// How often an entry may find memtables full before the replay gives up.
+    /// How many times an entry is retried on full memtables before the replay gives up.
     private static let stallsMax = 1_000
 
     /// A replay into `tablet`, which holds `shard` as of `epoch`.
@@ -23,9 +23,9 @@ package final class TabletReplay {
     /// The shard's progress so far.
     package var mark: TabletMark { applier[shard]?.mark ?? TabletMark() }
 
-    /// Applies the next entry; one that the tablet holds already changes nothing.
+    /// Applies the next entry, unless the tablet has already applied it.
     ///
-    /// - Throws: why it cannot be applied.
+    /// - Throws: if the entry cannot be applied.
     package func apply(_ entry: Entry) throws(ApplyError) {
         var stalls = 0
         while true {

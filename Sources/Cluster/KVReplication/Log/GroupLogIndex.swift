@@ -37,15 +37,16 @@ struct GroupLogIndex {
         hardState = state
     }
 
-    /// Raises the term to the last entry's, if a power loss kept entries but not the hard state written after them.
+    /// Raises the current term to the term of the last entry.
     ///
-    /// The replica cannot have voted in that term, because votes are synced before they are sent.
+    /// The term can lag after a power loss, because the hard state is written after the entries. The replica cannot
+    /// have voted in the newer term, because votes are synced before they are sent.
     mutating func completeTerm() {
         guard lastTerm > hardState.term else { return }
         hardState = HardState(term: lastTerm, vote: nil, commit: hardState.commit)
     }
 
-    /// Adds consecutive entries, whose terms `runTerms` gives.
+    /// Adds consecutive entries; `runTerms` lists the index at which each term starts.
     /// - Returns: the first overwritten index, if the entries replace a suffix.
     mutating func append(
         first: LogIndex,
@@ -85,7 +86,7 @@ struct GroupLogIndex {
         terms = []
     }
 
-    /// Forgets the entries up to `point`, which the log has.
+    /// Drops the entries through `point` from the index; `point` must match the log.
     mutating func advance(to point: TruncationPoint) {
         if point.index == truncation.index && truncation.term == 0 { truncation = point }
         guard point.index > truncation.index else { return }
@@ -104,7 +105,7 @@ struct GroupLogIndex {
         return terms.last { $0.first <= index }?.term
     }
 
-    /// Where to start reading for `index`, and the last index that this seek point is good for.
+    /// Returns the seek point from which to read `index`, and the last index that the seek point covers.
     func seekPoint(for index: LogIndex) -> (seekPoint: SeekPoint, through: LogIndex)? {
         guard index > truncation.index, index <= lastIndex else { return nil }
         var low = 0

@@ -14,7 +14,7 @@ final class LogThread: @unchecked Sendable {
         case append(NodeLogWork)
         /// Discards the group's entries and restarts its log after the truncation point.
         case reset(GroupID, TruncationPoint, completion: @Sendable () -> Void)
-        /// Sets the truncation point for the next segment's opening record; nothing is written now.
+        /// Sets the truncation point in memory; it is written at the start of the next segment.
         case truncatePrefix(GroupID, TruncationPoint)
         case forget(GroupID, completion: @Sendable () -> Void)
         case close(completion: @Sendable (LogError?) -> Void)
@@ -45,7 +45,7 @@ final class LogThread: @unchecked Sendable {
         var isSynced = false
         var end: UInt64 = 0
         var error: LogError?
-        /// Why work waits for room on the disk.
+        /// The error that blocks the queued work until disk space is available.
         var waitsFor: FileError?
         /// Whether even the preallocated segment cannot be written, as on a full copy-on-write file system.
         var isStuck = false
@@ -101,7 +101,7 @@ final class LogThread: @unchecked Sendable {
         if mustWake { scheduler.execute { [self] in drain() } }
     }
 
-    /// Tries again to write, or to make the segment that work waits for.
+    /// Retries the write or segment creation that failed for lack of space.
     ///
     /// Any thread.
     func retry() {
@@ -322,7 +322,10 @@ final class LogThread: @unchecked Sendable {
 
     // MARK: When idle
 
-    /// Schedules a sync mark for when the log is idle, so that damage to the last batch is not taken for a torn tail.
+    /// Schedules a sync mark, which is written once the log is idle.
+    ///
+    /// The mark proves that the last batch was durable, so that recovery does not mistake later damage for a torn
+    /// write.
     private func scheduleMark() {
         guard !isMarkPending, !hasFailed, !isClosed else { return }
         isMarkPending = true

@@ -6,7 +6,7 @@ package struct LogTimings: Sendable {
     package var writes = Distribution.latency
     /// The duration of each sync.
     package var syncs = Distribution.latency
-    /// Entries that one write and one sync served.
+    /// How many entries share one write and one sync.
     package var entriesPerSync = Distribution.count
     package var bytes: UInt64 = 0
 

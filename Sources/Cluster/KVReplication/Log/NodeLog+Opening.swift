@@ -142,7 +142,7 @@ extension NodeLog {
 
     /// The backup file left by a manual truncation of the log, if any.
     ///
-    /// Without the removed entries, this node might elect a leader that lacks acknowledged writes.
+    /// After such a truncation, this node's vote could elect a leader that lacks acknowledged writes.
     private static func backupOfTruncatedSegment(
         _ fileSystem: any FileSystem,
         _ directory: String
@@ -226,7 +226,7 @@ struct LogReplay {
         }
     }
 
-    /// The data that the log has lost, judging by the groups' manifests; nil if none.
+    /// Compares the log with the groups' manifests to detect lost entries; nil if nothing is lost.
     func loss(_ truncations: [GroupID: ManifestTruncation], _ segments: [LogSegment]) -> LogDamage? {
         for (group, known) in truncations.ordered(by: { $0.key < $1.key }) {
             if let loss = Self.loss(group, groups[group] ?? GroupLogIndex(), known, segments) { return loss }
@@ -234,10 +234,11 @@ struct LogReplay {
         return nil
     }
 
-    /// The data that one group's log has lost; nil if none.
+    /// Detects lost entries in one group's log; nil if nothing is lost.
     ///
-    /// An idle group's entries may all have been dropped with old segments, so its log may end before its truncation
-    /// point. A log that ends early has lost data only if it still has an entry, or if no segment was ever dropped.
+    /// A log that ends before its truncation point has normally lost data. The exception is an idle group, whose
+    /// entries may all have been dropped with old segments. So an empty log counts as a loss only if no segment was
+    /// ever dropped.
     static func loss(
         _ group: GroupID,
         _ index: GroupLogIndex,
@@ -276,7 +277,7 @@ struct LogReplay {
 }
 
 extension LogVerdict {
-    /// Turns this verdict into one of damage, because the log is known to have held more.
+    /// Changes the verdict to `corruption`; used when the log is known to have lost entries.
     func lost(_ damage: LogDamage) -> LogVerdict {
         guard case .cleanEnd(let location, _) = self else {
             guard case .tornTail(let location) = self else { return self }

@@ -7,9 +7,11 @@ package import KVRaft
 package struct NodeLogOptions: Sendable {
     /// The size of a segment, in bytes.
     package var segmentBytes: UInt64 = 64 << 20
-    /// The size of the small segments used on a full disk: a sixteenth of a normal one, or 0 if those are tiny.
+    /// The size of the small segments used on a full disk.
+    ///
+    /// It is 1/16 of `segmentBytes` and at least 8 KiB, or 0 if `segmentBytes` is below 32 KiB.
     var spareBytes: UInt64 { segmentBytes < 32 << 10 ? 0 : max(8 << 10, segmentBytes / 16) }
-    /// The limit on small segments; once it is reached, deletions wait until the log is truncated.
+    /// The maximum number of small segments on a full disk; at the limit, even deletions wait for a log truncation.
     static let smallSegmentsMax = 4
     /// Returns the disk space that a new segment must leave free; small segments ignore it.
     package var bytesToLeave: (@Sendable () -> UInt64)?
@@ -17,17 +19,18 @@ package struct NodeLogOptions: Sendable {
     package var keepsFile: (@Sendable (String) -> Bool)?
     /// The number of queued bytes above which `isOverloaded` is true.
     package var queueBytesMax = 64 << 20
-    /// The bytes of log kept for slow followers, even though every group has truncated them.
+    /// How many bytes of log are kept for slow followers after the local tablets no longer need them.
     package var retainedBytes: UInt64 = 512 << 20
-    /// Allows dropping a segment despite `retainedBytes` once each of its groups has this many newer entries.
+    /// How many entries per group are kept for slow followers; 0 disables this limit.
     ///
-    /// 0 disables this rule.
+    /// Once every group in a segment has this many newer entries, the segment may be dropped regardless of
+    /// `retainedBytes`.
     package var retainedEntries: UInt64 = 0
     /// How long entries are kept for slow followers; 0 for no limit.
     package var retainedNanoseconds: UInt64 = 0
     /// How long the log must be idle before a sync mark records that the last batch is durable.
     package var idleMarkNanoseconds: UInt64 = 25_000_000
-    /// How long the node waits before it tries again to make a segment for which there was no room.
+    /// The delay before retrying to create a segment on a full disk.
     package var retryNanoseconds: UInt64 = 500_000_000
     /// Times writes and syncs; without a clock, their durations are zero.
     package var clock: (any Clock)?
@@ -44,7 +47,7 @@ package struct NodeLogWork: Sendable {
     package let entries: [Entry]
     /// The new term, vote and commit, if they changed.
     package let hardState: HardState?
-    /// Runs on the home scheduler once all of it is durable; never after a failure.
+    /// Runs on the home scheduler once the entries and the hard state are durable; never runs after a failure.
     package let completion: @Sendable () -> Void
     /// The approximate size in the log, in bytes.
     let size: Int
@@ -69,10 +72,10 @@ package struct NodeLogWork: Sendable {
 package struct NodeLogEvents: Sendable {
     /// A write or sync failed; no further work completes, and the node must stop.
     package var failed: @Sendable (LogError) -> Void
-    /// Called with the error when the next segment finds no disk space, and with nil when space is back.
+    /// Called with an error if there is no space for the next segment, and with nil once there is space again.
     ///
-    /// Ordinary writes must be refused meanwhile. The rest of the current segment and a few small ones are reserved for
-    /// deletions, terms, votes and configurations.
+    /// Ordinary writes must be refused in between. The rest of the current segment and a few small segments are
+    /// reserved for deletions, terms, votes and configurations.
     package var spaceChanged: @Sendable (FileError?) -> Void
     /// A segment was dropped: `firstIndex` of groups may have grown.
     package var dropped: @Sendable () -> Void
@@ -126,7 +129,7 @@ package final class NodeLog: @unchecked Sendable {
     /// How many pieces of work became durable.
     package private(set) var workCount = 0
     package private(set) var timings = LogTimings()
-    /// The start and end of the latest write, in monotonic nanoseconds, for its completions to read.
+    /// When the latest write began and ended, in monotonic nanoseconds; completion handlers use this for metrics.
     package private(set) var lastWrite: (began: UInt64, ended: UInt64) = (0, 0)
 
     let fileSystem: any FileSystem
@@ -190,9 +193,9 @@ package final class NodeLog: @unchecked Sendable {
     /// Whether more than `queueBytesMax` bytes are queued.
     package var isOverloaded: Bool { queuedBytes > options.queueBytesMax }
 
-    /// Whether a full disk forces the log to refuse `bytes` of entries, to keep room for terms and votes.
+    /// Whether the log must refuse `bytes` of entries on a full disk, to keep room for terms and votes.
     ///
-    /// `areOrdinary` marks regular client writes, which may not use the small segments because they could fill them.
+    /// Pass `areOrdinary` for regular client writes, which may not use the small reserve segments.
     package func takesNoEntries(_ bytes: Int, areOrdinary: Bool = false) -> Bool {
         guard isDiskFull else { return false }
         let smallCount = segments.smallCount(options.segmentBytes)
@@ -235,9 +238,10 @@ package final class NodeLog: @unchecked Sendable {
         thread?.submit(.reset(group, truncation, completion: completion))
     }
 
-    /// Releases a group's entries through `truncation`, which its manifest must have recorded durably.
+    /// Allows the log to drop a group's entries through `truncation`.
     ///
-    /// They stay readable until their segment is dropped.
+    /// The group's manifest must already hold that point durably. The entries stay readable until their segment is
+    /// dropped.
     package func truncatePrefix(_ group: GroupID, to truncation: TruncationPoint) {
         home.preconditionIsCurrent("the node's log")
         guard truncation.index > releasedThrough(group) else { return }
@@ -292,7 +296,9 @@ package final class NodeLog: @unchecked Sendable {
     /// How many bytes are kept for slow followers.
     private var retainedBytesMax: UInt64 { isShortOfRoom || isDiskFull ? 0 : options.retainedBytes }
 
-    /// The groups that pin the oldest segment while the log exceeds its retention; their tablets should be flushed.
+    /// The groups that must flush their tablets so that the oldest segment can be dropped.
+    ///
+    /// Empty while the log is within its size limit.
     package var oldestPinned: [PinnedLog] {
         guard segments.bytes > retainedBytesMax, segments.segments.count > 1 || takesNoEntries(0) else { return [] }
         return segments.pins { releasedThrough($0) }
@@ -371,8 +377,8 @@ package final class NodeLog: @unchecked Sendable {
 
     /// Reports a full disk, with the bytes needed to flush the memtables; nil means that the disk has room.
     ///
-    /// Flushes come first, because only flushed entries can be truncated. The log creates no new file until both fit.
-    /// It also retains nothing for slow followers, which get a snapshot instead.
+    /// Flushes have priority, because only flushed entries can be truncated. So the log creates a new segment only if
+    /// that leaves `neededBytes` free. It also retains nothing for slow followers, which get a snapshot instead.
     package func noteFullDisk(_ neededBytes: UInt64?) {
         isShortOfRoom = neededBytes != nil
         preparer.leaveRoom(neededBytes ?? 0)
@@ -404,7 +410,7 @@ package final class NodeLog: @unchecked Sendable {
                 return scheduleRetry()
             }
             preparer.prepare()
-            // The preparer does not call back if its file was already ready.
+            // Check directly, because `SegmentPreparer` does not call back if the next segment was already prepared.
             if preparer.isReady { spaceChanged(nil) } else { scheduleRetry() }
         }
     }
@@ -431,7 +437,9 @@ package final class NodeLog: @unchecked Sendable {
         remove(directory + "/" + LogFormat.segmentName(segment.number))
     }
 
-    /// Removes a segment's file, retrying as needed, because no newer segment may be removed first.
+    /// Removes a segment's file, and retries on failure.
+    ///
+    /// Segments must be removed in order, so this file cannot be skipped.
     private func remove(_ path: String) {
         pool.submit { [self] in
             let error: FileError?
@@ -470,7 +478,7 @@ package final class NodeLog: @unchecked Sendable {
                 return events.failed(.file(error))
             }
             _ = home.schedule(afterNanoseconds: options.retryNanoseconds) { [weak self] in
-                // Once the log is closed the directory may be another process's.
+                // Do not retry after closing, because another process may own the directory by then.
                 guard let self, self.failure == nil, !isClosing else { return }
                 remove(path)
             }

@@ -120,7 +120,7 @@ struct GroupLogState: Equatable, Sendable {
     var truncation = TruncationPoint()
 }
 
-/// Walks the entries of a `raftEntries` record without copying payloads it is not asked for.
+/// Iterates over the entries of a `raftEntries` record without copying their payloads.
 struct EntryRun {
     let group: GroupID
     let first: LogIndex

@@ -9,9 +9,9 @@ struct NodeLogSegments {
     struct Segment: Equatable {
         let number: UInt32
         let start: UInt64
-        /// When the segment was started, in monotonic nanoseconds; 0 if by an earlier process.
+        /// When the segment was started, in monotonic nanoseconds; 0 if that was before the last restart.
         var begunAt: UInt64 = 0
-        /// In bytes; 0 for a segment from an earlier process.
+        /// The segment's size in bytes; 0 if it was started before the last restart.
         var capacity: UInt64 = 0
         /// The last index of each group that has entries here.
         var lastIndexes: [GroupID: LogIndex] = [:]
@@ -30,7 +30,7 @@ struct NodeLogSegments {
     /// The bytes written to the current segment.
     var bytesInNewest: UInt64 { end - (segments.last?.start ?? end) }
 
-    /// Adopts the segments found on disk, including empty ones, and keeps the indexes already noted for them.
+    /// Replaces the list with the segments found on disk, including empty segments; keeps their known `lastIndexes`.
     mutating func adopt(_ contents: LogContents) {
         let noted = Dictionary(uniqueKeysWithValues: segments.map { ($0.number, $0.lastIndexes) })
         segments = contents.segments.map {
@@ -76,7 +76,7 @@ struct NodeLogSegments {
         segments[position].lastIndexes[group] = last
     }
 
-    /// Unpins all segments from a group whose entries were discarded.
+    /// Forgets a group whose entries were discarded, so that it no longer keeps any segment from being dropped.
     mutating func forget(_ group: GroupID) {
         for index in segments.indices { segments[index].lastIndexes[group] = nil }
     }
@@ -97,7 +97,7 @@ struct NodeLogSegments {
 
     /// Roughly when the oldest segment was last written; nil if unknown or if it is the current segment.
     var endOfOldest: UInt64? {
-        // Segments from an earlier process ended before this process started its first.
+        // Segments from before the restart have no timestamp, so use the start of the first later segment that has one.
         segments.dropFirst().first { $0.begunAt > 0 }?.begunAt
     }
 

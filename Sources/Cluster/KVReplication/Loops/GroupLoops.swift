@@ -1,15 +1,15 @@
 package import KVBase
 package import KVEnvironment
 
-/// Spreads the storage work of a node's groups over several loops: applying entries, and looking up the keys of reads.
+/// Applies entries and looks up keys for a node's groups in parallel, on several event loops.
 ///
-/// Each round has three steps. The home scheduler picks each group's next job. The loops run those jobs side by side,
-/// and each job touches only its own group's tablets. The home scheduler then answers the callers. It does nothing else
-/// in between, so no other code can see a group in the middle of a job.
+/// Each round has three steps. The home scheduler picks each group's next job. The loops run the jobs in parallel, and
+/// each job touches only its own group's tablets. The home scheduler then answers the callers. It does nothing else in
+/// between, so no other code can see a group in the middle of a job.
 ///
 /// Home scheduler only.
 package final class GroupLoops {
-    /// The work that one loop has done in rounds.
+    /// How many jobs one loop has run, and how long they took.
     package struct Counters: Sendable, Equatable {
         package var jobs: UInt64 = 0
         package var busyNanoseconds: UInt64 = 0
@@ -20,14 +20,14 @@ package final class GroupLoops {
     /// Waking a thread costs about as much as applying this many bytes of entries.
     package static let usualWorkMin = 1_024
 
-    /// The counters, by the number of the loop.
+    /// The counters, indexed by loop.
     package private(set) var counters: [Counters]
     private let threads: any ParallelLoops
     private let clock: any Clock
     private let workMin: Int
     private var balance: LoopBalance
 
-    /// Creates loops on `threads`; a round runs only if two loops, or two groups, have at least `workMin` each.
+    /// Work runs in parallel only if at least two loops or two groups each have `workMin` bytes of work.
     package init(_ threads: any ParallelLoops, clock: any Clock, workMin: Int) {
         self.threads = threads
         self.clock = clock
@@ -39,14 +39,16 @@ package final class GroupLoops {
     /// The loop of a group; nil until the group has had work.
     package func loop(of group: GroupID) -> Int? { balance.currentLoop(of: group) }
 
-    /// Does the work that is worth spreading; `GroupReplica.apply` must follow for each group, and does the rest.
+    /// Runs the groups' pending work in parallel, if there is enough of it.
+    ///
+    /// The caller must then call `GroupReplica.apply` on each group to finish the remaining work.
     package func work(for groups: [GroupReplica]) {
         guard groups.count > 2 else { return }
         while runRound(groups, work: \.entryWork, begin: { $0.beginEntryJob() }) {}
         _ = runRound(groups, work: \.readWork, begin: { $0.beginReadJob() })
     }
 
-    /// Moves a group if the loops' loads differ; call it about once a second.
+    /// Moves a group to another loop if the load is uneven; call it about once a second.
     package func rebalance(_ groups: [GroupReplica]) { balance.endPeriod(keeping: Set(groups.map(\.id))) }
 
     /// Returns false if there is too little work for a round.
@@ -63,7 +65,7 @@ package final class GroupLoops {
         let isWorthWaking = workByLoop.count { $0 >= workMin } > 1
         guard isWorthWaking || due.count(where: { $0.work >= workMin }) > 1 else { return false }
 
-        // Busy groups that share a loop also form a round, because the balance must learn of their load.
+        // Run the jobs even if the busy groups all share one loop, so that `balance` measures their load.
         let jobs = due.compactMap { group, _ in
             begin(group).map { (job: $0, group: group.id, loop: balance.loop(of: group.id)) }
         }
@@ -80,7 +82,7 @@ package final class GroupLoops {
     }
 }
 
-/// One group's part of a round.
+/// The work that one group runs on its event loop in one parallel round.
 // SENDABLE: one loop runs it while the home scheduler waits; before and after that, only the home scheduler uses it.
 final class LoopJob: @unchecked Sendable {
     /// Runs on the home scheduler, after all jobs of the round.

@@ -3,7 +3,7 @@ import KVRaft
 import KVRequests
 import KVShard
 
-// The jobs that a replica gives to its loop. Work is estimated in bytes of entries.
+// Builds the jobs that `GroupLoops` runs for a replica. Their cost is expressed in bytes of applied entries.
 
 extension GroupReplica {
     /// A read costs about as much as applying this many bytes.
@@ -14,9 +14,9 @@ extension GroupReplica {
         stopReason == nil && !isQuarantined ? machine as? ShardGroupMachine : nil
     }
 
-    /// The size of the next entry if a loop can apply it, or else 0.
+    /// The size of the next entry, or 0 if it cannot be applied on another loop.
     ///
-    /// Orders about shards stay on the home scheduler, because they involve other groups.
+    /// A `ShardOrder` is always applied on the home scheduler, because it involves other groups.
     var entryWork: Int {
         guard !pipeline.isPaused, let entry = pipeline.first, entry.kind == .commands,
             pipeline.bytesInRounds < settings.applyBytesMax, workingShards != nil, ShardOrderEntry(entry.payload) == nil
@@ -24,7 +24,7 @@ extension GroupReplica {
         return entry.size
     }
 
-    /// The work of the confirmed reads that can be served now.
+    /// The estimated cost of the reads that are ready to be served.
     var readWork: Int {
         let count = reads.servableCount(applied: core.log.applied)
         return count > 0 && workingShards != nil ? count * Self.workOfRead : 0
@@ -57,7 +57,8 @@ extension GroupReplica {
 
     private func answer(_ lookups: ReadLookups, now: UInt64) {
         for batch in lookups.untouched.reversed() { reads.putBack(batch) }
-        // Another group's job may have stopped this replica. `stop` could not reroute the reads that this job held.
+        // Another group's job may have stopped this replica. If so, reroute this job's reads here, because `stop` did
+        // not see them.
         guard stopReason == nil else {
             for batch in lookups.tried.map(\.batch) + reads.takeAll() { returnToRouter(batch) }
             return

@@ -18,7 +18,9 @@ struct LoopBalance {
 
     func currentLoop(of group: GroupID) -> Int? { seats[group]?.loop }
 
-    /// The loop of a group; a new group gets the loop with the least load, or else with the fewest groups.
+    /// Returns a group's loop.
+    ///
+    /// A new group gets the least loaded loop; on a tie, it gets the loop with the fewest groups.
     mutating func loop(of group: GroupID) -> Int {
         if let seat = seats[group] { return seat.loop }
         let loop = idlest(totals)

@@ -29,7 +29,7 @@ package final class Outbox: @unchecked Sendable {
 
     /// Hands all queued messages to the transport.
     ///
-    /// Messages that it refuses are dropped and passed to `undelivered`, since they certainly did not arrive.
+    /// If the transport refuses a message, it is passed to `undelivered`; such a message has certainly not arrived.
     package func flush(undelivered: (NodeID, PeerMessage) -> Void) {
         guard !queued.isEmpty else { return }
         let leaving = queued

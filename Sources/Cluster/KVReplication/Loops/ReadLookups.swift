@@ -1,14 +1,14 @@
 import KVBase
 import KVRequests
 
-/// Confirmed reads that a loop looks up, with their replies for the home scheduler.
+/// Looks up confirmed reads on a group's loop, and collects the replies for the home scheduler.
 struct ReadLookups {
     /// Reads that were looked up.
     struct Tried {
         let batch: PendingReads.Batch
         /// The encoded replies, tagged with the position of their read.
         let replies: [UInt8]
-        /// The positions of the reads that need a worker, the logged time or another group.
+        /// The positions of the reads that the loop could not answer, for example because they need the disk.
         let unansweredPositions: Set<Int>
 
         func visit(
@@ -37,7 +37,7 @@ struct ReadLookups {
 
     mutating func add(_ batch: PendingReads.Batch) { untouched.append(batch) }
 
-    /// Looks reads up in memory until they have cost `bytesMax`.
+    /// Answers reads from memory, until their total cost reaches `bytesMax`.
     mutating func run(in shards: ShardGroupMachine, now: UInt64, bytesMax: Int) {
         var cost = 0
         while cost < bytesMax, !untouched.isEmpty {

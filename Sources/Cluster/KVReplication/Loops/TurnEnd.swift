@@ -14,7 +14,7 @@ package final class TurnEnd: @unchecked Sendable {
     private let scheduler: any Scheduler
     private var isAsked = false
     private var isRunning = false
-    /// The number of consecutive turns that were requested by the previous turn.
+    /// How many times in a row the job has rescheduled itself.
     private var successive = 0
     private var job: (() -> Void)?
 

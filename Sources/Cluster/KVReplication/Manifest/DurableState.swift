@@ -9,7 +9,7 @@ import KVLog
 final class DurableState<State: Sendable>: @unchecked Sendable {
     typealias Completion = @Sendable ((any Error)?) -> Void
 
-    /// The state as it was last changed; durable once the change's completion was called without an error.
+    /// The latest state; a change is durable only once its completion has been called without an error.
     private(set) var state: State
 
     private let workers: any WorkerPool

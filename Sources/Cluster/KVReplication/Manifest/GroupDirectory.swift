@@ -10,7 +10,7 @@ package struct GroupDirectory: Sendable {
     package final class Lease: Sendable {}
 
     private static let goneName = "GONE"
-    /// Added to the directory's path, this names the file that records a quarantine.
+    /// The quarantine marker's path is the directory's path plus this suffix.
     static let quarantineSuffix = ".quarantined"
 
     private let fileSystem: any FileSystem
@@ -30,33 +30,33 @@ package struct GroupDirectory: Sendable {
     /// Whether the directory holds a replica that can be opened.
     package var isLive: Bool { fileSystem.exists(manifestPath) && !isGone }
 
-    /// Whether a crash left the directory without data, at the start of its creation or the end of its deletion.
+    /// Whether the directory holds no data, as after a crash while it was being created or deleted.
     package var isEmpty: Bool { (try? fileSystem.list(path))?.allSatisfy { $0 == "MANIFEST.new" } ?? false }
 
     /// Records durably that the replica must never be opened again; its tables stay readable.
     package func markGone() throws(FileError) {
         guard fileSystem.exists(path) else { return }
-        // Rewrite the mark even if it exists, because its earlier sync may have failed.
+        // Rewrite the `GONE` file even if it exists, because its earlier sync may have failed.
         guard isLive else { return try fileSystem.replace(gonePath, with: []) }
-        // Renaming works on a full disk.
+        // Create the marker by renaming the manifest, which works even on a full disk.
         try fileSystem.rename(manifestPath, to: gonePath)
         try fileSystem.synchronizeDirectory(path)
     }
 
-    /// Deletes everything except the mark.
+    /// Deletes everything except the `GONE` marker.
     package func removeData() throws(FileError) {
         guard fileSystem.exists(path) else { return }
         for name in try fileSystem.list(path) where name != Self.goneName {
             try fileSystem.removeTree(path + "/" + name)
         }
         try fileSystem.synchronizeDirectory(path)
-        // A record of a lost log stays, because it applies to the whole node.
+        // Remove the quarantine marker, but keep any `.lost-log` marker, which concerns the whole node.
         guard fileSystem.exists(path + Self.quarantineSuffix) else { return }
         try fileSystem.remove(path + Self.quarantineSuffix)
         try fileSystem.synchronizeDirectory(parentDirectory(of: path))
     }
 
-    /// Deletes the mark and the directory.
+    /// Deletes the `GONE` marker and the directory.
     /// - Precondition: the data is removed, and the log has durably forgotten the group.
     package func removeMark() throws(FileError) {
         try fileSystem.removeTree(path)

@@ -53,13 +53,15 @@ package struct GroupManifestState: Equatable, Sendable {
     package var truncatedTerm: Term = 0
     /// The index of the last installed snapshot; a log that ends before it is obsolete, not damaged.
     package var installedIndex: LogIndex = 0
-    /// This node's replica id, or 0 if it is the one in the initial membership.
+    /// This node's replica id; 0 means that it still has its id from the initial membership.
     package var replica: UInt64 = 0
-    /// After a recovery: the index at which versions jump to `versionsFrom`, past any that the lost replicas issued.
+    /// After a recovery: the log index at which key versions jump to `versionsFrom`.
+    ///
+    /// The jump skips any versions that the lost replicas may have issued.
     package var versionsIndex: LogIndex = 0
     /// The moment of the recovery, in microseconds since 1970.
     package var versionsFrom: UInt64 = 0
-    /// After a recovery with placement on: replicas with lower numbers were lost, and their messages are dropped.
+    /// Messages from replica ids below this value are dropped; set by a recovery if placement is on.
     package var peerReplicaMin: UInt64 = 0
     /// After a recovery with placement on: the term from which this replica resumed.
     package var recoveryTerm: Term = 0
@@ -70,7 +72,7 @@ package struct GroupManifestState: Equatable, Sendable {
     package var nextNumber: UInt64 = 1
     /// Shards that left.
     package var dropped: [ShardID: Dropped] = [:]
-    /// The highest epoch that was seen of each shard.
+    /// The highest epoch seen for each shard.
     package var highestEpoch: [ShardID: Epoch] = [:]
 
     package init() {}

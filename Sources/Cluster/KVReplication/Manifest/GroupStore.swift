@@ -33,7 +33,7 @@ package final class GroupStore: @unchecked Sendable {
     private let durable: DurableState<GroupManifestState>
     private let file: ManifestFile
 
-    /// The state as it was last changed.
+    /// The latest state, including changes that are not durable yet.
     package var state: GroupManifestState { durable.state }
 
     /// The path of something in the group's directory.
@@ -145,8 +145,6 @@ package final class GroupStore: @unchecked Sendable {
 
 /// The manifest's file.
 ///
-/// One thread at a time.
-///
 /// SENDABLE: `DurableState` calls it from one job at a time.
 private final class ManifestFile: @unchecked Sendable {
     private let fileSystem: any FileSystem
@@ -168,11 +166,11 @@ private final class ManifestFile: @unchecked Sendable {
         do {
             try writer.append(.groupEdit, record(of: state))
             try writer.sync()
-            // From now on damage to this record is not taken for a torn tail.
+            // Mark the record as synced, so that later damage to it is not mistaken for a torn write.
             try writer.markSynced()
             recordCount += 1
         } catch {
-            // Whether the record is on the disk is unknown; a new file settles it.
+            // The record may or may not be on disk, so rewrite the file to reach a known state.
             try rewrite(state)
         }
     }

@@ -13,7 +13,7 @@ struct LeftSSTables {
 
     /// Whether the next snapshot may still reuse the tables.
     func areUseful(appliedIndex: LogIndex, isDiskFull: Bool, now: UInt64) -> Bool {
-        // A replica that has applied later entries is following the log again.
+        // If the replica has applied newer entries, it has caught up from the log and needs no snapshot.
         appliedIndex <= lastIndex && !isDiskFull && now < since + Self.usefulNanoseconds
     }
 }

@@ -2,12 +2,13 @@ import KVBase
 import KVEnvironment
 import KVStorage
 
-/// Tables that arrived with a group's snapshots, kept until one is installed.
+/// SSTables received in snapshot transfers, kept until a snapshot is installed.
 ///
-///     groups/<group>/incoming-tables/<uid>-<size>
+/// They are stored as `groups/<group>/incoming-tables/<uid>-<size>`.
 ///
 /// Tables are immutable and successive snapshots share most of them, so an aborted transfer can be resumed, even after
-/// a restart. A table is added once it is complete and durable. Only the latest offered snapshot's tables are kept.
+/// a restart. A table is added once it is complete and durable. When a new transfer starts, the tables that it does not
+/// use are deleted.
 ///
 /// Used on worker threads.
 struct ReceivedSSTables: Sendable {
@@ -59,7 +60,7 @@ struct ReceivedSSTables: Sendable {
         return (held, strayBytes)
     }
 
-    /// Takes in a table whose bytes are on stable storage.
+    /// Moves a table into the folder; the file must already be synced.
     func take(_ path: String, as name: String) throws(FileError) {
         try fileSystem.rename(path, to: folder + "/" + name)
         try fileSystem.synchronizeDirectory(folder)

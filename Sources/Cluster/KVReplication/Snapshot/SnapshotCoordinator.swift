@@ -6,8 +6,8 @@ package import KVTransport
 
 /// Manages this node's incoming and outgoing snapshot transfers.
 ///
-/// The data bypasses Raft. The leader's host checkpoints the group's tablets, sends the files over the bulk connection,
-/// and tells its core when they have arrived. The follower's core then asks its host to install them.
+/// The data bypasses Raft. The leader's node checkpoints the group's tablets, sends the files over the bulk connection,
+/// and tells its Raft core when they have arrived. A Raft message then makes the follower install them.
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class SnapshotCoordinator: @unchecked Sendable {
@@ -32,9 +32,9 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     private var lastTransfer: UInt64
     /// How many snapshots were installed here.
     package private(set) var installedCount: UInt64 = 0
-    /// The number of snapshots that this node sent and their receivers installed.
+    /// How many snapshots from this node were installed by their receivers.
     package private(set) var sentCount: UInt64 = 0
-    /// How many transfers to others were given up or refused.
+    /// How many outgoing transfers were aborted or refused.
     package private(set) var failedCount: UInt64 = 0
     /// How many bytes were sent to others.
     package var sentBytes: UInt64 { outgoing.values.reduce(sentBefore) { $0 + $1.sentBytes } }
@@ -43,11 +43,11 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     package private(set) var receivedBytes: UInt64 = 0
     /// How many bytes were not sent, since receivers had them from an earlier transfer.
     package private(set) var reusedBytes: UInt64 = 0
-    /// How many bytes of tables are kept here from snapshots that were not installed.
+    /// The total size of the tables that were received but not installed.
     package var keptBytes: UInt64 {
         incoming.values.reduce(leftTables.values.reduce(0) { $0 + $1.bytes }) { $0 + $1.tableBytes }
     }
-    /// How many transfers are under way, from here and to here.
+    /// How many incoming and outgoing transfers are in progress.
     package var transferCount: Int { outgoing.count + preparing.count + incoming.count }
 
     /// A transfer without progress for this long is aborted.
@@ -55,15 +55,17 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     /// How long the entries after an installed snapshot are kept, so that the receiver can catch up.
     private static let lingerNanoseconds: UInt64 = 30_000_000_000
 
-    /// The retry state of followers whose snapshot failed; cleared when one is delivered.
+    /// The retry state of each follower whose transfer failed; cleared when a transfer succeeds.
     private var retries: [Target: SnapshotRetries] = [:]
-    /// For each receiver of an installed snapshot: the first index that it needs, and how long to keep it.
+    /// Keeps the log for followers that have just installed a snapshot: from index `first` on, until the time `until`.
     private var lingering: [Target: (first: LogIndex, until: UInt64)] = [:]
     /// The followers to which this node keeps failing to deliver a snapshot, with the reasons.
     package var givenUp: [Target: String] { retries.filter(\.value.isAlarming).mapValues(\.reason) }
     /// Tables of snapshots that were not installed here.
     private var leftTables: [GroupID: LeftSSTables] = [:]
-    /// Damaged tables found while sending, in groups that have no other possible leader, with the intended receiver.
+    /// For each group, a damaged table found while sending a snapshot to `receiver`.
+    ///
+    /// It is recorded only if no other replica can take over as leader.
     private var damages: [GroupID: (text: String, receiver: NodeID)] = [:]
     /// Called when a follower is added to `givenUp`, or its reason changes.
     package var onGivenUp: ((Target, String) -> Void)?
@@ -92,9 +94,9 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         lingering = lingering.filter { $0.key.group != id }
     }
 
-    /// Whether a name in a group's directory belongs to a snapshot or backup, and so is a leftover after a restart.
+    /// Whether `name` is a temporary folder of a snapshot or backup, which may be deleted after a restart.
     ///
-    /// Received tables count only if the disk is full; otherwise they are kept for the next snapshot.
+    /// The folder of received tables counts only if the disk is full; otherwise it is kept for the next snapshot.
     package static func isUnderWay(_ name: String, isDiskFull: Bool) -> Bool {
         (isDiskFull || name != ReceivedSSTables.folderName)
             && ["incoming-", "outgoing-", "backup-"].contains { name.hasPrefix($0) }
@@ -102,7 +104,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     // MARK: Sending
 
-    /// Creates a snapshot and sends it to a follower, one at a time; returns whether a new one was started.
+    /// Starts sending a snapshot to a follower, unless a transfer is in progress; returns whether it started.
     package func send(_ group: GroupReplica, _ request: SnapshotRequest) -> Bool {
         guard let node = group.node(of: request.replica) else { return false }
         let target = Target(group: group.id, node: node)
@@ -121,8 +123,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             return false
         }
         if let sender = outgoing[target], sender.isDelivered {
-            // The follower may have missed the announcement, so repeat it once. If that does not help, assume that the
-            // follower restarted, and resend the data.
+            // The data has arrived, but the follower may have missed the message to install it, so repeat that message
+            // once. If that does not help, assume that the follower restarted, and resend the data.
             if sender.wasToldAgain {
                 sender.beginAgain(now: host.clock.monotonicNanoseconds)
             } else {
@@ -231,7 +233,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             // All tables were read successfully.
             damages[target.group] = nil
         } else if sender.wasAnswered || !host.isPlacementOn {
-            // With placement on, an unanswered offer is not counted: the receiver may just have been busy.
+            // With placement on, a missing answer does not count as a failure: the receiver may just have been busy.
             failedCount += 1
         }
         sentBefore += sender.sentBytes
@@ -242,9 +244,10 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         if !succeeded, let group, let replica { group.snapshotFailed(to: replica) }
     }
 
-    /// Handles a damaged table on the leader, which is quarantined if another replica can lead.
+    /// Handles a damaged table on the leader.
     ///
-    /// Otherwise it keeps serving its intact data, and retries the transfer later.
+    /// If another replica can lead, this replica is quarantined. Otherwise it keeps serving its intact data, and
+    /// retries the transfer later.
     private func judge(_ damage: String, _ group: GroupReplica, _ target: Target) {
         guard group.isLeader, !group.hasHeir(besides: target.node) else { return group.quarantine(damage) }
         damages[group.id] = (damage, target.node)
@@ -313,7 +316,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         }
         // A deposed leader must not keep displacing the new leader's transfer.
         if incoming[chunk.group] != nil, let leader = group.leaderNode, leader != node { return }
-        // The sender repeats a manifest that gets no answer.
+        // If too many transfers are running, ignore the manifest. The sender will repeat it.
         let bytes = chunk.announcedBytes
         guard hasRoomToReceive(bytes, of: group, now: now) else { return }
         let receiver = SnapshotReceiver(
@@ -356,7 +359,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         ReceivedSSTables(fileSystem, ofGroupIn: group.store.directory, lease: group.store.lease)
     }
 
-    /// Keeps the tables that arrived for the next snapshot.
+    /// Keeps the received tables, so that the next transfer can reuse them.
     private func leave(_ bytes: UInt64, of group: GroupReplica) {
         let now = host.clock.monotonicNanoseconds
         leftTables[group.id] = LeftSSTables(bytes: bytes, lastIndex: group.lastIndex, since: now)
@@ -478,7 +481,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             damages[group] = nil
             replica.quarantine(damage)
         }
-        // Complete transfers expire too: the sender may have found the snapshot unnecessary without saying so.
+        // Fully received snapshots time out too, because the sender may abandon a snapshot without notice.
         for (group, receiver) in incoming where now > receiver.lastHeard + Self.patienceNanoseconds {
             incoming[group] = nil
             discard(receiver.folder)

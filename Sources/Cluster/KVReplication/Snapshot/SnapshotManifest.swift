@@ -23,7 +23,7 @@ struct SnapshotManifest: Equatable, Sendable {
         /// `<shard>/<name>`.
         let path: String
         let size: UInt64
-        /// As in `File`.
+        /// See `File.tableUID`.
         let tableUID: UInt64
     }
 

@@ -4,11 +4,10 @@ import KVEnvironment
 import KVStorage
 import KVTransport
 
-/// Takes in one transfer of a group's snapshot, chunk by chunk, into a folder beside the group's tablets.
+/// Receives one snapshot, chunk by chunk, into a folder next to the group's tablets.
 ///
-/// Tables that came with earlier transfers are not sent again: the answer to the manifest names them.
-///
-/// Home scheduler; files are written on a worker, one chunk after the other.
+/// The reply to the manifest lists the tables kept from earlier transfers, so that the sender skips them. A worker
+/// writes the chunks in order.
 ///
 /// SENDABLE: touched on the home scheduler; the worker's job carries its own copies.
 final class SnapshotReceiver: @unchecked Sendable {
@@ -26,10 +25,10 @@ final class SnapshotReceiver: @unchecked Sendable {
     /// Whether the whole snapshot is durable.
     private(set) var isComplete = false
     private(set) var chunks: UInt64 = 0
-    /// How many bytes of tables are here already, those of earlier transfers included.
+    /// The total size of the tables received so far, including tables from earlier transfers.
     private(set) var tableBytes: UInt64 = 0
     var lastHeard: UInt64
-    /// The size of the whole snapshot, for the limits on transfers.
+    /// The size of the whole snapshot, which `TransferLimits` needs.
     var announcedBytes: UInt64 = 0
 
     private let fileSystem: any FileSystem
@@ -48,9 +47,7 @@ final class SnapshotReceiver: @unchecked Sendable {
 
     /// The file that is being written.
     ///
-    /// Touched by one job at a time.
-    ///
-    /// SENDABLE: jobs are strictly one after the other, handed over through the home scheduler.
+    /// SENDABLE: only one job uses it at a time; the home scheduler starts each job after the previous job has ended.
     private final class FileState: @unchecked Sendable {
         let tables: ReceivedSSTables
         var file: (any File)?
@@ -266,10 +263,10 @@ final class SnapshotReceiver: @unchecked Sendable {
         state.manifest = manifest
     }
 
-    /// The folder for earlier snapshots' tables that this snapshot does not use.
+    /// The folder to which obsolete tables from earlier transfers are moved for deletion.
     private static func strays(_ folder: String) -> String { folder + "-strays" }
 
-    /// Determines which files are already here, which must be sent, and how many kept bytes are obsolete.
+    /// Determines which files are already here and which must be sent; returns the size of the obsolete tables.
     private static func sort(
         _ files: [SnapshotManifest.SentFile],
         uids: [UInt64],

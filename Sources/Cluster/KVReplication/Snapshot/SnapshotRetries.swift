@@ -1,9 +1,10 @@
 /// Decides when to retry a failed snapshot to a follower, and when to raise an alarm.
 ///
-/// - If the log outgrew its limit, the retry follows promptly as long as each attempt has clearly less left to send,
-///   since the receiver keeps its tables. Otherwise it waits and raises an alarm.
-/// - The first refusal is retried immediately. Further ones back off and raise an alarm, since each costs a flush.
-/// - A transient problem, such as a group with no state to copy yet, raises an alarm only if it persists.
+/// - A transfer is aborted if the log grows past its limit. The receiver keeps its tables, so each attempt should have
+///   less to send. If it does, the retry is prompt; otherwise it is delayed and an alarm is raised.
+/// - The first refusal is retried immediately. Further refusals cause a backoff and an alarm, since each attempt costs
+///   a flush.
+/// - A transient problem, such as a group that cannot be checkpointed yet, raises an alarm only if it persists.
 struct SnapshotRetries {
     /// The reason why a transfer failed or could not start.
     enum Setback: Equatable {
@@ -31,7 +32,7 @@ struct SnapshotRetries {
     /// The longest backoff after a failed transfer.
     static let restNanosecondsMax: UInt64 = 60_000_000_000
     private static let firstRestNanoseconds: UInt64 = 2_000_000_000
-    /// The delay before checking again whether the log has shrunk, or the group has a state to copy.
+    /// The delay before a retry after a transient problem.
     private static let pauseNanoseconds: UInt64 = 1_000_000_000
     /// How long a transfer may be postponed before an alarm is raised.
     private static let patienceNanoseconds: UInt64 = 30_000_000_000
@@ -50,7 +51,7 @@ struct SnapshotRetries {
             isAlarming = true
         case .outgrown(let bytesLeft, let text):
             reason = text
-            // Each attempt must leave a tenth less to send, or the retries might never finish.
+            // Each attempt must reduce the remaining bytes by at least 10%, or the retries might never finish.
             let isNearer = bytesLeftMin.map { bytesLeft < $0 - $0 / 10 } ?? true
             bytesLeftMin = min(bytesLeft, bytesLeftMin ?? .max)
             isAlarming = !isNearer
@@ -76,6 +77,6 @@ struct SnapshotRetries {
 
     mutating func begin() { postponedSince = nil }
 
-    /// Whether nothing has failed for so long that the follower presumably needs no snapshot.
+    /// Whether the last failure is so old that the follower presumably no longer needs a snapshot.
     func isForgotten(now: UInt64) -> Bool { !isAlarming && now > notedAt + 2 * Self.restNanosecondsMax }
 }

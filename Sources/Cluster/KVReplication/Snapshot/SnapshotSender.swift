@@ -22,9 +22,9 @@ final class SnapshotSender: @unchecked Sendable {
     private(set) var lastHeard: UInt64
     /// When chunks were last resent.
     private var lastRewound: UInt64
-    /// Whether the receiver has all data, and the snapshot was announced to its core.
+    /// Whether the receiver has all the data and was told to install it.
     private(set) var isDelivered = false
-    /// Whether the announcement to the receiver's core has been repeated.
+    /// Whether the message to install the snapshot has been repeated.
     var wasToldAgain = false
 
     private let chunkBytes: Int
@@ -132,7 +132,9 @@ final class SnapshotSender: @unchecked Sendable {
         if isAll { total = 1 }
     }
 
-    /// Handles an acknowledgement; the one for the manifest lists in `held` the files that the receiver already has.
+    /// Handles an acknowledgement.
+    ///
+    /// When it acknowledges the manifest, the receiver lists the files that it already has in `held`.
     func progressed(chunks: UInt64, held: [UInt32], now: UInt64) {
         guard !isOver, chunks <= sentCount, !isDelivered else { return }
         // Zero chunks means that the receiver restarted and has forgotten this transfer.
@@ -172,7 +174,7 @@ final class SnapshotSender: @unchecked Sendable {
         }
     }
 
-    /// Sends everything once more, to a receiver that says it has nothing.
+    /// Restarts the transfer from the beginning, because the receiver has lost it.
     func beginAgain(now: UInt64) {
         guard !isOver else { return }
         isDelivered = false

@@ -15,12 +15,12 @@ struct TransferLimits {
 
     /// A transfer that was silent for this long no longer counts, because its other end may be dead.
     static let silenceNanoseconds: UInt64 = 5_000_000_000
-    /// A snapshot of up to this many chunks is over too soon to matter.
+    /// Snapshots of up to this many chunks finish quickly, so they are exempt from the limits.
     private static let smallChunksMax: UInt64 = 32
 
     let chunkBytes: Int
 
-    /// Whether a snapshot of `bytes` may start next to transfers of the sizes in `running`.
+    /// Whether a transfer of `bytes` may start; `running` has the sizes of the transfers in progress.
     func admits(_ direction: Direction, bytes: UInt64, isForVoter: Bool, running: [UInt64]) -> Bool {
         isForVoter || !isLarge(bytes) || running.count(where: isLarge) < direction.countMax
     }
@@ -38,6 +38,6 @@ extension GroupReplica {
 }
 
 extension SnapshotChunk {
-    /// The size of the snapshot whose manifest this chunk holds; 0 if the manifest is invalid.
+    /// The snapshot's total size according to the manifest in this chunk; 0 if the manifest is invalid.
     var announcedBytes: UInt64 { (try? SnapshotManifest(decoding: bytes))?.files.reduce(0) { $0 &+ $1.size } ?? 0 }
 }

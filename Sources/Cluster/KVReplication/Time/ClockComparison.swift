@@ -2,8 +2,8 @@ package import KVBase
 
 /// Compares the wall clocks of a cluster's hosts.
 ///
-/// If a majority of the members agree within the tolerance, their time counts as right, and clocks outside the
-/// tolerance as wrong. A single clock cannot be judged.
+/// If a majority of the members agree within the tolerance, their time is considered correct. Any clock that differs by
+/// more is considered wrong. A single clock cannot be judged.
 package struct ClockComparison: Sendable, Equatable {
     /// The largest difference at which two clocks still agree.
     ///
@@ -20,9 +20,9 @@ package struct ClockComparison: Sendable, Equatable {
     let readings: [Int64]
     let memberCount: Int
 
-    /// The range that holds the median of all members' clocks, whatever the unknown clocks show.
+    /// Lower and upper bounds for the median of all members' clocks, including the clocks that are unknown.
     ///
-    /// Nil unless the clocks of a majority are known. If only a minority is wrong, the range includes the right time.
+    /// Nil unless the clocks of a majority are known. If only a minority is wrong, the range includes the correct time.
     package var median: ClosedRange<Int64>? {
         let quorum = max(memberCount, readings.count, 2) / 2 + 1
         return readings.count < quorum ? nil : readings[readings.count - quorum]...readings[quorum - 1]

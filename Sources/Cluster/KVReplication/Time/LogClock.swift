@@ -1,16 +1,18 @@
-/// Chooses the time of a group's next entry: real time, but never less than the last logged time.
+/// Chooses the timestamp of a group's next entry: real time, but never less than the last logged time.
 ///
-/// An earlier leader's clock may have put the logged time ahead. It then advances with the monotonic clock, 1% slower,
-/// until real time catches up. So new keys still expire after nearly the right duration.
+/// A former leader with a fast clock may have logged a time in the future. Timestamps then advance 1% slower than the
+/// monotonic clock until real time catches up, so new keys still expire after nearly the right duration.
 package struct LogClock: Sendable {
     /// The highest time that was logged, in milliseconds since 1970.
     private var logged: UInt64 = 0
-    /// The logged time from which this clock extrapolates, and the monotonic time at which it began to.
+    /// The base of the extrapolation: the logged time was `start` at the monotonic time `startedAt`.
     private var start: UInt64 = 0
     private var startedAt: UInt64 = 0
 
     private static let slowdownDivisor: UInt64 = 100
-    /// How far the extrapolated time may run ahead of other leaders' entries; monotonic clocks drift apart.
+    /// How far the extrapolated time may be ahead of a new entry's timestamp before the extrapolation restarts.
+    ///
+    /// The limit is needed because the nodes' monotonic clocks drift apart.
     private static let leadMillisecondsMax: UInt64 = 1_000
 
     package init() {}

@@ -2,12 +2,14 @@ package import KVTransport
 
 /// Estimates real time for a node.
 ///
-/// Time advances with the monotonic clock. A starting node adopts a running peer's time, so that a change of leader
-/// does not move it. Wall clocks only correct the estimate:
+/// The estimate advances with the monotonic clock. A starting node adopts a running peer's time, so that time does not
+/// jump when the leader changes. Wall clocks only correct the estimate:
 ///
-/// - If a majority's clocks are known, it slews toward their median, or jumps if that is over ten seconds away.
-/// - If the node is alone or has just started, it slews toward the local clock, and follows a jump after ten minutes.
-/// - If the node has compared clocks before but knows too few now, it only follows such a jump.
+/// - If a majority's clocks are known, the estimate slews toward their median, or jumps if that is over ten seconds
+///   away.
+/// - If the node is alone or has just started, the estimate slews toward the local clock. If that clock jumps, the
+///   estimate follows after ten minutes.
+/// - If the node has lost contact with the majority, the estimate does not slew, but still follows such a jump.
 ///
 /// If all nodes have just started and no majority agrees, they begin with the clock nearest to the last logged time.
 package struct SteadyTime: Sendable {
@@ -23,7 +25,7 @@ package struct SteadyTime: Sendable {
         }
     }
 
-    /// A larger error is corrected by a jump, because a slow correction would take too long.
+    /// The largest error that is corrected gradually; for larger errors that would take too long, so the time jumps.
     package static let slewMillisecondsMax: UInt64 = 10_000
 
     /// Real time minus monotonic time, in milliseconds.
@@ -33,7 +35,7 @@ package struct SteadyTime: Sendable {
     private var adjustedAt: UInt64
     /// The local clock's offset after a jump, and when it jumped.
     private var jump: (offset: Int64, since: UInt64)?
-    /// The offset of a clock that continues from the last logged time.
+    /// The last logged time minus the monotonic time at which it was seen, in milliseconds.
     private var loggedOffset = Int64.min
 
     /// How long a jump of the local clock must persist before it is adopted.
@@ -68,7 +70,8 @@ package struct SteadyTime: Sendable {
     /// All readings are wall time minus this host's monotonic time, in milliseconds.
     package mutating func observe(_ clocks: ClockComparison, peers: [Peer] = [], own: Int64, now: UInt64) {
         if confidence == .unchecked, clocks.readings.count > 1 {
-            // The log is the only other evidence. The clock nearest to its time puts the fewest keys at risk.
+            // Start with the clock nearest to the last logged time. If that guess is wrong, it affects the expiry of
+            // the fewest keys.
             confidence = .guessed
             set(Self.nearest(of: clocks.readings, to: loggedOffset), now)
         }
@@ -88,15 +91,15 @@ package struct SteadyTime: Sendable {
 
     private mutating func follow(_ median: ClosedRange<Int64>, peers: [Peer], _ now: UInt64) {
         let times = peers.filter { $0.confidence == confidence }.map(\.offset)
-        // All nodes must choose the same end of the range, so take the end nearest to the earliest node's time. Moving
-        // time backward cannot expire a key early.
+        // All nodes must choose the same bound of `median`, so take the bound nearest to the earliest time among the
+        // nodes. Earlier is safer, because moving time backward cannot expire a key early.
         let target = Self.nearest(of: [median.lowerBound, median.upperBound], to: times.reduce(offset, min))
         if confidence < .confirmed, Self.isSame(median.lowerBound, median.upperBound) {
             confidence = .confirmed
             set(target, now)
         } else if !Self.isSame(offset, target), times.contains(where: { Self.isSame($0, target) }) {
-            // A peer is already at the target, so jump to it. This node may have drifted because a time service that
-            // corrects a clock also changes the monotonic clock's rate.
+            // A peer is already at the target, so jump to it. This node may have drifted, because NTP also changes the
+            // rate of the monotonic clock when it corrects the wall clock.
             set(target, now)
         } else if Self.isFar(target, from: offset) {
             set(median.contains(offset) ? offset : target, now)

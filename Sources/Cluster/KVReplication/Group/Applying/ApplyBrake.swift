@@ -4,11 +4,13 @@
 /// node replays them in one burst.
 struct ApplyBrake {
     static let stepNanoseconds: UInt64 = 5_000_000
-    /// The limit on steps spent waiting for clients to read their replies, since the whole group waits too.
+    /// The longest pause for clients to read their replies, in steps of `stepNanoseconds`.
+    ///
+    /// The pause is limited because it delays the whole group.
     static let replyStepsMax = 30
     private static let growthBytesMin = 1 << 20
 
-    /// The lowest use of the reply budget since the last pause.
+    /// The smallest number of unread reply bytes seen since the last pause.
     private var replyBytesLow = 0
     private var stepsLeft = 0
 

@@ -5,9 +5,10 @@ import KVRequests
 import KVShard
 import KVStorage
 
-/// Committed entries that wait to be applied, and the progress of the first of them.
+/// The queue of committed entries that are not applied yet.
 ///
-/// An entry may need several attempts, because it can wait for the disk or for another group.
+/// It also tracks the progress of the oldest entry. That entry may need several attempts, because it can block on the
+/// disk or on another group.
 struct ApplyPipeline {
     /// The reaction to a failed attempt.
     enum Recovery {
@@ -15,7 +16,7 @@ struct ApplyPipeline {
         case retry
         /// The local state is at fault: replace it with the leader's.
         case quarantine
-        /// The entry itself is not understood, so the leader's state would not help.
+        /// This node cannot decode the entry, so a snapshot from the leader would not help.
         case stop
     }
 
@@ -24,12 +25,14 @@ struct ApplyPipeline {
 
     private var queue: Deque<Entry> = []
     private var isBlocked = false
-    /// Numbers the current wait, so that a callback from before a snapshot was installed is ignored.
+    /// Identifies the current wait.
+    ///
+    /// Installing a snapshot increments it, so that callbacks of earlier waits are ignored.
     private var wait: UInt64 = 0
     private var retries = 0
     /// Whether a snapshot is being installed.
     private(set) var isInstalling = false
-    /// The callers of the first entry; nil until its first attempt.
+    /// The callers that wait for the oldest entry; nil until applying that entry has begun.
     private(set) var origins: [Origin]?
     /// The requests of `origins`, in the same order.
     private(set) var items: [RequestBatch.Item] = []
@@ -50,7 +53,7 @@ struct ApplyPipeline {
 
     mutating func removeFirst() { queue.removeFirst() }
 
-    /// Keeps the first entry's callers across attempts; `waiter` is nil if this node has none.
+    /// Remembers the callers of the oldest entry until it is applied; `waiter` is nil if no caller waits on this node.
     mutating func beginCommands(for waiter: Proposals.Waiter?) {
         origins = waiter?.origins ?? []
         items = waiter?.items ?? []

@@ -19,7 +19,9 @@ extension GroupReplica {
         if core.peek({ $0.hasEffects }) { host.turnEnd.ask() }
     }
 
-    /// Applies entries in order, until they reach `bytesMax`, so that replies and messages are not delayed.
+    /// Applies entries in order.
+    ///
+    /// It stops after `bytesMax` bytes, so that replies and messages are not delayed.
     func applyCommitted(bytesMax: Int) {
         var bytes = 0
         let applied = core.log.applied
@@ -73,7 +75,7 @@ extension GroupReplica {
         }
     }
 
-    /// Returns the callers of the first entry, which stay the same for all attempts.
+    /// Returns the callers that wait for `entry`; a retry of the entry gets the same callers.
     func beginCommands(_ entry: Entry) -> [Origin] {
         if pipeline.origins == nil {
             let waiter = proposals.takeWaiter(at: entry.index, term: entry.term)
@@ -191,7 +193,7 @@ extension GroupReplica {
         if recovery == .stop { stop(reason) } else { quarantine(reason) }
     }
 
-    /// Tells the callers of the entry that is being applied that it will not be applied here.
+    /// Abandons the entry that is being applied, and fails its callers with "outcome unknown".
     func failApplying(_ why: String) {
         guard let origins = pipeline.takeOrigins() else { return }
         let unknown = ServiceError(.unknownOutcome, "the write is logged, but \(why)")

@@ -4,7 +4,7 @@ import KVRaft
 import KVRequests
 import KVStorage
 
-// A replica's part in keeping to the memory limit. docs/design/memory.md
+// Keeps a replica within the node's memory limit. See docs/design/memory.md.
 
 extension GroupReplica {
     /// Whether the reply to a read fits the memory budget; if not, the observer takes over the read.
@@ -19,7 +19,8 @@ extension GroupReplica {
         return isAdmitted
     }
 
-    /// Ends the entry that is being filled if this write would make it need too much memory.
+    /// Estimates the memory needed to apply this write, and starts a new entry if the current entry would need too
+    /// much.
     @inline(__always)
     func weigh(_ request: RoutedRequest) {
         guard
@@ -32,7 +33,9 @@ extension GroupReplica {
         proposals.weigh(request) { shards.storedValue(of: $0, in: request.shard) }
     }
 
-    /// The bytes that an applied entry counts toward `applyBytesMax`: its size, plus a share for the work it caused.
+    /// How many bytes an applied entry counts toward `applyBytesMax`.
+    ///
+    /// This is the entry's size plus 1/64 of the bytes that were processed to apply it.
     func cost(ofApplied entry: Entry) -> Int { entry.size + (weighedShards?.workBytes ?? 0) / 64 }
 
     /// The shards whose writes are checked for memory use; nil in group 0, or if the node has no memory limit.

@@ -48,7 +48,8 @@ extension GroupReplica {
     func proposeRemovals() {
         while let payload = expirySweep.nextPayload, takesWrites, !mayBeReplaced {
             let time = logTime
-            // The rows would not count as expired in an entry whose time is earlier than the search's.
+            // Expiry is judged by the entry's timestamp. If that is earlier than the time of the search, the rows would
+            // not count as expired.
             guard time >= expirySweep.time else { return expirySweep.reset() }
             guard let proposed = try? propose(.commands, payload, time: time) else { return }
             expirySweep.proposed(at: proposed.index)
@@ -58,7 +59,8 @@ extension GroupReplica {
 
     /// Searches part of a shard for orphaned collections, and counts keys by type; called about once a second.
     ///
-    /// Calls with `isGoingOn` may come five times as often. They only continue in a shard that had many orphans.
+    /// Up to five calls a second may pass `isGoingOn`. Such a call does nothing unless the last round found many
+    /// orphans.
     package func collectOrphans(on workers: any WorkerPool, isGoingOn: Bool) {
         if isGoingOn, !orphanSearch.hasBacklog { return }
         // Discard the counts, which would be stale if this replica leads again.

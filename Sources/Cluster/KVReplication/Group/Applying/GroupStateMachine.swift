@@ -7,10 +7,10 @@ package import KVStorage
 /// The result of an attempt to apply an entry.
 package enum ApplyOutcome {
     case done
-    /// The entry needs values from disk or room in the memtables; its blocked part has changed nothing.
+    /// The entry must wait for values from disk or for room in the memtables.
     ///
-    /// `load` waits for that and calls back on the home scheduler, with an error if it fails. Then `apply` is called
-    /// again with the same entry.
+    /// The commands that are blocked have changed nothing yet. `load` calls back on the home scheduler when the wait is
+    /// over, with an error if it failed. Then `apply` is called again with the same entry.
     case blocked(load: (@escaping @Sendable ((any Error)?) -> Void) -> Void)
 }
 
@@ -18,9 +18,11 @@ package enum ApplyOutcome {
 package enum ReadOutcome {
     /// The reply was handed over.
     case done
-    /// A block is on disk, or there is much to read: the reader answers on a worker.
+    /// The read must run on a worker, because it needs a block from disk or covers a lot of data.
     case onWorker(ShardReader<Tablet>, loggedTime: UInt64)
-    /// The key has expired by the leader's clock, but may not be reported absent until that time is logged.
+    /// The key has expired by the leader's clock.
+    ///
+    /// The leader must log the current time before it may report the key as absent.
     case needsTime
 }
 
@@ -43,12 +45,12 @@ package protocol GroupStateMachine: AnyObject {
     /// With `wantsReplies`, `reply` is called with each command's position and outcome once the entry is done.
     /// - Throws: if storage fails or the entry is malformed. The replica then retries, is quarantined or stops.
     func apply(_ entry: Entry, wantsReplies: Bool, reply: (Int, borrowing Reply) -> Void) throws -> ApplyOutcome
-    /// Serves a get, a head or a view.
+    /// Serves a `get`, `head` or `view` request.
     ///
     /// `now` is the leader's wall clock, or nil for a stale read, which uses the logged time.
     /// - Throws: if stored data cannot be read.
     func read(_ request: RoutedRequest, now: UInt64?, reply: (borrowing Reply) -> Void) throws -> ReadOutcome
-    /// The highest logged time that was applied, in milliseconds since 1970.
+    /// The newest timestamp among the applied entries, in milliseconds since 1970.
     var loggedTime: UInt64 { get }
 }
 
@@ -58,7 +60,7 @@ extension GroupStateMachine {
     package func check(_ command: [UInt8]) throws {}
 }
 
-/// A tablet with the name under which the group's manifest knows it.
+/// A tablet and its name in the group's manifest.
 package struct HostedTablet: Sendable {
     package let name: GroupManifestState.TabletName
     package let tablet: Tablet

@@ -4,9 +4,11 @@ import KVShard
 /// Chooses the shard in which a leader looks for orphaned collections next, and remembers its position in each shard.
 struct OrphanSearch {
     private(set) var isRunning = false
-    /// Whether the last round found so much that the next round stays in the same shard.
+    /// Whether the last round found many orphans; if so, the next round searches the same shard.
     private(set) var hasBacklog = false
-    /// The count of keys by type, which each round of the search advances on the same worker.
+    /// Counts keys by type.
+    ///
+    /// Each round of the orphan search also counts some keys, in the same worker job.
     var census = TypeCensus()
     private var shardsVisited = 0
     private var collectors: [ShardID: Collector] = [:]

@@ -6,9 +6,9 @@ package import KVRequests
 package import KVShard
 package import KVStorage
 
-/// The state machine of a group that owns shards: a tablet for each.
+/// The state machine of a data group, with one tablet per shard.
 ///
-/// Home scheduler only, or the group's loop while the home scheduler waits for it.
+/// Use it only on the home scheduler, or on the group's own event loop while the home scheduler waits for that loop.
 package final class ShardGroupMachine: GroupStateMachine {
     /// The tablets, ascending by shard.
     package private(set) var tablets: [HostedTablet]
@@ -62,7 +62,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         try? tablet.write(batch, mark: tablet.mark)
     }
 
-    /// Switches on the bugs that a test planted; one of them judges expiry by `localClock`.
+    /// Enables deliberate bugs for a test; `localClock` is used by the bug `expiresByLocalClock`.
     package func plant(_ bugs: PlantedBugs, localClock: (any Clock)?) {
         plantedBugs = bugs
         if plantedBugs.contains(.expiresByLocalClock) { applier.localClock = localClock }
@@ -86,7 +86,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// Frees the data of shards that have left the group.
     package func discardReleased() { activeTablets.removeAll { $0.tablet.discardIfReleased() } }
 
-    /// The current state of each served shard, from which a worker can run requests without changing the shard.
+    /// A snapshot of each served shard; a worker can run requests against it without changing the shard.
     var seeds: [ShardID: ShardStateMachine<Tablet>.Seed] {
         var seeds = [ShardID: ShardStateMachine<Tablet>.Seed](minimumCapacity: tablets.count)
         for machine in applier.shards where machine.serves(machine.mark.epoch) { seeds[machine.shard] = machine.seed }
@@ -104,7 +104,7 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     var workBytes: Int { applier.workBytes }
 
-    /// Whether requests that were routed by `epoch` are served here now.
+    /// Whether this replica currently serves the shard at this epoch.
     package func serves(_ shard: ShardID, _ epoch: Epoch) -> Bool { applier[shard]?.serves(epoch) ?? false }
 
     /// Nil unless the shard is served here under this epoch.
@@ -119,7 +119,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         for machine in applier.shards { try machine.continueRevisions(from: moment, at: entry) }
     }
 
-    /// Every shard as it is now, held for reading on any thread.
+    /// Returns a consistent view of every shard, which any thread may read.
     package func pin() -> [PinnedShard<Tablet>] {
         applier.shards.map {
             var shard = $0.pin()
@@ -128,7 +128,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         }
     }
 
-    /// One shard as it is now, held for reading on any thread; nil if its data is not here.
+    /// Returns a consistent view of one shard, which any thread may read; nil if the shard's data is not here.
     func pin(_ shard: ShardID) -> PinnedShard<Tablet>? {
         guard let machine = applier[shard], !machine.isReleased else { return nil }
         var pinned = machine.pin()
@@ -143,7 +143,9 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     var histories: [ShardHistory] { activeTablets.compactMap { history(of: $0.shard) } }
 
-    /// Changes the tablets for an entry, but leaves its replies and its outcome to the next `apply`.
+    /// Applies an entry to the tablets early.
+    ///
+    /// The next call of `apply` delivers the entry's replies and returns its outcome.
     func applyAhead(_ entry: Entry, wantsReplies: Bool) {
         ahead = (entry.index, Result { () throws(ApplyError) in try applier.apply(entry, wantsReplies: wantsReplies) })
     }
@@ -192,7 +194,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         }
     }
 
-    /// Whether the shard may have a collection element large enough to count toward an entry's memory weight.
+    /// Whether the shard may have collection elements so large that the memory estimate of a write must include them.
     package func hasLongElements(in shard: ShardID) -> Bool { applier[shard]?.longPages.isEmpty == false }
 
     /// The size of a key's value, as far as it is known without reading the disk.
@@ -210,7 +212,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         return presence == .needsDisk ? .assumed(min(machine.store.longValueBytes, Proposals.entryWeightMax)) : stored
     }
 
-    /// Brings the values that these requests will get into the processor's cache.
+    /// Prefetches the values of these GET requests into the CPU cache.
     func prefetch(_ requests: some Sequence<RoutedRequest>) {
         for request in requests where request.item.operation == .get {
             // Prefetching is only a hint, so decode as `.logged`, which skips validating the slot.

@@ -2,10 +2,10 @@ package import KVBase
 import KVRaft
 import KVShard
 
-// Compares this replica's state with the majority's, by digests that travel with heartbeats.
+// Compares this replica's state with the majority's, using digests that are sent with heartbeats.
 
 extension GroupReplica {
-    /// The nodes whose replicas this leader knows to differ from the majority.
+    /// As leader: the nodes whose state is known to differ from the majority's.
     package var differingNodes: [NodeID] {
         guard isLeader else { return [] }
         return health.differing.keys.compactMap { membership.node(of: $0) }.ordered()
@@ -38,7 +38,7 @@ extension GroupReplica {
         health.note(ReplicaHealth.Sample(index: index, digest: digest.value))
     }
 
-    /// Fills in the parts of a heartbeat or its response that the core leaves to its host.
+    /// Adds disk and health information to a heartbeat or its response; the Raft core leaves these fields empty.
     func addHealth(to message: inout Message) {
         switch message.payload {
         case .heartbeat(var heartbeat):
@@ -90,7 +90,9 @@ extension GroupReplica {
         return ReplicaHealth.Sample(index: state.index, digest: state.digest)
     }
 
-    /// As leader: compares its newest sample with the reports that arrived before it had applied that far.
+    /// As leader: compares the newest local digest with the followers' digests.
+    ///
+    /// Followers may have reported a digest for that index before the leader had applied it.
     func judgeOwnState() {
         if core.role == .leader { judgeStandings() }
         guard !isQuarantined, core.role == .leader, let newest = health.newest else { return }

@@ -23,10 +23,10 @@ extension GroupReplica {
     /// This file makes a quarantine survive a restart.
     private var quarantinePath: String { store.directory + GroupDirectory.quarantineSuffix }
 
-    /// The reason of a quarantine that is recorded on the disk.
+    /// The reason stored in the quarantine file; nil if there is no such file.
     package var rebuildReason: String? {
         guard host.fileSystem.exists(quarantinePath) else { return nil }
-        // The file counts even if it cannot be read.
+        // The file's existence is enough, even if its text cannot be read.
         let reason = (try? host.fileSystem.readAll(quarantinePath)).map { String(decoding: $0, as: UTF8.self) }
         return reason ?? "a rebuild was pending when the node stopped"
     }
@@ -34,7 +34,7 @@ extension GroupReplica {
     /// After a restart, resumes a recorded quarantine, or stops again if acknowledged entries were lost.
     package func resumeQuarantine() {
         if host.fileSystem.exists(lostLogPath) {
-            // The file counts even if it cannot be read.
+            // The file's existence is enough, even if its text cannot be read.
             let reason = (try? host.fileSystem.readAll(lostLogPath)).map { String(decoding: $0, as: UTF8.self) }
             return loseLog(reason ?? "acknowledged entries were lost here")
         }
@@ -98,7 +98,7 @@ extension GroupReplica {
 
     // MARK: A lost log
 
-    /// This file keeps a replica that lost entries stopped across restarts.
+    /// A marker file that records a loss of log entries, so that the replica stays stopped after a restart.
     var lostLogPath: String { store.directory + ".lost-log" }
 
     /// The leader relies on entries that this replica acknowledged but no longer has.
@@ -113,8 +113,8 @@ extension GroupReplica {
 
     /// Stops permanently, even across restarts, because the node's log lacks acknowledged entries.
     ///
-    /// All groups share that log, so the node stops the other groups too. Each may have lost entries, and only its
-    /// leader could tell.
+    /// All groups share that log, so the node stops its other groups too. They may have lost entries as well, and
+    /// cannot detect that without their leaders.
     package func loseLog(_ reason: String) {
         guard stopReason == nil else { return }
         // If this fails, the leader's messages reveal the loss again.

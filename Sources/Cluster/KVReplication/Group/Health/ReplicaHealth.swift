@@ -23,19 +23,19 @@ package struct ReplicaHealth: Sendable {
         }
     }
 
-    /// A sample is taken at each multiple of this index, and when the group becomes idle.
+    /// The number of entries between samples; a sample is also taken when the group becomes idle.
     package static let interval: LogIndex = 64
     /// Digests are masked to stay below this value, because numbers in messages must be below 2⁶².
     package static let digestMax: UInt64 = 1 << 61
     private static let samplesMax = 32
 
     private var own: [Sample] = []
-    /// The index of this replica's last sample that was compared with earlier reports.
+    /// The index of the last local sample that `judgeNewest` checked.
     private var judged: LogIndex = 0
     private var reports: [ReplicaID: [Sample]] = [:]
     /// As leader: the newest sample that a majority of the voters has.
     package private(set) var agreed: Sample?
-    /// As leader: the replicas whose newest comparable sample differs from the majority's, with its index.
+    /// As leader: maps each replica that differs from the majority to the index of its latest mismatch.
     package private(set) var differing: [ReplicaID: LogIndex] = [:]
     /// The highest index at which a majority is known to have the same state as this replica.
     private(set) var verifiedIndex: LogIndex = 0
@@ -126,7 +126,7 @@ package struct ReplicaHealth: Sendable {
         return said[ownID].map { $0 != majority } ?? false
     }
 
-    /// Without a majority, lists the replicas that differ from the leader, but quarantines none.
+    /// Records which replicas differ from the leader when no digest has a majority; no replica is quarantined.
     private mutating func noteDisagreement(_ said: [ReplicaID: UInt64], at index: LogIndex, _ ownID: ReplicaID) {
         guard let mine = said[ownID] else { return }
         for (replica, digest) in said where digest != mine { differing[replica] = index }

@@ -2,9 +2,9 @@ package import KVBase
 package import KVShard
 package import KVStorage
 
-// Any replica, leader or not, serves the history that it has applied. All of this is for the home scheduler.
+// Every replica, leader or not, can serve the changes that it has applied. Home scheduler only.
 //
-// `GroupObserver.historyChanged` says when it is worth looking again.
+// `GroupObserver.historyChanged` is called when there may be new changes.
 
 extension GroupReplica {
     /// The shards' state machine; nil in group 0, or if the replica is stopped or quarantined.
@@ -20,7 +20,7 @@ extension GroupReplica {
     /// The result is nil if the shard's data is not here, or if this replica has stopped or is in quarantine.
     package func history(of shard: ShardID) -> ShardHistory? { readableShards?.history(of: shard) }
 
-    /// Holds a shard as it is now, so that a worker can read its changes; nil in the same cases as `history(of:)`.
+    /// Returns a consistent view from which a worker can read the shard's changes; nil if `history(of:)` is nil.
     package func pinHistory(of shard: ShardID) -> PinnedHistory<Tablet>? {
         guard var pinned = readableShards?.pin(shard) else { return nil }
         pinned.millisecondsAhead = millisecondsAhead

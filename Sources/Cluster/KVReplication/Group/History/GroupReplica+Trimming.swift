@@ -4,23 +4,22 @@ import KVRaft
 package import KVShard
 import KVStorage
 
-// The leader logs the commands that switch and trim its shards' change histories, so all replicas keep the same
-// history.
+// The leader enables, disables and trims change histories through the log, so all replicas keep the same history.
 
-/// The state of a leader's trimming of the change history.
+/// Tracks the leader's progress in trimming the change history.
 struct HistoryUpkeep {
     /// Whether a worker is looking for rows to trim.
     var isSearching = false
-    /// The trims that this replica has found as leader.
+    /// How many trim commands this replica has proposed.
     var trims: UInt64 = 0
 }
 
-/// The histories of one replica's shards together, for the metrics.
+/// Metrics of the change history, aggregated over a replica's shards.
 package struct HistoryNumbers: Sendable {
     package let bytes: UInt64
     /// In milliseconds since 1970; nil if no change is kept.
     package let oldestTime: UInt64?
-    /// The trims that the replica has proposed since the node started.
+    /// How many trim commands the replica has proposed since the node started.
     package let trims: UInt64
 }
 
@@ -38,7 +37,7 @@ extension GroupReplica {
 
     /// As leader, turns the history of each shard on or off if the setting has changed.
     ///
-    /// The order can be lost, so call this regularly.
+    /// The proposal can be lost, so call this regularly.
     package func follow(_ policy: HistoryPolicy) {
         guard mayOrderHistory else { return }
         var entry = EntryBuilder()
@@ -49,7 +48,7 @@ extension GroupReplica {
         if !entry.isEmpty { proposeUpkeep(entry.take()) }
     }
 
-    /// As leader, trims the histories that are beyond the retention; called about once a second.
+    /// As leader, trims the histories that exceed the retention limits; called about once a second.
     package func trimHistory(_ policy: HistoryPolicy, on workers: any WorkerPool) {
         guard mayOrderHistory, !historyUpkeep.isSearching, let shards = machine as? ShardGroupMachine else { return }
         let time = logTime
@@ -60,7 +59,7 @@ extension GroupReplica {
         workers.submit { [weak self, home = host.home] in
             var entry = EntryBuilder()
             for shard in due {
-                // Reads report an unreadable shard; the next round tries it again.
+                // Skip an unreadable shard until the next round. Client reads will report the error.
                 guard let order = try? policy.trim(shard, at: time) else { continue }
                 entry.append(order, shard: shard.shard, epoch: shard.mark.epoch)
             }

@@ -2,7 +2,7 @@ package import KVBase
 package import KVRaft
 import KVRequests
 
-// Entries that a leader proposes besides requests: commands to the controller and changes of the configuration.
+// Proposes controller commands and configuration changes.
 
 extension GroupReplica {
     // MARK: Commands to the controller
@@ -12,7 +12,7 @@ extension GroupReplica {
     /// Commands of its own term may still be pending: see `hasControlInFlight`.
     package var hasAppliedItsTerm: Bool { isLeader && core.term(at: core.log.applied) == core.term }
 
-    /// Whether a command that the node itself proposed in this term is not applied yet.
+    /// Whether an internal command was proposed in this term and is not applied yet.
     package var hasControlInFlight: Bool { leadership.hasControlInFlight(term: core.term, applied: core.log.applied) }
 
     /// As leader: proposes one of the node's own commands, for which no caller waits.

@@ -32,7 +32,9 @@ extension GroupReplica {
     /// Whether leadership is on its way to another replica.
     package var isTransferring: Bool { core.role == .leader && core.transferTarget != nil }
 
-    /// The best next leader among the recently active voters on nodes for which `isFit` holds.
+    /// Picks the best next leader.
+    ///
+    /// Only recently active voters whose node satisfies `isFit` are considered.
     package func successor(where isFit: (NodeID) -> Bool) -> NodeID? {
         let voters = Set(core.configuration.voters)
         let candidates = core.progress.compactMap { progress -> Leadership.Candidate? in
@@ -51,14 +53,15 @@ extension GroupReplica {
 
     /// Whether a replica counts as active.
     ///
-    /// Raft clears `isRecentlyActive` at each quorum check. A leader with a full disk also uses the last response time,
-    /// because it refuses writes until it finds a successor.
+    /// Raft clears `isRecentlyActive` at each quorum check, so the flag is briefly false for healthy replicas. A leader
+    /// with a full disk refuses writes until it finds a successor, so it also accepts any replica that responded
+    /// recently.
     private func isActive(_ progress: ReplicaProgress) -> Bool {
         progress.isRecentlyActive
             || (isOwnDiskFull && !standings.isSilent(progress.replica, at: host.clock.monotonicNanoseconds))
     }
 
-    /// Whether the wall clock of this node is wrong, as far as a majority can tell.
+    /// Whether this node's wall clock disagrees with the majority.
     private var hasWrongClock: Bool { membership.node(of: replica).map(host.wrongClocks.contains) ?? false }
 
     /// As leader: whether the node said in its last answer that its disk is full.
@@ -66,7 +69,9 @@ extension GroupReplica {
         pressure.fullReplicas.contains { membership.node(of: $0) == node }
     }
 
-    /// As leader: the node of the oldest active voter for which `isFit` holds; replica ids only increase.
+    /// As leader: returns the node of the oldest active voter that satisfies `isFit`.
+    ///
+    /// Replica ids only increase, so the oldest voter has the lowest id.
     package func eldestVoter(where isFit: (NodeID) -> Bool) -> NodeID? {
         let heard = Set(core.progress.filter(\.isRecentlyActive).map(\.replica)).union([replica])
         return core.configuration.voters.ordered().lazy.filter(heard.contains)
@@ -78,11 +83,11 @@ extension GroupReplica {
     /// A replica is unfit in these cases:
     /// - Its log is stalled while a majority already holds the entries.
     /// - Its disk is full and the successor's is not.
-    /// - A tablet cannot record new tables, so no snapshot can be made.
-    /// - An arriving shard cannot be adopted, because the former group's replica on this node is unhealthy.
-    /// - Its clock is wrong, which it could no longer detect if more nodes failed.
+    /// - A tablet is read-only, so no snapshot can be made.
+    /// - It cannot adopt a moving shard, because the source group's replica on this node is unhealthy.
+    /// - Its clock is wrong. If more nodes failed, too few clocks would remain to detect that.
     ///
-    /// A log that cannot be written needs no transfer: it stops the group here, and the other replicas elect a leader.
+    /// A failed log write needs no transfer: this replica stops, and the other replicas elect a leader.
     func leaveLeadershipToFitterNode(_ now: UInt64) {
         let limit = settings.slowDiskNanoseconds
         let isSlow = core.log.commit > core.durableIndex && durability.isStalled(longerThan: limit, at: now)

@@ -1,23 +1,23 @@
 package import KVBase
 import KVRaft
 
-// Which replicas could take over now: the leader knows, and tells the others with its heartbeats.
+// The leader tracks which replicas are ready to take over leadership, and sends the result with its heartbeats.
 
 extension GroupReplica {
-    /// The replicas that could not take over now, according to the leader; nil if unknown.
+    /// The replicas that the leader considers unready to take over leadership; nil if unknown.
     package var shortfalls: [ReplicaStandings.Shortfall]? {
         guard stopReason == nil else { return nil }
         if core.role == .leader { judgeStandings() }
         return standings.shortfalls
     }
 
-    /// Why this replica could not take over now, according to its leader.
+    /// Why the leader considers this replica unready to take over leadership.
     package var ownShortfall: ReplicaStandings.Shortfall? {
         guard stopReason == nil, core.role != .leader else { return nil }
         return standings.shortfalls?.first { $0.replica == replica }
     }
 
-    /// Why the voter on a node could not take over now; nil if no reason is known.
+    /// Why the voter on `node` is not ready to take over leadership; nil if no reason is known.
     package func shortfall(on node: NodeID) -> ReplicaStandings.Shortfall? {
         shortfalls?.first { membership.node(of: $0.replica) == node && core.configuration.isVoter($0.replica) }
     }

@@ -16,15 +16,17 @@ struct Leadership {
     private(set) var leaderChanges: UInt64 = 0
     /// How often this replica gave up leadership because it was unfit.
     private(set) var stepsAway: UInt64 = 0
-    /// The leader that a stopped replica last heard from, so that its node can still forward requests.
+    /// The most recent leader seen after this replica stopped.
+    ///
+    /// The node needs it to keep forwarding requests.
     private(set) var leaderSinceStop: (term: Term, node: NodeID)?
 
     private var known: (role: Role, term: Term, leader: ReplicaID?) = (.follower, 0, nil)
     private var lastLeader: ReplicaID?
-    /// The target of this leader's last transfer, which has not taken over.
+    /// The target of the last leadership transfer; it stays set if the transfer fails.
     private var lastTarget: NodeID?
     private var steppedAwayAt: UInt64 = 0
-    /// The newest command that the node proposed on its own initiative.
+    /// The log position of the last internal command that this node proposed.
     private var lastControl: (term: Term, index: LogIndex) = (0, 0)
 
     // MARK: Changes
@@ -73,7 +75,9 @@ struct Leadership {
 
     mutating func transferStarted(to node: NodeID) { lastTarget = node }
 
-    /// Whether the pause since the last transfer is over; it keeps leadership from circling among unfit nodes.
+    /// Whether enough time has passed since the last transfer.
+    ///
+    /// The pause keeps unfit nodes from passing leadership back and forth.
     func mayStepAway(at now: UInt64, pauseNanoseconds: UInt64) -> Bool {
         steppedAwayAt == 0 || now > steppedAwayAt + pauseNanoseconds
     }

@@ -10,7 +10,7 @@ package import KVRaft
 ///
 /// Heartbeats carry the result, so each follower knows whether it is behind and whether the group could do without it.
 package struct ReplicaStandings: Sendable {
-    /// The reasons why a replica could not take over now.
+    /// The reasons why a replica is not ready to take over leadership.
     package struct Shortfall: Sendable, Equatable {
         package var replica: ReplicaID
         /// The number of committed entries that the replica has not acknowledged.

@@ -28,7 +28,7 @@ struct EntryClock {
         open.append(Times(index: index, term: term, requests: requests, arrived: min(arrived, now), proposed: now))
     }
 
-    /// Everything through `index` is durable here, by a write that began and ended at these times.
+    /// Records the start and end of the log write that made the entries through `index` durable.
     mutating func sync(through index: LogIndex, began: UInt64, ended: UInt64) {
         for position in open.indices {
             guard open[position].index <= index else { return }
@@ -49,7 +49,7 @@ struct EntryClock {
     /// Whether any entry through `index` is being timed.
     func isOpen(_ index: LogIndex) -> Bool { open.first.map { $0.index <= index } ?? false }
 
-    /// Finishes timing an applied entry; returns its stages if this leader proposed it.
+    /// Finishes timing an applied entry; returns the duration of each stage if this leader proposed the entry.
     mutating func apply(
         _ index: LogIndex,
         _ term: Term,

@@ -43,7 +43,7 @@ extension GroupReplica {
         }
     }
 
-    /// Reads of a round were served from memory, or handed to a worker.
+    /// Records the latency of a batch of reads, once they are served from memory or handed to a worker.
     func clockReads(_ batch: PendingReads.Batch) {
         guard host.timings.isTiming, let first = batch.items.first else { return }
         let arrived = min(arrival(first.origin), batch.began)

@@ -7,7 +7,7 @@ import KVRequests
 package struct GroupTimings: Sendable {
     /// From the arrival of an entry's oldest request until the proposal.
     package var queue = Distribution.latency
-    /// From the proposal until the log thread began to write it.
+    /// From the proposal until the log thread began to write the entry.
     package var propose = Distribution.latency
     /// From the start of the log write until the entry was durable on this node.
     package var sync = Distribution.latency
@@ -15,13 +15,17 @@ package struct GroupTimings: Sendable {
     package var replicate = Distribution.latency
     /// From the commit until the entry was applied and answered.
     package var apply = Distribution.latency
-    /// Writes from arrival to reply; each counts with the latency of the oldest write in its entry.
+    /// Write latency, from arrival to reply.
+    ///
+    /// All writes in an entry are recorded with the latency of the oldest write.
     package var writes = Distribution.latency
-    /// Linearizable reads served from memory; each counts with the latency of the oldest read in its round.
+    /// The latency of linearizable reads served from memory.
+    ///
+    /// All reads in a batch are recorded with the latency of the oldest read.
     package var reads = Distribution.latency
     /// How many requests an entry carries.
     package var requestsPerEntry = Distribution.count
-    /// How many reads share a round.
+    /// How many reads share one round of heartbeats.
     package var readsPerRound = Distribution.count
     package var slow: SlowLog
 
@@ -34,7 +38,7 @@ package struct GroupTimings: Sendable {
         self.isTiming = isTiming
     }
 
-    /// Counts an entry of a leader that was applied and answered.
+    /// Records the stage latencies of an entry that this leader has applied and answered.
     mutating func record(_ stages: SlowRequestRecord.Stages, requests: Int) {
         queue.observe(stages.queue)
         propose.observe(stages.propose)

@@ -4,7 +4,7 @@ struct ReplicaCounters: Sendable {
     var damagedAppends: UInt64 = 0
     /// Messages that the core refused.
     var strayMessages: UInt64 = 0
-    /// How often a check, made at each tick or flush, found that flushes were behind and writes had to wait.
+    /// How many storage checks found that writes had to wait for flushes; a check runs at each tick and flush.
     var stalledTicks: UInt64 = 0
     var leaseReads: UInt64 = 0
     /// Programs that the leader executor ran and logged.
@@ -13,6 +13,6 @@ struct ReplicaCounters: Sendable {
     var parts: UInt64 = 0
     /// Orphaned collections that the collector found.
     var collections: UInt64 = 0
-    /// Quarantines that a snapshot ended.
+    /// How often the replica was rebuilt from a snapshot after a quarantine.
     var rebuilds: UInt64 = 0
 }

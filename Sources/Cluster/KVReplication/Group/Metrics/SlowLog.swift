@@ -1,7 +1,7 @@
 import KVBase
 package import KVRequests
 
-/// The slow requests of a node: the newest `capacity`, and how many there were in all.
+/// Keeps a node's most recent slow requests, up to `capacity`, and counts all of them.
 package struct SlowLog: Sendable {
     /// The latency at which a request counts as slow; 0 disables the log.
     package var thresholdNanoseconds: UInt64
@@ -16,7 +16,7 @@ package struct SlowLog: Sendable {
         self.capacity = capacity
     }
 
-    /// Whether a request that took this long belongs here.
+    /// Whether this latency reaches the threshold.
     package func isSlow(_ nanoseconds: UInt64) -> Bool {
         thresholdNanoseconds > 0 && nanoseconds >= thresholdNanoseconds
     }
@@ -43,7 +43,8 @@ package struct SlowLog: Sendable {
                 && Database.name(of: ring[index].key).elementsEqual(served.key)
         }
         guard let match else { return add(SlowRequestRecord(served, finishedAt: now)) }
-        // The first and the last stage grow by the time outside the group, so that the stages still add up.
+        // Add the time spent outside the group to the `queue` and `apply` stages, so that the stages sum to the total
+        // latency.
         let outside = served.nanoseconds - min(served.nanoseconds, ring[match].stages.total)
         let afterwards = min(outside, (now - min(now, ring[match].finishedAt)) * 1_000_000)
         ring[match].stages.queue += outside - afterwards

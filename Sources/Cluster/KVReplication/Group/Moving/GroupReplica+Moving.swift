@@ -4,22 +4,26 @@ package import KVRequests
 import KVShard
 import KVStorage
 
-// Shards that arrive from another group or leave for one.
+// Moves shards between groups.
 //
-// Both groups are on the same nodes, so a moving shard is already on each of them. Once its tablet is frozen, the new
-// group's replica links the tables into a tablet of its own. No data is sent, so the time does not grow with the shard.
+// Both groups are on the same nodes, so every node already has the shard's data. Once the tablet is frozen, the target
+// group's replica hard-links the tables into a new tablet. No data is sent, so large shards move as fast as small ones.
 //
-// 1. The order to adopt is an entry of the new group's log. Applying it waits until the former group's replica on this
-//    node has frozen the shard under the same epoch.
-// 2. Revision and chained hash must equal those of the former group's majority. Otherwise the replica fetches its
-//    group's snapshot.
+// 1. The target group logs an `adopt` command. Applying it waits until the source group's local replica has frozen the
+// shard at the same epoch.
+//
+// 2. The frozen tablet's revision and chained hash must match the source group's majority. Otherwise the target replica
+// fetches a snapshot from its leader.
+//
 // 3. One synced edit of the manifest adds the new tablet to the group.
 
-/// Where a replica finds the data of a shard that comes to its group.
+/// Whether the data of an incoming shard is available on this node.
 package enum ShardSource: Sendable {
     /// The former group's replica on this node has not frozen the shard yet.
     case awaited
-    /// The shard is not frozen here yet, but a majority of the new group has stored it, so the wait is limited.
+    /// The shard is not frozen on this node yet, although a majority of the new group has already adopted it.
+    ///
+    /// The replica waits a limited time and then fetches a snapshot.
     case late
     /// The frozen tablet.
     case ready(HostedTablet)
@@ -28,9 +32,9 @@ package enum ShardSource: Sendable {
 }
 
 extension GroupReplica {
-    /// How often a waiting order is tried again.
+    /// The interval at which a blocked `ShardOrder` is retried.
     private static let moveCheckNanoseconds: UInt64 = 2_000_000
-    /// How long an adoption waits for a late source before the replica fetches a snapshot.
+    /// How long a replica waits while the source is `.late`, before it fetches a snapshot instead.
     private static let lateSourceNanosecondsMax: UInt64 = 10_000_000_000
 
     /// Adopts the shard or starts waiting for it; returns whether the adoption is complete.
@@ -81,7 +85,7 @@ extension GroupReplica {
         handover.beginLinking()
         block { resume in
             let finish: @Sendable (Result<TabletMark, StorageError>) -> Void = { [weak self] made in
-                // This runs on a worker, which opening a tablet requires.
+                // Tablets must be opened on a worker, and this closure runs on one.
                 let opened = made.flatMap { _ in
                     Result { HostedTablet(name: name, tablet: try openTablet(path)) }.mapError {
                         $0 as? StorageError ?? .closed
@@ -103,8 +107,8 @@ extension GroupReplica {
         _ resume: @escaping @Sendable ((any Error)?) -> Void
     ) {
         guard case .success(let arrived) = opened, stopReason == nil else {
-            // The failure may be transient, like a full disk, so the order is retried. Leftover files are removed
-            // before the next attempt, or when the group is opened.
+            // The failure may be transient, like a full disk, so retry the adoption. Leftover files are removed before
+            // the next attempt, or when the group is opened.
             if case .success(let arrived) = opened { arrived.tablet.close() }
             if case .failure(.file(let error)) = opened {
                 handover.linkingFailed("\(error)")
@@ -133,7 +137,7 @@ extension GroupReplica {
         }
     }
 
-    /// Whether an order to release a shard must wait for the new group's replica on this node to adopt it.
+    /// Whether a `release` command must wait, because the new group's local replica has not adopted the shard yet.
     func waitsToRelease(_ order: ShardOrderEntry) -> Bool {
         guard case .release(let group) = order.order,
             let held = tablet(of: order.shard), held.presentEpoch == order.epoch,
@@ -156,21 +160,21 @@ extension GroupReplica {
     /// Home scheduler only.
     package func tablet(of shard: ShardID) -> HostedTablet? { tablets.first { $0.shard == shard } }
 
-    /// Whether a majority has confirmed this replica's state since the last order about a shard.
+    /// Whether this replica's state has matched the majority's since the shard's last `ShardOrder`.
     ///
     /// Home scheduler only.
     package func isAgreed(_ shard: ShardID) -> Bool {
         health.verifiedIndex >= handover.lastOrder(about: shard, applied: appliedIndex)
     }
 
-    /// As leader: the other nodes that have not reported applying the last order about a shard.
+    /// As leader: the followers that are not yet known to have applied the shard's last `ShardOrder`.
     package func nodesBehind(on shard: ShardID) -> [NodeID] {
         let index = handover.lastOrder(about: shard, applied: appliedIndex)
         return configuration.replicas.filter { $0 != replica && health.reportedIndex(of: $0) < index }
             .compactMap { membership.node(of: $0) }
     }
 
-    /// Proposes an order about a shard, as leader.
+    /// As leader: proposes a step of a shard move.
     package func propose(_ order: ShardOrder, shard: ShardID, epoch: Epoch) {
         var entry = EntryBuilder()
         entry.append(order, shard: shard, epoch: epoch)

@@ -1,8 +1,10 @@
 import KVBase
 
-/// The progress of shards that arrive from another group or leave for one, as one replica sees it.
+/// Tracks one replica's progress in moving shards into and out of its group.
 struct ShardHandover {
-    /// How long data is kept for a new owner that lags on this node; afterwards that replica needs a snapshot.
+    /// How long to keep a shard's data if the new group's local replica has not adopted it yet.
+    ///
+    /// After that, the data is released and the lagging replica needs a snapshot.
     private static let releaseWaitNanosecondsMax: UInt64 = 3_000_000_000
 
     /// Whether another group's tables are being linked into a new tablet.
@@ -12,26 +14,26 @@ struct ShardHandover {
     /// When the pending adoption began to wait, in monotonic nanoseconds; zero if none is pending.
     private var adoptionWaitsSince: UInt64 = 0
     private var releaseWaitsSince: [ShardID: UInt64] = [:]
-    /// The shard that the entry being applied names in its `ShardOrder`; nil for other entries.
+    /// If the current entry is a `ShardOrder`, the shard that it affects; otherwise nil.
     private var orderedShard: ShardID?
-    /// The index of the last order about each shard, if it was applied since the start or the last snapshot.
+    /// The log index of each shard's last `ShardOrder`; cleared by a restart or a snapshot.
     private var lastOrders: [ShardID: LogIndex] = [:]
 
     // MARK: Orders
 
-    /// An entry is being applied; `shard` is nil if it holds requests instead of an order.
+    /// Called when applying an entry begins; `shard` is nil unless the entry is a `ShardOrder`.
     mutating func beginEntry(orderAbout shard: ShardID?) { orderedShard = shard }
 
-    /// Returns whether the entry was an order.
+    /// Returns whether the entry was a `ShardOrder`.
     mutating func entryApplied(at index: LogIndex) -> Bool {
         guard let shard = orderedShard.take() else { return false }
         lastOrders[shard] = index
         return true
     }
 
-    /// An index at or after a shard's last `ShardOrder`; the result is stable until the next order.
+    /// Returns the log index of the shard's last `ShardOrder`.
     ///
-    /// If no order was applied since the start or the last snapshot, `applied` is used.
+    /// After a restart or a snapshot that index is unknown, so `applied` is stored and returned as an upper bound.
     mutating func lastOrder(about shard: ShardID, applied: LogIndex) -> LogIndex {
         let index = lastOrders[shard] ?? applied
         lastOrders[shard] = index

@@ -3,7 +3,9 @@ import KVEnvironment
 import KVRequests
 import KVShard
 
-/// Requests that run one after the other, each seeing the writes of those before it, and that share one log entry.
+/// A batch of requests that the leader executor runs in order and logs as one entry.
+///
+/// Each request sees the writes of the earlier requests.
 ///
 /// SENDABLE: made on the home scheduler, then touched by one worker, and then on the home scheduler again.
 final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
@@ -14,17 +16,18 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
         let spansSlots: Bool
         var changesNothing = false
 
-        /// Whether one of its shards is moving; nothing was done, and the request must be routed again.
+        /// Whether the request needs a shard that is moving; if so, it had no effect and must be routed again.
         var isMoving: Bool { if case .failure(let error) = answer { error.code == .moving } else { false } }
     }
 
-    /// A round takes no further request after this long, or with this many bytes of writes, because other writes wait
-    /// for it.
+    /// Limits on a round's duration and on the bytes that it writes.
+    ///
+    /// Rounds must be short, because all other writes wait for them.
     private static var nanosecondsMax: UInt64 { 5_000_000 }
     private static var bytesMax: Int { 256 << 10 }
 
     let programs: [HeldRequest]
-    /// The outcomes of the first requests; the others did not run.
+    /// The outcomes of the requests that ran, which are a prefix of `programs`.
     private(set) var outcomes: [Outcome] = []
     let trial: GroupTrial<Store>
     /// Set if the last request that ran has written too much for one entry.
@@ -41,7 +44,7 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
 
     /// Runs requests in order until the round reaches a limit; call on a worker.
     ///
-    /// At least one request runs, unless the trial continues an earlier round and must wait for the applied state.
+    /// At least one request runs, unless the first request must wait until the previous round's entry is applied.
     func run(_ runner: (any ProgramRunner)?, _ clock: some Clock) {
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
         for program in programs {
@@ -50,7 +53,7 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
             let answer = program.bytes.withUnsafeBytes(job.run)
             if trial.needsAppliedState { return }
             outcomes.append(Outcome(answer: answer, afterCommit: job.afterCommit, spansSlots: trial.spansSlots))
-            // A claim never counts as having no effect, because an earlier attempt may have taken an element.
+            // Never report a blocking pop (`claim`) as having no effect: an earlier attempt may have popped an element.
             outcomes[outcomes.count - 1].changesNothing =
                 trial.writes.count == writeCount && program.item.operation != .claim
             if trial.needsParts { parted = trial.takeParts() }
@@ -58,10 +61,10 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
         }
     }
 
-    /// Builds the round's entry: one command for each request that ran, followed by the writes.
+    /// Builds the round's entry: one placeholder command for each request that ran, followed by the writes.
     ///
-    /// Applying a command releases its request's answer. Read-only requests are logged too, to prove that the state
-    /// they read was current.
+    /// A request is answered when its placeholder is applied. Read-only requests are logged too, to prove that the
+    /// state they read was current.
     func entry() -> Proposals.Filling {
         var filled = Proposals.Filling()
         for (program, outcome) in zip(programs, outcomes) where !outcome.isMoving {

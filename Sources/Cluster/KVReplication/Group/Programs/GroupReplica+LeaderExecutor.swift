@@ -6,12 +6,13 @@ import KVStorage
 
 // Runs programs and multi-slot requests at the leader, and logs the writes that they made.
 //
-// A round's entry must directly follow the entry whose state the programs saw, with the term and time that they saw.
-// Raft commits an entry only together with the log before it. So every replica repeats the writes on the same state,
-// and gets the same replies. Only the parts of the round's own large write may come in between; they change no key.
+// If the programs ran on the state at index N, their writes must be logged at N + 1, with the term and time that the
+// programs saw. Raft commits an entry only together with the log before it, so every replica applies the writes to the
+// same state. The one exception is a write too large for one entry. Its parts are logged in between, which is safe
+// because they change no key.
 
 extension GroupReplica {
-    /// Starts a round once everything in the log is applied, or everything but the last round's entry.
+    /// Starts the next round once the whole log is applied; only the previous round's entry may still be pending.
     func advanceExecutor() {
         if let round = executor.logging?.round { return logParts(of: round) }
         guard !executor.isRunning, isLeader, !mayBeReplaced, takesWrites, core.log.applied + 1 >= core.lastIndex,
@@ -45,15 +46,15 @@ extension GroupReplica {
         }
     }
 
-    /// The last round's trial, if the next round can run on top of its unapplied writes.
+    /// The previous round's unapplied writes, if the next round can run on top of them.
     ///
-    /// Nil while expiry reads are waiting, because their time entry must be logged between two rounds.
+    /// Nil while `expiryReads` are waiting: they need an entry that logs the time, which must go between two rounds.
     private var trialOfLastEntry: GroupTrial<Tablet>? {
         guard expiryReads.isEmpty, executor.isWorthContinuing else { return nil }
         return executor.lastTrial.flatMap { $0.stamp.index == core.lastIndex && $0.stamp.term == core.term ? $0 : nil }
     }
 
-    /// Frees the last round's overlays once the tablets have caught up with them.
+    /// Frees the previous round's overlays once its entry is applied or leadership is lost.
     func dropAppliedTrial() {
         if let trial = executor.lastTrial, trial.stamp.index <= core.log.applied || !isLeader {
             executor.lastTrial = nil
@@ -64,7 +65,7 @@ extension GroupReplica {
         program.withRequest { observer?.shardMoves($0.bytes, item: $0.item, origin: program.origin) }
     }
 
-    /// Whether the round's next entry would be applied to the state that its programs saw.
+    /// Whether the round's results are still valid; a new term or another entry in the log invalidates them.
     private func mayPropose(_ round: ExecutorRound<Tablet>) -> Bool {
         let isNext = core.lastIndex + 1 == round.nextIndex || settings.plantedBugs.contains(.releasesExecutorEarly)
         let followsState =
@@ -77,7 +78,9 @@ extension GroupReplica {
         host.turnEnd.ask()
     }
 
-    /// Proposes the parts that may be in flight now, and after the last one the round's own entry.
+    /// Proposes as many parts of a large write as may be in flight.
+    ///
+    /// After the last part, it proposes the round's final entry.
     private func logParts(of round: ExecutorRound<Tablet>) {
         guard mayPropose(round) else { return finish(round) }
         do {
@@ -93,7 +96,7 @@ extension GroupReplica {
             counters.parts += 1
             renewLogging(of: round)
         }
-        // With nothing in flight, the log has room for the last entry.
+        // Wait until all parts are committed, so that the final entry fits within the limit on uncommitted bytes.
         if round.parted?.hasParts == false, core.log.commit == core.lastIndex { finish(round) }
     }
 

@@ -5,13 +5,14 @@ import KVStorage
 
 /// The queue of programs that wait to run at the leader.
 ///
-/// While it has programs, the leader logs no other writes. Once the log is applied, a worker runs the programs on
-/// exactly the state to which their entry will be applied. The waiting writes follow that entry, so neither kind can
-/// starve the other. If no write follows, the next round continues on the same overlays without waiting for the entry.
+/// While programs are queued, the leader holds back ordinary writes. Once the log is fully applied, a worker runs a
+/// batch of programs (a round), and the leader logs their changes as one entry. The held writes are logged next, so
+/// neither programs nor writes starve. If no writes were held, the next round starts immediately, on top of the
+/// previous round's unapplied changes.
 struct LeaderExecutor {
     static let countMax = 4_096
     static let bytesMax = 64 << 20
-    /// Fewer programs than this run faster than a commit, so they are not split into two rounds.
+    /// Up to this many programs always share one round, because running them takes less time than a commit.
     private static let sharedRoundMin = 16
 
     private var waiting: [HeldRequest] = []
@@ -19,11 +20,13 @@ struct LeaderExecutor {
     /// Garbage collection and trim entries that were held back because they would invalidate the running round.
     private var postponed: [[UInt8]] = []
     private(set) var isRunning = false
-    /// The trial of the last round, while its entry is not applied.
+    /// The overlays with the previous round's writes, kept until that round's entry is applied.
     var lastTrial: GroupTrial<Tablet>?
-    /// The number of programs in the last round; nil if the next round could not continue it.
+    /// The number of programs in the previous round; nil if the next round must wait until that round is applied.
     var lastCount: Int?
-    /// The running round while its parts are being logged; it is given up if no part follows by the deadline.
+    /// The current round, while its large write is being logged in parts.
+    ///
+    /// The round is abandoned if the next part is not logged by `deadline`.
     var logging: (round: ExecutorRound<Tablet>, deadline: UInt64)?
 
     var hasWaiting: Bool { !waiting.isEmpty }
@@ -45,7 +48,7 @@ struct LeaderExecutor {
         return waiting
     }
 
-    /// Whether enough programs wait to be worth a second entry in flight.
+    /// Whether enough programs are queued to justify a new round before the previous round is applied.
     var isWorthContinuing: Bool { waiting.count * 2 >= lastCount ?? 0 }
 
     /// Takes the programs for a round.
@@ -63,7 +66,7 @@ struct LeaderExecutor {
 
     mutating func beginRound() { isRunning = true }
 
-    /// Ends the round, puts the programs that did not get to run back in front, and returns the postponed entries.
+    /// Ends the round, requeues the unfinished programs at the front, and returns the postponed entries.
     mutating func endRound(unfinished: some Collection<HeldRequest>) -> [[UInt8]] {
         (isRunning, logging) = (false, nil)
         waiting.insert(contentsOf: unfinished, at: 0)
@@ -72,19 +75,21 @@ struct LeaderExecutor {
         return postponed
     }
 
-    /// Abandons a round whose parts are being logged, and requeues its programs; parts alone have no effect.
+    /// Abandons a round whose large write is only partly logged, and requeues its programs.
+    ///
+    /// The logged parts have no effect without the final entry.
     mutating func stopLogging() {
         if let round = logging?.round { postponed = endRound(unfinished: round.programs) }
     }
 
-    /// Holds back an upkeep entry until the round ends.
+    /// Holds back a garbage collection or history entry until the round ends.
     ///
-    /// At most two are kept; later searches find the rows of the dropped ones again.
+    /// At most two entries are kept. Dropping the rest is safe, because a later search finds the same work again.
     mutating func postpone(_ payload: [UInt8]) { if postponed.count < 2 { postponed.append(payload) } }
 
-    /// Fails the waiting programs whose deadline has passed, which have had no effect.
+    /// Fails the queued programs whose deadline has passed; they have had no effect.
     ///
-    /// A round whose parts are not logged in time is abandoned first.
+    /// Before that, it abandons the current round if logging its large write has timed out.
     mutating func expire(at now: UInt64) {
         if let logging, logging.deadline <= now { stopLogging() }
         guard let first = waiting.first, first.origin.deadline <= now else { return }
@@ -99,6 +104,8 @@ struct LeaderExecutor {
 }
 
 extension RequestBatch.Item {
-    /// The size that a write counts for in the leader's queues; capped, so that one large write cannot fill them.
+    /// The bytes that a write counts toward the leader's queue limits.
+    ///
+    /// The value is capped, so that one large write cannot fill a queue.
     var queuedBytes: Int { min(Int(length), Limits.batchBytesMax) }
 }

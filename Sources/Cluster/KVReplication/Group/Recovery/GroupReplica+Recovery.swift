@@ -2,7 +2,7 @@ package import KVBase
 import KVRaft
 import KVRequests
 
-// Continues a group from one replica after its majority was lost, and keeps the lost replicas from serving.
+// Recovers a group from one surviving replica after a loss of quorum, and keeps the lost replicas from serving.
 
 extension GroupReplica {
     // MARK: Lost replicas
@@ -25,7 +25,7 @@ extension GroupReplica {
         )
     }
 
-    /// Fails the requests that waited in vain for a renewal of the view lease.
+    /// Fails the requests that timed out while waiting for the `ViewLease` to be renewed.
     func expireHeldRequests(at now: UInt64) {
         proposals.expire(at: now, unproposed: mayBeReplacedError)
         reads.expireHeld(at: now, mayBeReplacedError)
@@ -36,24 +36,24 @@ extension GroupReplica {
     /// The time of the newest entry in the log, in milliseconds since 1970.
     package var lastEntryTime: UInt64 { core.lastTime }
 
-    /// Whether this replica has taken over after the recovery whose new replicas start at this number.
+    /// Whether this replica has completed a recovery, which is identified by its first new replica id.
     package func hasRecovered(firstNewReplica: UInt64) -> Bool { store.state.peerReplicaMin >= firstNewReplica }
 
-    /// Drops all further messages from replicas with lower numbers.
+    /// From now on, drops messages from replicas whose id is below `number`.
     package func ignoreReplicas(below number: UInt64) { peerReplicaMin = max(peerReplicaMin, number) }
 
-    /// Whether the log and the tablets are settled, so that a running replica can call `standAlone`.
+    /// Whether `standAlone` may be called: the replica is healthy, its log is durable, and it installs no snapshot.
     package var mayStandAlone: Bool {
         stopReason == nil && !isQuarantined && !pipeline.isInstalling && core.durableIndex == core.log.lastIndex
     }
 
     /// Makes this replica the group's only member, overriding all membership changes in its log.
     ///
-    /// Versions jump ahead, because the other replicas may have issued some that this replica never saw.
+    /// The counters for key versions jump ahead, because the lost replicas may have issued higher versions.
     ///
     /// - Parameters:
     ///   - node: This replica's node.
-    ///   - viewIndex: The index of group 0 that a leader must know to change the new membership; nil for any.
+    ///   - viewIndex: A leader must have applied group 0 this far to change the new membership; nil for no minimum.
     ///   - skipsTerms: Whether to resume from `RecoveryTerms.first`, which requires placement.
     ///   - completion: Called on the home scheduler once the change is durable.
     package func standAlone(
@@ -69,7 +69,8 @@ extension GroupReplica {
         let term = skipsTerms ? RecoveryTerms.first(after: core.term) : core.term
         store.change { state in
             overwrite(&state, with: alone)
-            // The first entry of the next term. Only this replica applies it; new members get a later snapshot.
+            // Key versions jump at the first entry of the next term. Only this replica applies that entry; new members
+            // start from a later snapshot.
             state.versionsIndex = core.log.lastIndex + 1
             state.versionsFrom = host.clock.wallMilliseconds * 1_000
             if skipsTerms { (state.peerReplicaMin, state.recoveryTerm) = (peerReplicaMin, term) }
@@ -77,7 +78,7 @@ extension GroupReplica {
             if let error { return completion(error) }
             membership = alone
             core.becomeOnlyVoter(from: term)
-            // Accept the loss only now: the replica must not vote before the new membership is durable.
+            // Remove the lost-log marker last: the replica must not vote before the new membership is durable.
             do {
                 if host.fileSystem.exists(lostLogPath) { try host.fileSystem.remove(lostLogPath) }
                 completion(nil)

@@ -1,16 +1,18 @@
-/// Limits how long a node trusts its view of group 0, so that its replicas stop serving before a recovery replaces
-/// them.
+/// Limits how long a node trusts its copy of group 0's state.
 ///
-/// The node renews the lease with a barrier of group 0. See docs/design/placement.md.
+/// This makes an isolated node's replicas stop serving before a recovery replaces them. The node renews the lease with
+/// a read barrier on group 0. See docs/design/placement.md.
 package struct ViewLease: Sendable {
-    /// How long a view stays valid after the node asked for the barrier.
+    /// The duration of the lease, counted from when the node requested the read barrier.
     package static let nanoseconds: UInt64 = 15_000_000_000
     private static let renewalNanoseconds = nanoseconds / 3
     private static let retryNanoseconds: UInt64 = 20_000_000
     /// A longer gap between two ticks means that the process was paused.
     private static let pauseNanoseconds: UInt64 = 3_000_000_000
 
-    /// False if no group can be recovered without this node's knowledge; then the lease is neither renewed nor checked.
+    /// Whether the lease is renewed and checked.
+    ///
+    /// It is needed only if a group could be recovered without this node's knowledge.
     package var isRequired = false
     private var validUntil: UInt64 = 0
     private var renewalDue: UInt64 = 0
@@ -20,7 +22,7 @@ package struct ViewLease: Sendable {
     /// An expired lease.
     package init() {}
 
-    /// Notes a tick; returns whether the node must ask for a barrier now.
+    /// Called on each tick; returns whether the node must now renew the lease with a read barrier.
     package mutating func tick(now: UInt64) -> Bool {
         if wasPaused(now: now) { distrustsPeersUntil = now + Self.pauseNanoseconds }
         lastTick = now
@@ -35,10 +37,11 @@ package struct ViewLease: Sendable {
         renewalDue = askedAt + (hasPassed ? Self.renewalNanoseconds : Self.retryNanoseconds)
     }
 
-    /// Whether a replica may serve.
+    /// Whether a replica may serve requests.
     ///
-    /// After the lease expires, it still may if all replicas of its group respond, because the survivor of a recovery
-    /// would ignore the others. Responses do not count right after a process pause, when they may be stale.
+    /// Even with an expired lease, it may serve if all replicas of its group respond. That proves that no recovery took
+    /// place, because a recovered replica ignores its old peers. Responses do not count right after a process pause,
+    /// since they may be stale.
     package func permits(now: UInt64, isGroupComplete: @autoclosure () -> Bool) -> Bool {
         !isRequired || now < validUntil || (!wasPaused(now: now) && now >= distrustsPeersUntil && isGroupComplete())
     }

@@ -37,7 +37,7 @@ final class AnswerGate: Sendable {
         }
     }
 
-    /// Whether the gate is closed; it then keeps `resume` until it opens.
+    /// If too many bytes are waiting, stores `resume` for later and returns true.
     private func pausesUntilRoom(_ resume: @escaping Job) -> Bool {
         state.withLock { state in
             guard state.waitingBytes > bytesMax else { return false }
@@ -46,7 +46,7 @@ final class AnswerGate: Sendable {
         }
     }
 
-    /// Returns the paused reads, oldest first, if the gate is open now.
+    /// Subtracts delivered bytes; returns the paused reads, oldest first, if they may now resume.
     private func release(_ bytes: Int) -> [Job] {
         state.withLock { state in
             state.waitingBytes -= bytes

@@ -6,11 +6,11 @@ import KVStorage
 
 /// A reply that a worker read from the disk, copied for the home scheduler.
 struct DiskAnswer: Sendable {
-    /// Nil if the read must be repeated, because the time must be logged first or it needs more memory.
+    /// Nil if the read must be retried, either with more memory or after the leader has logged the current time.
     private var reply: Result<OwnedReply, ServiceError>?
     /// The elements that did not fit into this part of a long reply.
     private(set) var rest: Listing?
-    /// Whether the read was given up because it would gather more than its reader's `heldBytesMax`.
+    /// Whether the read was aborted because it needs more memory than the reader's `heldBytesMax`.
     private(set) var needsMemory = false
 
     init(_ read: HeldRequest, _ reader: ShardReader<Tablet>, loggedTime: UInt64, wallTime: UInt64) throws {
@@ -37,7 +37,7 @@ struct DiskAnswer: Sendable {
         self.reply = reply
     }
 
-    /// The outcome of a read, and the bytes of its value.
+    /// Runs `read`, and returns its result and the result's size in bytes.
     static func sized(_ read: () throws -> DiskAnswer) -> (answer: Result<DiskAnswer, any Error>, bytes: Int) {
         let answer = Result(catching: read)
         return (answer, (try? answer.get())?.byteCount ?? 0)
@@ -49,14 +49,14 @@ struct DiskAnswer: Sendable {
         if let error = reply.error { .failure(error) } else { .success(OwnedReply(copying: reply)) }
     }
 
-    /// Stores in the reply the number with which the caller requests the next part.
+    /// Stores a cursor in the reply; the caller uses it to request the next part.
     mutating func continues(as number: Int64) {
         guard case .success(var part) = reply else { return }
         part.integer = number
         reply = .success(part)
     }
 
-    /// Sends the reply to the caller; returns false if there is none because the time must be logged first.
+    /// Sends the reply to the caller; returns false if the read must be retried after the leader logs the time.
     func deliver(to origin: Origin, _ shift: MomentShift, isOfTransaction: Bool) -> Bool {
         switch reply {
         case nil: return false

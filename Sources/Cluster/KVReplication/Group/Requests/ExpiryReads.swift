@@ -8,7 +8,9 @@ struct ExpiryReads {
     private var reads: [HeldRequest] = []
     /// The index of the entry that logs the time, once it is proposed.
     private var timeIndex: LogIndex?
-    /// How many reads came before that entry; its time may be too early for the later ones.
+    /// How many reads were waiting when the entry at `timeIndex` was proposed.
+    ///
+    /// Reads that arrived later may need a newer timestamp.
     private var coveredCount = 0
 
     var count: Int { reads.count }
@@ -16,7 +18,7 @@ struct ExpiryReads {
 
     mutating func append(_ read: HeldRequest) { reads.append(read) }
 
-    /// The payload that advances the time of the reads' shards; nil if such an entry is already in flight.
+    /// An entry that advances the logged time in the shards being read; nil if such an entry is already in flight.
     var entryToPropose: [UInt8]? {
         guard timeIndex == nil else { return nil }
         var entry = EntryBuilder()
@@ -28,7 +30,7 @@ struct ExpiryReads {
 
     func isTimeLogged(applied: LogIndex) -> Bool { timeIndex.map { applied >= $0 } ?? false }
 
-    /// Takes the reads for which the time was logged; the others need another entry.
+    /// Removes and returns the reads that arrived before the time was logged; later reads need another entry.
     mutating func takeCovered() -> [HeldRequest] {
         let covered = Array(reads.prefix(coveredCount))
         reads.removeFirst(coveredCount)

@@ -4,14 +4,14 @@ import KVRaft
 import KVRequests
 import KVShard
 
-// The outcome of an entry may not depend on a replica's settings. So the leader writes its own limits into the entry.
+// Applying an entry must not depend on a replica's own settings, so the leader writes its size limits into the entry.
 
 extension GroupReplica {
     private static let preparationCheckNanoseconds: UInt64 = 100_000_000
 
     /// Appends the leader's size limits to an entry, if its requests may need them.
     ///
-    /// They come last, so that each request's position still matches its caller's.
+    /// The limits come last, so that each request keeps the same position in the entry as in `origins`.
     func addingAllowance(to payload: [UInt8], of filled: Proposals.Filling) -> [UInt8] {
         guard filled.hasCompound, settings.atomicLimits.raisesFixedLimits, observer?.hasLargeWrites == true else {
             return payload
@@ -21,7 +21,9 @@ extension GroupReplica {
         return payload + last.payload
     }
 
-    /// Raises the feature level after a refusal for size, so that the client's next attempt gets an allowance.
+    /// Asks the cluster to enable large writes after a request was refused as too large.
+    ///
+    /// The configured, higher limits then apply when the client retries.
     func requestAllowances() {
         guard settings.atomicLimits.raisesFixedLimits, observer?.hasLargeWrites == false else { return }
         // Deferred, because an entry is being applied.

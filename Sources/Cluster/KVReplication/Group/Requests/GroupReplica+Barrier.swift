@@ -2,8 +2,8 @@ import KVBase
 import KVRaft
 package import KVRequests
 
-// Reads of more than one key: a follower asks the leader for the index, waits until it has applied it, and reads its
-// own tablets.
+// Read barriers, for reads of several keys. A follower gets the read index from the leader, waits until it has applied
+// that index, and then reads its own tablets.
 
 /// Callers that wait until this replica has applied all entries committed before their call.
 struct Barriers {

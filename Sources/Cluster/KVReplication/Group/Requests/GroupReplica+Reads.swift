@@ -24,7 +24,7 @@ extension GroupReplica {
         }
     }
 
-    /// Serves confirmed reads whose index is applied, up to `readBytesMax` in one turn.
+    /// Serves the confirmed reads whose read index has been applied; stops after `readBytesMax` bytes of replies.
     func serveReads() {
         var bytes = 0
         while stopReason == nil, !isQuarantined, bytes < settings.readBytesMax,
@@ -54,7 +54,7 @@ extension GroupReplica {
         serve(request, origin: origin, now: nil)
     }
 
-    /// Answers a read, now or from a worker; returns how many bytes of values were handed over now.
+    /// Answers a read, immediately or from a worker; returns the number of value bytes sent immediately.
     @discardableResult
     func serve(_ request: RoutedRequest, origin: Origin, now: UInt64?) -> Int {
         guard request.item.operation != .readOn else {
@@ -101,7 +101,7 @@ extension GroupReplica {
         var limited = reader
         limited.heldBytesMax = isAlone ? working.bytesMax : working.sharedBytesMax
         limited.allowance = settings.atomicLimits.allowance
-        // A view of many rows must not occupy the workers that applying depends on.
+        // Long reads go to `scanners`, so that they do not block the `readers`, which are needed to apply entries.
         let workers = held.mayReadManyRows ? host.scanners : host.readers
         host.answerGate.submit(to: workers, home: host.home) { [limited] in
             DiskAnswer.sized { try DiskAnswer(held, limited, loggedTime: loggedTime, wallTime: now ?? loggedTime) }
@@ -132,7 +132,7 @@ extension GroupReplica {
         }
     }
 
-    /// Keeps the rest of a long reply for `readOn`, and notes its number in the answer.
+    /// Saves the position in a long reply for `readOn`, and adds a cursor for it to the answer.
     private func keepRest(of answer: inout DiskAnswer, _ reader: ShardReader<Tablet>, loggedTime: UInt64) {
         guard let listing = answer.rest else { return }
         let rest = LongReplies.Rest(listing: listing, reader: reader, loggedTime: loggedTime)
@@ -165,7 +165,7 @@ extension GroupReplica {
 
     /// Logs the leader's time, which expires the keys on every replica, and then retries the waiting reads.
     ///
-    /// If another replica leads by now, the reads go there, because only the leader's clock counts.
+    /// If leadership has moved, the reads are rerouted, because only the leader's clock decides expiry.
     private func retryExpiryReads() {
         if core.role != .leader {
             rerouteExpiryReads()
@@ -180,7 +180,7 @@ extension GroupReplica {
         }
     }
 
-    /// Returns the reads that wait for the logged time to the router.
+    /// Hands all `expiryReads` back to the router.
     func rerouteExpiryReads() {
         for read in expiryReads.takeAll() { reroute(read) }
     }

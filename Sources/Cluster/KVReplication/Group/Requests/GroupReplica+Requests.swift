@@ -81,7 +81,9 @@ extension GroupReplica {
         return core.transferTarget == nil
     }
 
-    /// Proposes the entries that are filled; unless `isUrgent`, the last one waits while many log writes are in flight.
+    /// Proposes the batched writes.
+    ///
+    /// Unless `isUrgent`, the newest batch keeps growing while `logWritesInFlightMax` log writes are in flight.
     func proposeWrites(isUrgent: Bool = false) {
         guard !proposals.filling.isEmpty, takesWrites else { return }
         let mayWrite = isUrgent || durability.writesInFlight < settings.logWritesInFlightMax

@@ -4,7 +4,7 @@ import KVRequests
 // Serves a `GroupView`: from memory if it is small, and otherwise from a snapshot on a worker, part by part.
 
 extension GroupReplica {
-    /// Returns how many bytes of replies were built now.
+    /// Serves a read over several shards; returns the number of reply bytes built synchronously.
     func serveView(_ request: RoutedRequest, origin: Origin, now: UInt64?) -> Int {
         guard let shards = machine as? ShardGroupMachine, let locate = observer?.shardLocator else {
             origin.fail(ServiceError(.unavailable, "the leader is still starting"))
@@ -19,7 +19,8 @@ extension GroupReplica {
             case .needsTime: expiryReads.append(HeldRequest(request, origin))
             case .needsDisk:
                 view.pin()
-                // Memory held by reads that wait for a worker is not tracked, so discard a large partial result.
+                // Discard a large partial result, because its memory would not be accounted for while it waits for a
+                // worker.
                 let begun = part.replies.count < 16 << 10 ? part : GroupView.Part()
                 readOnWorker(begun, of: view, keptAs: nil, for: HeldRequest(request, origin), now: now)
             }
@@ -31,7 +32,7 @@ extension GroupReplica {
         return part.replies.count
     }
 
-    /// Answers with a further part of a view.
+    /// Sends the next part of a long multi-shard reply.
     func continueView(at number: Int64, for request: HeldRequest) {
         guard let (id, view, position) = longReplies.views.find(number), position < view.count else {
             return request.origin.fail(Self.viewIsGone)
@@ -71,7 +72,7 @@ extension GroupReplica {
         }
     }
 
-    /// Sends a part, and keeps the view if more follow.
+    /// Sends one part of the reply, and keeps the view open if more parts follow.
     private func send(_ part: GroupView.Part, of view: GroupView, keptAs id: Int64?, to origin: Origin) {
         let (isLast, now) = (part.next == view.count, host.clock.monotonicNanoseconds)
         if let id { longReplies.views.notePart(of: id, isLast: isLast, now: now) }

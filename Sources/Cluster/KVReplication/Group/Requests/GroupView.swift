@@ -3,7 +3,9 @@ import KVRequests
 import KVShard
 import KVStorage
 
-/// Gets and heads in several shards of a group, answered from one state of that group and without a log entry.
+/// A consistent read of keys in several shards of one group.
+///
+/// It consists of `get` and `head` requests, and needs no log entry.
 struct GroupView: Sendable {
     /// The encoded replies to consecutive reads.
     struct Part: Sendable {
@@ -18,9 +20,9 @@ struct GroupView: Sendable {
         let shard: ShardID
     }
 
-    /// A longer answer is sent in several parts.
+    /// The maximum size of one part; larger answers are split.
     static let partBytesMax = 4 << 20
-    /// The home scheduler leaves longer answers and more reads to a worker.
+    /// Limits on the reply bytes and the keys read on the home scheduler; a worker handles larger requests.
     private static let homeBytesMax = 256 << 10
     private static let homeReadsMax = 2_048
 
@@ -29,7 +31,7 @@ struct GroupView: Sendable {
     private var shards: [ShardID: (reader: ShardReader<Tablet>, epoch: Epoch)] = [:]
     private let loggedTime: UInt64
 
-    /// Until `pin` is called, the view is valid only while nothing is applied.
+    /// Creates a view of the current state; applying an entry invalidates it unless `pin` was called.
     ///
     /// - Throws: if a key belongs to another group, or its shard is moving.
     init(
@@ -63,7 +65,7 @@ struct GroupView: Sendable {
     /// The approximate memory that the view takes.
     var byteCount: Int { bytes.count + count * MemoryLayout<Read>.stride + shards.count * 128 }
 
-    /// Keeps the present state readable, on any thread.
+    /// Takes a snapshot of each shard, so that the view stays valid and any thread may read it.
     mutating func pin() {
         for index in shards.indices {
             let moment = shards.values[index].reader.store.snapshot()
@@ -71,24 +73,27 @@ struct GroupView: Sendable {
         }
     }
 
-    /// False if a shard has been frozen since; its rows may then be gone.
+    /// False if a shard was frozen after the view was created, in which case its rows may be gone.
     func isServed(by machine: ShardGroupMachine) -> Bool {
         shards.allSatisfy { machine.serves($0.key, $0.value.epoch) }
     }
 
-    /// Answers as many reads as the home scheduler can afford; after `needsDisk`, a worker continues the part.
+    /// Answers reads from memory, up to the home scheduler's limits.
+    ///
+    /// If the result is `needsDisk`, a worker must fill the rest of `part`.
     func readInMemory(into part: inout Part, now: UInt64?) throws -> ShardReader<Tablet>.Progress {
         guard !hasManyReads else { return .needsDisk }
         let progress = try fill(&part, now: now, memoryOnly: true)
         return progress == .answered && part.next < count ? .needsDisk : progress
     }
 
-    /// Fills a part on a worker; nil if the time must be logged first.
+    /// Fills a part on a worker; nil if a key has expired and the leader must first log the current time.
     func read(continuing begun: Part, now: UInt64?) throws -> Part? {
         var part = begun
         guard try fill(&part, now: now, memoryOnly: false) == .answered else { return nil }
         guard let now, now > loggedTime else { return part }
-        // Check now whether a later read needs the time logged; the view cannot restart once a part is sent.
+        // Check the remaining keys for expiry now. An expired key restarts the whole read, which is impossible once a
+        // part has been sent.
         for read in reads[part.next...] {
             guard try look(at: read, now: now, memoryOnly: false, { _ in }) == .answered else { return nil }
         }

@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-/// A read or a program that is kept for later, with its own bytes.
+/// A read or a program that is kept for later; it owns a copy of the request's bytes.
 struct HeldRequest: Sendable {
     let bytes: [UInt8]
     private(set) var item: RequestBatch.Item
@@ -17,10 +17,10 @@ struct HeldRequest: Sendable {
         self.origin = origin
     }
 
-    /// The request to resubmit once the time is logged.
+    /// The request to resubmit after the leader has logged the time.
     ///
-    /// A read of many keys or fields then uses the logged time. Otherwise it could find another one expired, and wait
-    /// again.
+    /// A read of many keys or fields then judges expiry by the logged time instead of the clock. Otherwise another key
+    /// could expire in the meantime and make the read wait again.
     var judged: HeldRequest {
         var judged = self
         judged.item.hasWaitedForTime = item.operation != .get && item.operation != .head

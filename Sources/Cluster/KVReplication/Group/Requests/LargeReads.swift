@@ -1,6 +1,6 @@
 import DequeModule
 
-/// Lets the reads that gather much memory, such as SORT_RO and SUNION, run one at a time on a node.
+/// Runs a node's memory-intensive reads, such as SORT_RO and SUNION, one at a time.
 ///
 /// The other workers stay free for shorter reads.
 ///
@@ -9,7 +9,7 @@ final class LargeReads: @unchecked Sendable {
     /// The first read is running, and the others wait.
     private var reads: Deque<() -> Void> = []
 
-    /// Calls `start` when the reads before it have ended; `leave` must follow.
+    /// Calls `start` once all earlier reads have ended; the caller must call `leave` when its read ends.
     func enter(_ start: @escaping () -> Void) {
         reads.append(start)
         if reads.count == 1 { start() }

@@ -3,10 +3,10 @@ import KVRequests
 import KVShard
 import KVStorage
 
-/// Long replies whose next part a client has yet to ask for.
+/// The open cursors of replies that are sent in several parts.
 ///
-/// Each holds a snapshot of its shard and a position, but no elements. A part's number works once: if a part is lost on
-/// its way, asking again fails instead of skipping it.
+/// Each cursor holds a snapshot of its shard and a position, but no elements. A cursor can be used only once, so if a
+/// part is lost in transit, a retry fails instead of skipping that part.
 struct LongReplies {
     struct Rest: Sendable {
         let listing: Listing

@@ -1,19 +1,21 @@
-/// Group views whose answers have further parts.
+/// The `GroupView`s whose replies are only partly sent.
 ///
-/// A part's number encodes its view and its first read, so a node can ask again for a part that did not fit into a
-/// message. These numbers are negative, unlike those of `LongReplies`.
+/// A cursor encodes the view's id and the position of the next read. A node can therefore request a part again if it
+/// did not fit into a message. These cursors are negative, while `LongReplies` uses positive cursors.
 struct OpenViews<View> {
     static var countMax: Int { 16_384 }
     static var bytesMax: Int { 64 << 20 }
     /// How long a view stays after its last part has been read.
     static var lingerNanoseconds: UInt64 { 2_000_000_000 }
-    /// The bits of a part's number that hold the read's position; no request can have more reads.
+    /// The low bits of a cursor, which hold the position of the next read; 24 bits are enough for any request.
     private static var positionMask: Int64 { (1 << 24) - 1 }
 
     private var open: [Int64: (view: View, bytes: Int, until: UInt64)] = [:]
     private var byteCount = 0
 
-    /// Returns the view's id, to which a position is added to get a part's number; nil if there is no room.
+    /// Stores a view and returns its id, or nil if there is no room.
+    ///
+    /// A cursor is this id plus a position.
     mutating func keep(_ view: View, bytes: Int, random: UInt64, now: UInt64) -> Int64? {
         let id = (Int64(bitPattern: random) | .min) & ~Self.positionMask
         guard open.count < Self.countMax, byteCount < Self.bytesMax, open[id] == nil else { return nil }

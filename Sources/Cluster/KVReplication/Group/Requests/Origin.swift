@@ -6,9 +6,9 @@ package struct Origin: Sendable {
     package let sink: any ReplySink
     /// The caller's number for the request.
     package let tag: UInt64
-    /// When the waiter stops waiting, in monotonic nanoseconds.
+    /// When the request times out, in monotonic nanoseconds.
     package let deadline: UInt64
-    /// Numbers the requests as they reach this node, so that retries keep that order; 0 if they are not numbered.
+    /// A sequence number assigned on arrival at this node, so that retries keep their order; 0 if unassigned.
     package let arrival: UInt64
 
     package init(sink: any ReplySink, tag: UInt64, deadline: UInt64, arrival: UInt64 = 0) {
@@ -35,7 +35,7 @@ package struct RoutedRequest {
     package let bytes: UnsafeRawBufferPointer
     /// The request's metadata from its batch.
     package let item: RequestBatch.Item
-    /// The shard of its slot.
+    /// The shard that owns the request's slot.
     package let shard: ShardID
     /// The shard's epoch at the time of routing.
     package let epoch: Epoch
@@ -47,9 +47,9 @@ package struct RoutedRequest {
         self.epoch = epoch
     }
 
-    /// How much a read counts against the `bytesMax` of one turn.
+    /// How many bytes a read counts toward the per-turn limit `bytesMax`.
     ///
-    /// A short reply about a collection may have taken much reading, so few such reads share one turn.
+    /// A collection read can be expensive even if its reply is short, so it counts as at least 1/256 of the limit.
     func cost(replyBytes: Int, of bytesMax: Int) -> Int {
         item.usesCollections ? max(replyBytes, bytesMax / 256) : replyBytes
     }

@@ -3,9 +3,12 @@ import KVBase
 import KVRequests
 import KVStorage
 
-/// A leader's reads, which wait for a round to start, then for its confirmation, then for its index to be applied.
+/// The reads that wait at a leader.
+///
+/// Each read joins the next round of heartbeats, which confirms leadership. It then waits until the round's read index
+/// is applied.
 struct PendingReads {
-    /// A read with its bytes in the batch's buffer.
+    /// One read; its encoded request is at `offset` in `Batch.bytes`.
     struct Item {
         let offset: Int
         let item: RequestBatch.Item
@@ -19,11 +22,11 @@ struct PendingReads {
         }
     }
 
-    /// Reads that share a round.
+    /// Reads that are confirmed by the same round of heartbeats.
     struct Batch {
         var bytes: [UInt8] = []
         var items: [Item] = []
-        /// When its round began and ended, in monotonic nanoseconds.
+        /// When the heartbeat round began and ended, in monotonic nanoseconds.
         var began: UInt64 = 0
         var confirmed: UInt64 = 0
         /// The index that must be applied before the reads are served.
@@ -96,7 +99,7 @@ struct PendingReads {
     private var rounds: [UInt64: Batch] = [:]
     private var confirmed: Deque<(index: LogIndex, batch: Batch)> = []
     private var lastContext: UInt64 = 0
-    /// The size of the last round; the next one starts with that much room, instead of growing step by step.
+    /// The size of the previous batch, used to reserve capacity for the next batch.
     private var lastRound = (count: 0, bytes: 0)
     /// The number of reads in all stages.
     private(set) var count = 0
@@ -139,7 +142,7 @@ struct PendingReads {
         return lastContext
     }
 
-    /// Begins a round with all reads that wait for one; returns its number.
+    /// Assigns all waiting reads to a new heartbeat round, and returns the round's id.
     mutating func beginRound(now: UInt64) -> UInt64 {
         let context = makeContext()
         filling.began = now
@@ -202,7 +205,7 @@ struct PendingReads {
         return takeUnconfirmed() + batches
     }
 
-    /// Fails the unconfirmed reads if one of them has waited until its deadline for a round to begin.
+    /// Fails all unconfirmed reads if a read has timed out before its heartbeat round could begin.
     mutating func expireHeld(at now: UInt64, _ error: ServiceError) {
         guard filling.isLate(at: now) || leased.isLate(at: now) else { return }
         for read in takeUnconfirmed().flatMap(\.items) { read.origin.fail(error) }

@@ -3,7 +3,7 @@ import KVBase
 import KVRequests
 import KVShard
 
-/// A leader's pending writes: those being batched into entries, and those in the log that await their commit.
+/// A leader's pending writes, from the time they are batched into an entry until that entry is applied.
 struct Proposals {
     /// An entry that is being filled.
     struct Filling {
@@ -14,9 +14,9 @@ struct Proposals {
         var bytes = 0
         /// The number of transactions, each of which may produce a reply of 16 MiB.
         var transactions = 0
-        /// Whether the entry has a request whose size limits an allowance can raise.
+        /// Whether the entry has a compound request, such as a transaction, which may need the leader's size limits.
         var hasCompound = false
-        /// Whether the entry has joined requests that a shard could refuse for lack of room.
+        /// Whether the entry has joined requests (`joinsPrevious`) that might exceed a shard's limit per entry.
         var mayOverflow = false
 
         @inline(__always)
@@ -33,8 +33,9 @@ struct Proposals {
             if Request.isTransaction(request.bytes) { transactions += 1 }
         }
 
-        /// Splits the entry, starting a new one at each run of joined requests that might not fit after the earlier
-        /// ones.
+        /// Splits the entry without separating joined requests.
+        ///
+        /// If a run of joined requests might not fit into the current entry, it starts a new entry.
         func divided() -> [Filling] {
             entry.payload.withUnsafeBytes { payload in
                 var (reader, requests) = (EntryReader(payload), [RoutedRequest]())
@@ -77,7 +78,7 @@ struct Proposals {
         }
     }
 
-    /// An entry in the log whose commands have callers that wait.
+    /// A proposed entry and the callers that wait for it.
     struct Waiter {
         let index: LogIndex
         let term: Term
@@ -95,13 +96,13 @@ struct Proposals {
     private(set) var bytes = 0
     private let entryBytesMax: Int
     private let plantedBugs: PlantedBugs
-    /// The size of the last entry; the next one starts with that much room, instead of growing step by step.
+    /// The size of the previous entry, used to reserve capacity for the next entry.
     private var lastEntry = (count: 0, bytes: 0)
     /// The limit on transactions in one entry.
     private static let transactionsMax = 16
-    /// The limit on bytes of stored values that one entry touches; a single write may exceed it.
+    /// How many bytes of stored values one entry may touch; a single write may exceed this limit.
     static let entryWeightMax = 2 << 20
-    /// The estimated bytes of stored values that the entry being filled touches.
+    /// An estimate of how many bytes of stored values the current entry touches.
     private var weight = 0
     private var scale = WriteScale()
 
@@ -124,7 +125,7 @@ struct Proposals {
         bytes += request.bytes.count
     }
 
-    /// Starts a new entry if this write would take the current one past `entryWeightMax`; call `add` next.
+    /// Starts a new entry if this write would push the current entry past `entryWeightMax`; call `add` next.
     mutating func weigh(_ request: RoutedRequest, _ stored: (UnsafeRawBufferPointer) -> WriteScale.Stored) {
         let mayBegin = !request.item.joinsPrevious
         if filling.last.map({ mayBegin && $0.isFull(at: entryBytesMax) }) ?? true { beginEntry() }
@@ -197,8 +198,8 @@ struct Proposals {
 
     /// Fails the writes whose deadline has passed.
     ///
-    /// Logged writes get "outcome unknown", since they may still take effect. The others get `unproposed`, or
-    /// "overloaded".
+    /// Logged writes get "outcome unknown", since they may still take effect. Writes that are not logged yet get the
+    /// error `unproposed`, or "overloaded" if that is nil.
     mutating func expire(at now: UInt64, unproposed: ServiceError? = nil) {
         expireFilling(at: now, unproposed)
         for position in waiters.indices {

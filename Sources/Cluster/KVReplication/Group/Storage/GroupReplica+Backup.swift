@@ -7,7 +7,7 @@ package import KVStorage
 package struct BackupCheckpoint: Sendable {
     package struct Part: Sendable {
         package let name: GroupManifestState.TabletName
-        /// The tablet's mark at the checkpoint.
+        /// The tablet's applied index and related state at the checkpoint.
         package let mark: TabletMark
         /// The tablet's files, with sizes in bytes.
         package let files: [(name: String, size: UInt64)]

@@ -3,7 +3,7 @@ import KVStorage
 // Closes a group's files when the node stops or the replica is deleted.
 
 extension GroupReplica {
-    /// The lease that every reader and job holds, so that the group's directory is not deleted under them.
+    /// Keeps the group's directory from being deleted while it is in use; every reader and job holds this lease.
     package var directoryLease: GroupDirectory.Lease { store.lease }
 
     /// Closes the tablets and then the manifest cleanly, so that later damage to any of their bytes is detected.

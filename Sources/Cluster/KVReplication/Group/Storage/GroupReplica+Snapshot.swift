@@ -27,8 +27,8 @@ extension GroupReplica {
     ) {
         let folder = store.path(name)
         let index = core.log.applied
-        // The copy must be exact for its index. After a restart the membership may be ahead of that index. A tablet may
-        // also hold part of the next entry while another tablet waits for room.
+        // The checkpoint must reflect exactly the state at `index`, so refuse if anything is ahead. The membership can
+        // be ahead after a restart. A tablet can be ahead if the next entry is only partly applied.
         guard !pipeline.isInstalling, stopReason == nil, !isQuarantined, index >= store.state.membershipIndex,
             machine.tablets.allSatisfy({ $0.tablet.mark.appliedIndex <= index }), let term = core.term(at: index)
         else {
@@ -37,7 +37,7 @@ extension GroupReplica {
             )
         }
         let names = machine.tablets.map(\.name)
-        // The extra count lets a group without tablets complete too.
+        // Count one extra step, so that the collector also completes for a group without tablets.
         let collector = CheckpointCollector(count: machine.tablets.count + 1) { [host, membership] failure in
             workers.submit {
                 let result = Result {
@@ -138,7 +138,8 @@ extension GroupReplica {
         _ completion: @escaping @Sendable (Bool) -> Void
     ) {
         guard stopReason == nil, !pipeline.isInstalling else { return completion(false) }
-        // A tablet that is being linked has reserved the number that the first installed tablet would get.
+        // Refuse while a shard is being adopted: its new tablet and the snapshot's first tablet would get the same
+        // number.
         guard logAllows(manifest), !handover.isLinking else {
             snapshotRefused()
             return completion(false)
@@ -154,7 +155,7 @@ extension GroupReplica {
             let outcome = Result {
                 for name in names {
                     let path = directory + "/" + name.directory
-                    // Left by an installation that was given up.
+                    // An aborted installation may have left this directory behind.
                     if fileSystem.exists(path) { try fileSystem.removeTree(path) }
                     try fileSystem.rename("\(folder)/\(name.shard)", to: path)
                 }
@@ -169,10 +170,14 @@ extension GroupReplica {
         }
     }
 
-    /// Whether the log holds the snapshot's last entry; then later entries stay, because they were acknowledged.
+    /// Whether the log contains the snapshot's last entry.
+    ///
+    /// If so, the entries after it must be kept, because they were acknowledged.
     private func keepsLog(_ manifest: SnapshotManifest) -> Bool { core.term(at: manifest.index) == manifest.term }
 
-    /// Whether the log will be discarded, or is durable through the snapshot's index.
+    /// Whether the log permits installing the snapshot now.
+    ///
+    /// A log that will be kept must first be durable through the snapshot's index.
     private func logAllows(_ manifest: SnapshotManifest) -> Bool {
         !keepsLog(manifest) || manifest.index <= core.durableIndex
     }

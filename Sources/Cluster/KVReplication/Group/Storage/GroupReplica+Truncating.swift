@@ -35,7 +35,7 @@ extension GroupReplica {
         }
     }
 
-    /// Lets the log drop flushed entries, except those that must follow a snapshot in transfer.
+    /// Lets the log drop flushed entries, unless a follower will need them after its snapshot transfer.
     private func releaseLog() {
         let needed = observer?.retainFrom(self)
         guard let truncation = retention.allowedTruncation(keepingFrom: needed, termAt: { core.term(at: $0) }) else {

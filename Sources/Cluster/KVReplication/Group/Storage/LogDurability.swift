@@ -5,11 +5,11 @@ import KVRaft
 /// A replica's log writes in flight, and the messages that must not leave before those writes are durable.
 struct LogDurability {
     private(set) var writesInFlight = 0
-    /// When the log last finished a write, or got one after being idle.
+    /// When the log last made progress: a write finished, or a write started on an idle log.
     private var progressedAt: UInt64 = 0
     private var durableTicket: UInt64 = 0
     private var held: Deque<(ticket: UInt64, messages: [Message])> = []
-    /// The last commit index that was handed to the log without entries; it may not be durable yet.
+    /// The last commit index that was logged in a separate write, without entries; it may not be durable yet.
     private var recordedCommit: LogIndex = 0
 
     mutating func writeStarted(at now: @autoclosure () -> UInt64) {
@@ -47,7 +47,7 @@ struct LogDurability {
     /// Whether `commit` has been written or queued; `logged` is the commit index that the log already holds.
     func hasRecorded(commit: LogIndex, logged: LogIndex) -> Bool { commit <= max(recordedCommit, logged) }
 
-    /// Returns whether the caller must now log `commit` in a write of its own; true at most once for an index.
+    /// Returns whether the caller must now log `commit` in a separate write; true at most once per index.
     mutating func beginRecording(commit: LogIndex, logged: LogIndex) -> Bool {
         guard writesInFlight == 0, !hasRecorded(commit: commit, logged: logged) else { return false }
         recordedCommit = commit

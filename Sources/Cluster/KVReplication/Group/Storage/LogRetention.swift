@@ -1,11 +1,11 @@
 import DequeModule
 import KVBase
 
-/// Decides which entries of a replica's log may leave memory, and which may leave the disk.
+/// Decides which log entries may be evicted from memory, and which may be deleted from disk.
 struct LogRetention {
     /// Whether a new truncation point is being written to the manifest.
     private(set) var isTruncating = false
-    /// The tablets hold everything through this entry, and the manifest durably says so.
+    /// The truncation point that is synced to the manifest; the tablets have flushed all entries through it.
     private(set) var durableTruncation: TruncationPoint
     /// The durable entries that are still in memory, one element for each write.
     private var inMemory: Deque<(last: LogIndex, bytes: Int)> = []
@@ -48,7 +48,7 @@ struct LogRetention {
 
     mutating func manifestRecorded(_ truncation: TruncationPoint) { durableTruncation = truncation }
 
-    /// How far the log may be dropped if a snapshot transfer needs the entries from `needed` on.
+    /// The point through which the log may be truncated, keeping the entries from `needed` on for a snapshot transfer.
     func allowedTruncation(keepingFrom needed: LogIndex?, termAt: (LogIndex) -> Term?) -> TruncationPoint? {
         guard durableTruncation.index > 0 else { return nil }
         guard let needed, needed <= durableTruncation.index else { return durableTruncation }

@@ -6,7 +6,7 @@ struct StoragePressure {
     /// The state of this node's log and of the group's tablets on it.
     struct Local {
         var isDiskFull = false
-        /// Memtables wait for their flush, so nothing is proposed.
+        /// Whether flushes have fallen behind; if so, the leader proposes no writes.
         var isBehind = false
         /// A tablet cannot record new tables until the node restarts.
         var isReadOnly = false
@@ -15,13 +15,15 @@ struct StoragePressure {
     private(set) var local = Local()
     /// Whether only removals are accepted, because this node's disk or too many other disks are full.
     private(set) var isFull = false
-    /// As follower: whether the leader accepts only removals, so that few other writes can still arrive.
+    /// As follower: whether the leader currently refuses all writes except deletions.
     private(set) var leaderRefusesWrites = false
     /// As leader: the replicas whose last report was a full disk.
     private(set) var fullReplicas: Set<ReplicaID> = []
     private var didRefuseLastWrite = false
 
-    /// Records the local storage state and recomputes `isFull`; followers' reports affect it only through this call.
+    /// Records the local storage state and recomputes `isFull`.
+    ///
+    /// Reports from followers do not change `isFull` until this is called.
     mutating func measured(_ local: Local, in configuration: Configuration) {
         self.local = local
         isFull = local.isDiskFull || lacksQuorum(in: configuration)
@@ -40,7 +42,7 @@ struct StoragePressure {
         !fullReplicas.isEmpty && configuration.quorum.outcome { !fullReplicas.contains($0) } != .won
     }
 
-    /// Whether a write is accepted; one that joins the previous write shares that write's outcome.
+    /// Whether a write is accepted; with `joinsPrevious`, it is accepted only if the previous write was.
     mutating func admitWrite(fits: Bool, joinsPrevious: Bool) -> Bool {
         if !joinsPrevious { didRefuseLastWrite = !fits }
         return !didRefuseLastWrite

@@ -1,14 +1,16 @@
 import KVBase
 
-/// A period in which a node suspends its election timeouts, because its peers are storing a large write.
+/// A period in which a node suspends its election timeouts, because its peers are applying a large write.
 ///
-/// Such a write enters a memtable in one step, during which a node sends nothing for any of its groups.
+/// A node inserts such a write into the memtable in one step, and sends no heartbeats for any group in that time.
 struct ElectionGrace {
     private static let nanosecondsPerByte: UInt64 = 40
     private static let nanosecondsMax: UInt64 = 10_000_000_000
 
     private var end: UInt64?
-    /// The last index granted in each group, so that retrying one entry cannot prevent elections forever.
+    /// For each group, the index of the last entry that suspended elections.
+    ///
+    /// An entry can do so only once, so that retrying it cannot prevent elections forever.
     private var granted: [GroupID: LogIndex] = [:]
 
     mutating func grant(bytes: UInt64, for index: LogIndex, of group: GroupID, now: UInt64) {
@@ -17,7 +19,7 @@ struct ElectionGrace {
         end = max(end ?? 0, now + span)
     }
 
-    /// Extends the grace by twice the time since `start`; returns false once it has reached its limit.
+    /// Extends the grace period by twice the time elapsed since `start`; returns false at the maximum duration.
     mutating func extend(since start: UInt64, now: UInt64) -> Bool {
         let (wanted, latest) = (now + 2 * (now - start), start + Self.nanosecondsMax)
         end = max(end ?? 0, min(wanted, latest))

@@ -1,12 +1,12 @@
 import KVRaft
 
-// An idle group sleeps through ticks, and writes its commit index to the log.
+// An idle group skips ticks, and writes its commit index to the log.
 //
-// The commit index normally goes with the next entries. Without those, a copy of the data directory would not show that
-// the last entries are committed.
+// The commit index is normally written together with the next entries. An idle group must write it separately, or a
+// copy of the data directory would not show that the last entries are committed.
 
 extension GroupReplica {
-    /// The number of ticks, counted from the node's last tick, until this replica has work; at least 1.
+    /// How many ticks after the node's last tick this replica next has work; at least 1.
     package var ticksUntilDue: Int {
         guard stopReason == nil else { return .max }
         guard isAtRest else { return ticks.ahead + 1 }
@@ -23,34 +23,36 @@ extension GroupReplica {
             && durability.hasRecorded(commit: core.log.commit, logged: host.log.commit(id))
     }
 
-    /// Whether this leader sends heartbeats within the `count` ticks that the node takes now.
+    /// Whether this leader's next heartbeat is due within `count` ticks.
     package func isHeartbeatDue(with count: Int) -> Bool {
         stopReason == nil && core.peek { $0.ticksUntilHeartbeat }.map { ticks.ahead + $0 <= count } ?? false
     }
 
-    /// Moves this group's next heartbeat forward to the last of `count` ticks, to coincide with another group's.
+    /// Sends the next heartbeat early, on tick number `count`, so that it goes out with another group's heartbeat.
     package func joinHeartbeat(with count: Int) {
         if stopReason == nil, count > ticks.ahead { core.hastenHeartbeat(toTick: count - ticks.ahead) }
     }
 
-    /// Gives the core the ticks that an idle node slept through, so that its timers are current before any input.
+    /// Delivers the ticks that elapsed while the node was idle, so that Raft's timers are current before any input.
     func catchUp() {
         if settings.leases { core.now = host.clock.monotonicNanoseconds }
         let passed = host.pace.passed(at: host.clock.monotonicNanoseconds)
-        // These ticks only advance counters, unless the turn took so long that a timer started in it is already due.
+        // These ticks normally fire no timer. A timer can fire only if it was started earlier in a very long turn.
         for _ in 0..<ticks.catchUp(to: passed) { core.tick() }
     }
 
     /// Stalled commits raise an alarm after this long, which is longer than any request waits.
     private static let stalledSecondsMin = 10
 
-    /// For how long this leader's entries have waited without any commit; nil below the alarm threshold.
+    /// How long this leader has been unable to commit its pending entries; nil below the alarm threshold.
     package var commitStalledSeconds: Int? {
         let seconds = Int(UInt64(ticks.stalled) * settings.tickNanoseconds / 1_000_000_000)
         return isLeader && seconds >= Self.stalledSecondsMin ? seconds : nil
     }
 
-    /// If nothing was committed since the last tick, logs the commit index and eventually samples the state.
+    /// Logs the commit index if it has not changed since the last tick.
+    ///
+    /// If the group stays idle, it also samples the state digest for comparison with the other replicas.
     func noteRest(_ count: Int) {
         let awaitsCommit = core.role == .leader && core.log.lastIndex > core.log.commit
         let hasCommitted = ticks.observe(commit: core.log.commit, awaitsCommit: awaitsCommit, after: count)

@@ -24,7 +24,7 @@ extension GroupReplica {
     /// The latest time in the log or the state, in milliseconds since 1970.
     package var lastLoggedTime: UInt64 { max(core.log.lastTime, machine.loggedTime) }
 
-    /// The time that an entry would carry now, in milliseconds; it may be ahead of real time.
+    /// The timestamp for a new entry, in milliseconds; it may be ahead of real time.
     package var logTime: UInt64 {
         noteLoggedTime()
         return logClock.time(at: host.clock.monotonicNanoseconds, real: host.clock.wallMilliseconds)
@@ -62,7 +62,7 @@ extension GroupReplica {
         }
     }
 
-    /// Calls `body` with a logged request as its client sent it.
+    /// Converts a logged request's timestamps back to real time, and passes the request to `body`.
     func withClientMoments(_ request: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void) {
         let distance = Int64(clamping: millisecondsAhead)
         guard distance > 0, let moved = Request.movingMoments(of: request, by: -distance) else { return body(request) }

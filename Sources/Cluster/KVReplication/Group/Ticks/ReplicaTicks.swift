@@ -1,27 +1,27 @@
 import KVBase
 
-/// Counts a replica's ticks: those that its core took early, and those that passed without a commit.
+/// Counts how many ticks the Raft core received early, and how many ticks have passed without a commit.
 struct ReplicaTicks {
     private static let idleTicksMin = 20
 
-    /// How many of the node's next ticks the core has already taken.
+    /// How many ticks of the node's next batch were already delivered to the Raft core.
     private(set) var ahead = 0
-    /// For how many ticks nothing was committed although this leader has uncommitted entries.
+    /// How many ticks this leader has had pending entries without committing any.
     private(set) var stalled = 0
     private var withoutCommit = 0
     private var lastCommit: LogIndex = 0
 
-    /// Whether the commit index has been unchanged for long enough to compare the replicas at it.
+    /// Whether the commit index has been stable long enough to compare the replicas' states.
     var isIdle: Bool { withoutCommit >= Self.idleTicksMin }
 
-    /// Returns how many ticks the core must take to have seen `passed` ticks since the node's last one.
+    /// Given that `passed` ticks of the current batch have elapsed, returns how many the Raft core still needs.
     mutating func catchUp(to passed: Int) -> Int {
         let missing = max(passed - ahead, 0)
         ahead += missing
         return missing
     }
 
-    /// The node takes `count` ticks; returns how many of them the core has not taken yet.
+    /// Ends a batch of `count` ticks; returns how many of them the Raft core has not received yet.
     mutating func take(_ count: Int) -> Int {
         defer { ahead = 0 }
         return catchUp(to: count)

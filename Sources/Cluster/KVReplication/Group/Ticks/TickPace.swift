@@ -1,7 +1,7 @@
-/// Schedules a node's ticks, and batches them if only the last one has work to do.
+/// Schedules a node's ticks, and combines idle ticks into one batch.
 ///
 /// An idle node thus sleeps from one heartbeat to the next. If input arrives in between, the replica first delivers the
-/// ticks that have passed (`GroupReplica.catchUp`), so its timers are current.
+/// elapsed ticks (`GroupReplica.catchUp`), so its timers are current.
 package struct TickPace {
     /// The time from which the planned ticks are counted, in monotonic nanoseconds.
     private var tickedAt: UInt64 = 0
@@ -9,7 +9,7 @@ package struct TickPace {
     package private(set) var planned = 1
     private var nanoseconds: UInt64 = 1
 
-    /// The largest batch of ticks, so that periodic checks are not delayed.
+    /// The maximum number of ticks in a batch; larger batches would delay periodic checks.
     package static let ticksAtOnceMax = 20
 
     package init() {}
