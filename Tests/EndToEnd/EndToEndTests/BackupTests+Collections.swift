@@ -90,7 +90,9 @@ extension EndToEnd.`backups of a cluster` {
                 ]
             ).map(Self.texts)
             #expect(answers.map(\.count) == [2 * count + 2, count, count - 1, 2 * count, 1, 2])
-            let fields = stride(from: 1, to: answers[0].count, by: 2).map { answers[0][$0 - 1] + "=" + answers[0][$0] }
+            let fields = stride(from: 1, to: answers[0].count, by: 2).map { (index: Int) in
+                "\(answers[0][index - 1])=\(answers[0][index])"
+            }
             return [fields.sorted(), answers[1].sorted()] + answers[2...]
         }
     }
