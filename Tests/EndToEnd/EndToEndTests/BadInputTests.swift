@@ -128,7 +128,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.thorough) func `a key over the limit is refused on every edge`() throws {
+        @Test(.thorough) func `a key over the limit is refused by every protocol server`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let key = String(repeating: "k", count: 4 * 1024 + 1)
                 guard case .error = try RESPConnection(port: cluster.nodes[0].resp).ask("SET", key, "v") else {
