@@ -25,7 +25,7 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     /// The time up to which a group's saved log contains every acknowledged write.
     package struct Reach: Codable, Equatable, Sendable {
         package var group: UInt32
-        /// The moment, in milliseconds since 1970, by the clock of the host that saved the log.
+        /// Milliseconds since 1970, measured on the host that saved the log.
         package var timeMs: UInt64
     }
 

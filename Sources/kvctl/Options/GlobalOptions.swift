@@ -42,7 +42,7 @@ struct GlobalOptions: ParsableArguments {
 
     @OptionGroup(title: "Security") var security: SecurityOptions
 
-    /// Whether the command overrides the cluster or user of an enclosing shell.
+    /// Whether the command has its own connection options; if so, it does not reuse the session of `kvctl shell`.
     private var namesCluster: Bool {
         context != nil || endpoints != nil || httpEndpoints != nil || security.isGiven
     }

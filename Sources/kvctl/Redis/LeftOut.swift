@@ -8,7 +8,7 @@ struct LeftOut {
     }
 
     static let examplesMax = 5
-    /// The most distinct reasons; any further ones are counted under "other reasons".
+    /// The maximum number of distinct reasons; further reasons are counted under "other reasons".
     static let reasonsMax = 100
 
     static let functions = "functions are not imported; copy them with FUNCTION DUMP and FUNCTION RESTORE"

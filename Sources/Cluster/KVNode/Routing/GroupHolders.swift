@@ -11,7 +11,7 @@ struct GroupHolders {
     private var own: [GroupID: ReplicaID] = [:]
     private var others: [GroupID: [NodeID]] = [:]
 
-    /// The value to use while placement is off, when every node has every group.
+    /// Creates an empty list for a cluster without placement, in which every node has every group.
     init() {}
 
     init(_ state: ControllerState, seenFrom node: NodeID) {

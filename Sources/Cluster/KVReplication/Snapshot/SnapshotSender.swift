@@ -134,7 +134,7 @@ final class SnapshotSender: @unchecked Sendable {
 
     /// Handles an acknowledgement.
     ///
-    /// When it acknowledges the manifest, the receiver lists the files that it already has in `held`.
+    /// If the acknowledgement is for the manifest, `held` lists the files that the receiver already has.
     func progressed(chunks: UInt64, held: [UInt32], now: UInt64) {
         guard !isOver, chunks <= sentCount, !isDelivered else { return }
         // Zero chunks means that the receiver restarted and has forgotten this transfer.

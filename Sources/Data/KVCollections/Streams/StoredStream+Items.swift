@@ -4,7 +4,9 @@ import KVRequests
 // Whole streams: reading and writing them as items, and verifying them.
 
 extension StoredStream {
-    /// The number of items, excluding the consumers' indexes, which are derived from the pending entries.
+    /// The number of items in an export of this stream.
+    ///
+    /// `OwnedEntry` records are not counted, because they can be rebuilt from the pending entries.
     func itemCount() throws -> Int { try records.count - ranks(StreamSection.owned.prefix()).count }
 
     /// Visits items, starting at `cursor`, until `body` returns false.

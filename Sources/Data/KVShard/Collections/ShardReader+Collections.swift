@@ -3,7 +3,8 @@ package import KVCollections
 package import KVRequests
 import KVStorage
 
-// Commands that read collections. They need a consistent view of several rows, so a worker must use `readerOfNow`.
+// Commands that read collections. They need a consistent view of several rows, so a worker thread must read from a
+// snapshot (`readerOfNow`).
 
 extension ShardReader {
     /// How many bytes a read may touch on the home scheduler.

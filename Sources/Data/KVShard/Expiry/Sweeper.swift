@@ -42,7 +42,9 @@ struct Sweeper: Sendable {
         past = .searching(nil, end: time, period: Self.firstPeriodMilliseconds)
     }
 
-    /// Finds rows that expired since the last call, within the `work` budget; returns whether it reached `time`.
+    /// Finds rows that expired since the last call, within the `work` budget.
+    ///
+    /// Returns true if the search has covered all expiry times up to `time`.
     mutating func advance(to time: UInt64, work: inout Int, into removals: inout Removals) -> Bool {
         while work > 0 {
             let query = ExpiryQuery(after: sweptThrough, through: time, seenSequence: seenSequence)

@@ -120,7 +120,9 @@ extension Memtable {
         }
     }
 
-    /// Fills a free slot, and then publishes it in `order`.
+    /// Inserts `child` into a node that has a free slot.
+    ///
+    /// The node's `order` is updated last, so that readers never see a half-written slot.
     @inline(__always)
     private func put(_ child: UInt32, orderedBy anchor: UInt32, into node: UInt32, at position: Int) {
         let order = list.order(node).pointee.load(ordering: .relaxed)

@@ -15,7 +15,7 @@ struct OpenViews<View> {
 
     /// Stores a view and returns its id, or nil if there is no room.
     ///
-    /// A cursor is this id plus a position.
+    /// The id's low bits are zero, so that a cursor can store the position of the next read in them.
     mutating func keep(_ view: View, bytes: Int, random: UInt64, now: UInt64) -> Int64? {
         let id = (Int64(bitPattern: random) | .min) & ~Self.positionMask
         guard open.count < Self.countMax, byteCount < Self.bytesMax, open[id] == nil else { return nil }

@@ -14,7 +14,8 @@ struct LoneCommand {
 /// Batches a client's requests, counts those in flight, and keeps them in order.
 ///
 /// Each command sees the effects of the client's earlier commands and of no later one. Batches may overtake each other
-/// in the node, so a read waits for the writes of earlier batches, and a write waits for their reads.
+/// in the node. A read therefore waits for the writes of earlier batches, and a write waits for the reads of earlier
+/// batches.
 struct Pipeline: SessionPart {
     final class State {
         fileprivate var batch = RequestBatch()
