@@ -2,13 +2,13 @@
 
 /// One setting as a running process shows it.
 package struct ShownSetting: Sendable, Equatable {
-    /// The keys from the root, joined by dots.
+    /// The setting's full name: its nested keys joined by dots, such as `logging.level`.
     package let path: String
     /// In command-line syntax; nil if the setting is unset and has no default.
     package let value: String?
     /// The source of the value, such as a file position or a flag.
     package let origin: String
-    /// Whether it can change while the process runs.
+    /// Whether the setting can be changed without a restart.
     package let isLive: Bool
 }
 

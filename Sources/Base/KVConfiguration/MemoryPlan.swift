@@ -32,7 +32,7 @@ package struct MemoryPlan: Sendable, Equatable {
     ///
     /// It is low because each value is copied several times.
     package var touchedBytes: Int { limitBytes / 5 }
-    /// The most memory that one command, such as SORT_RO, may use to gather elements.
+    /// The maximum amount of memory that one command, such as SORT_RO, may use to gather elements.
     package var workingBytes: Int { limitBytes / 3 * 2 }
     /// The memory limit for the recent log entries of all groups.
     package let logBytes: Int
@@ -42,9 +42,9 @@ package struct MemoryPlan: Sendable, Equatable {
     package let uncommittedBytes: Int
     /// The size limit for each peer's send queue.
     package let peerQueueBytes: Int
-    /// The most data that one script or multi-slot request may write.
+    /// The maximum number of bytes that one script or multi-slot request may write.
     package let atomicBytes: Int
-    /// The most memory that one Lua script may use.
+    /// The maximum amount of memory that one Lua script may use.
     package let scriptBytes: Int
     /// The memory limit for requests that have been forwarded to a leader, or are waiting for a leader or a shard.
     package var waitingBytes: Int { limitBytes / 24 }

@@ -6,7 +6,7 @@ import KVBase
 struct Setting: Sendable {
     /// The behaviour if the key is not set.
     enum Fallback: Sendable, Equatable {
-        /// This text is parsed as the default.
+        /// The default value is parsed from this text.
         case text(String)
         /// The field stays nil; the string documents the resulting behaviour.
         case none(String)
@@ -14,11 +14,11 @@ struct Setting: Sendable {
         case required(example: String)
     }
 
-    /// The keys from the root, joined by dots.
+    /// The setting's full name: its nested keys joined by dots, such as `logging.level`.
     let path: String
     let kind: SettingKind
     let fallback: Fallback
-    /// One or more sentences.
+    /// The setting's description, in one or more full sentences.
     let documentation: String
     /// Stores a value; returns false if it has the wrong kind, which is a bug in `Schema`.
     let store: @Sendable (inout NodeConfiguration, SettingValue) -> Bool

@@ -6,9 +6,10 @@ package struct JSONText {
     private var needsComma = false
     private let escapesDelete: Bool
 
-    /// `escapesDelete` writes the control character DEL as `\u007f`, which is optional in JSON.
+    /// Creates an empty document.
     ///
-    /// HTTP responses escape DEL. Exports, logs and the offline tools do not.
+    /// If `escapesDelete` is true, the control character DEL is written as `\u007f`, although JSON does not require
+    /// that. HTTP responses escape DEL. Exports, logs and the offline tools do not.
     package init(escapesDelete: Bool = true) { self.escapesDelete = escapesDelete }
 
     package var text: String { String(decoding: utf8, as: UTF8.self) }
@@ -42,7 +43,7 @@ package struct JSONText {
         end("]")
     }
 
-    /// A member's name; its value follows.
+    /// Writes the name of an object member; the caller must write the value next.
     package mutating func key(_ name: String) {
         string(name)
         utf8.append(UInt8(ascii: ":"))
@@ -64,7 +65,7 @@ package struct JSONText {
         raw(String(value))
     }
 
-    /// A number that is already written as JSON.
+    /// Writes a field whose value is a number that is already encoded as JSON.
     package mutating func field(_ name: String, number: String) {
         key(name)
         raw(number)
@@ -116,7 +117,7 @@ package struct JSONText {
         text.withUTF8 { utf8 += $0 }
     }
 
-    /// A value that is already written as JSON.
+    /// Appends a value that is already encoded as JSON.
     package mutating func raw(_ value: String) {
         comma()
         append(value)

@@ -58,7 +58,8 @@ protocol PeerConnectionOwner: AnyObject {
 ///
 /// "–" is a protocol violation: this side says goodbye and closes.
 final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
-    // SENDABLE: every method runs on the channel's event loop; closures carry it only back to that loop.
+    // SENDABLE: every method runs on the channel's event loop, and closures that capture the connection use it only on
+    // that loop.
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 

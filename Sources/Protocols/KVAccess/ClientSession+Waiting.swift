@@ -42,14 +42,15 @@ extension ClientSession {
         let id = observers.add {}
         let wait = start { observers.remove(id) }
         observers.replace(id) { check(wait) }
-        // The users may have changed since the request was admitted.
+        // Check once now, because the user table may have changed since the request was admitted.
         check(wait)
         return wait
     }
 
     private func refusal(of request: BlockingRequest) -> ServiceError? {
         if case .free = standing { return nil }
-        // Only each source's `take` request is checked. Its probe request reveals nothing that `take` does not.
+        // It is enough to check permissions for each source's `take` request, because the source's probe request
+        // reveals no additional data.
         let isAllowed = request.sources.allSatisfy { source in
             source.take.withUnsafeBytes { (try? Request($0, from: .logged)).map(mayDo) ?? false }
         }

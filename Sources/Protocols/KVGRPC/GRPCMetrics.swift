@@ -104,7 +104,7 @@ enum GRPCMethod: String, CaseIterable {
     case increment = "Increment"
     case batch = "Batch"
     case scan = "Scan"
-    /// `Watch` of kv.v1.KV; the case `watch` belongs to the health service.
+    /// The `Watch` method of kv.v1.KV; not to be confused with `.watch`, which is the health service's method.
     case watchChanges = "WatchChanges"
     case pipeline = "Pipeline"
     case openSession = "OpenSession"

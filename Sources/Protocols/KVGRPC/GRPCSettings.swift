@@ -3,15 +3,15 @@ package import NIOCore
 
 /// The limits and timeouts of a gRPC listener.
 package struct GRPCSettings: Sendable {
-    /// The most open connections; further ones wait in the listen queue.
+    /// The maximum number of open connections; further connections wait in the listen queue.
     package var connectionsMax = 10_000
-    /// The most concurrent calls on one connection, as advertised to clients.
+    /// The maximum number of concurrent calls on one connection, as advertised to clients.
     package var streamsMax = 128
-    /// Reading from a pipeline pauses at this many unanswered requests.
+    /// The maximum number of unanswered requests in a pipeline; at this limit, the server pauses reading.
     package var pipelineMax = 1_024
     /// The limit on pipeline responses that clients have not read yet, in bytes across all connections.
     package var unreadBytesMax = 512 << 20
-    /// The most bytes of partly received messages, over all connections.
+    /// The maximum total size of partly received messages across all connections.
     package var unfinishedBytesMax = 512 << 20
     /// The buffer budget shared by all of the node's listeners; nil if only this listener's limits apply.
     package var buffers: ByteBudget?
@@ -21,7 +21,7 @@ package struct GRPCSettings: Sendable {
     ///
     /// They need no login, so without a limit they could occupy all connections.
     package var watchesMax = 1_024
-    /// How long a connection may be without a call.
+    /// How long a connection may stay open while it has no active calls.
     package var idleTimeout: Duration = .seconds(300)
     /// How long a client may take to finish a message that it has started.
     package var messageTimeout: Duration = .seconds(30)

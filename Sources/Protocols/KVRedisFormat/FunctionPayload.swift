@@ -1,15 +1,15 @@
 import KVBase
 
-/// The libraries as FUNCTION DUMP returns them and FUNCTION RESTORE takes them.
+/// The serialized function libraries that FUNCTION DUMP returns and FUNCTION RESTORE accepts.
 package struct FunctionPayload: Equatable, Sendable {
-    /// The version of Redis 7.0, which introduced functions.
+    /// The RDB format version of Redis 7.0, the release that introduced functions.
     private static let version: UInt16 = 10
 
     package let sources: [[UInt8]]
 
     package init(_ sources: [[UInt8]]) { self.sources = sources }
 
-    /// Decodes a payload whose sources have at most `bytesMax` bytes together.
+    /// Decodes a payload; the total size of its library sources must not exceed `bytesMax`.
     package init(decoding payload: [UInt8], bytesMax: Int) throws(DumpPayload.Failure) {
         let body = try DumpPayload.verified(payload).body
         var pieces = [body]

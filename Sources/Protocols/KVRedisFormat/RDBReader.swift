@@ -28,7 +28,9 @@ package struct RDBReader {
     /// Details of the file's source; complete only after the whole file has been read.
     package private(set) var origin = RDBOrigin()
 
-    /// Reads a file; `source` returns its next bytes, or none at its end.
+    /// Creates a reader for an RDB file.
+    ///
+    /// Each call to `source` must return the file's next bytes, or an empty array at the end of the file.
     package init(_ source: @escaping () throws -> [UInt8]) {
         (input, stage) = (RDBInput(source), .header)
     }
@@ -41,7 +43,7 @@ package struct RDBReader {
     /// How many bytes have been decoded.
     package var offset: UInt64 { input.offset }
 
-    /// The bytes that the source has returned beyond `offset`.
+    /// The bytes that have been fetched from the source but not yet decoded.
     package var unread: ArraySlice<UInt8> { input.unread }
 
     /// The next item, or nil at the end; empty collections are left out, as Redis does.
@@ -91,8 +93,8 @@ package struct RDBReader {
                 if hasMetadata { attachments.append(.attachment(key, .moduleMetadata)) }
                 return try beginValue(of: key, type)
             case .keyMetadataOrSlotImport:
-                // In Valkey this marks slots being imported. Their keys may be stale, and would overwrite the slot
-                // owner's keys.
+                // In Valkey, this opcode marks slots that are being imported. The keys in those slots may be stale, and
+                // would overwrite the keys from the slots' owner.
                 guard !version.isValkey else { throw .unsupported("an unfinished move of slots", offset: offset) }
                 try input.skipKeyMetadata()
                 hasMetadata = true

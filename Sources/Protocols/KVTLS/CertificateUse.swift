@@ -53,7 +53,8 @@ extension NIOSSLContext {
         let (client, server) = (EmbeddedChannel(), EmbeddedChannel())
         defer {
             for channel in [client, server] {
-                // Otherwise closing would wait for the other end's last message.
+                // Mark the channel as inactive first, so that closing it does not wait for the other end's final TLS
+                // message.
                 channel.pipeline.fireChannelInactive()
                 _ = try? channel.finish()
             }

@@ -107,7 +107,9 @@ package final class TLSContexts: Sendable {
         throw TLSError("the certificate in \(new.path) \(new.ends <= now ? "has expired" : "is not valid yet")")
     }
 
-    /// Why clients or other nodes would refuse the certificate in use, apart from its dates.
+    /// The reasons why clients or other nodes would refuse the current certificate.
+    ///
+    /// Problems with its validity period are not included.
     package var defects: [CertificateDefect] { state.withLock(\.defects) }
 
     /// The advertised hosts that are covered by the current certificate.

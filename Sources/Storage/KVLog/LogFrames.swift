@@ -45,7 +45,7 @@ final class LogFrames {
         base = .allocate(byteCount: capacity, alignment: 16)
     }
 
-    /// Starts again at the beginning of another file.
+    /// Discards the frames and resets the block offset, ready for a new file.
     func restart() {
         removeAll()
         blockOffset = 0
@@ -175,7 +175,7 @@ final class LogFrames {
         capacity = larger
     }
 
-    /// The most bytes that a record of `count` bytes takes in the file, wherever it starts.
+    /// The maximum file space that a record of `count` bytes can occupy, at any starting offset.
     static func sizeMax(_ count: Int) -> Int {
         let perBlock = LogFormat.blockBytes - LogFormat.chunkHeaderBytes
         // One header for each full block, two for the partial blocks at the ends, and padding of less than one header.

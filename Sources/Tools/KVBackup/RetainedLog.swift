@@ -128,7 +128,7 @@ package struct RetainedLog {
         return (last, time)
     }
 
-    /// Passes the verified entries after `index` to `body` in order, until it returns false.
+    /// Calls `body` with each verified entry after `index`, in log order, and stops if `body` returns false.
     package func forEachEntry(
         after index: LogIndex,
         _ body: (Entry) throws(BackupError) -> Bool

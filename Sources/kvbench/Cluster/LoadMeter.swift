@@ -40,7 +40,7 @@ struct LoadMeter {
     @inline(__always)
     mutating func operationIssued() { issued += 1 }
 
-    /// `kind` is an index into the settings' `kindNames`.
+    /// Records a successful request; `kind` is an index into `LoadSettings.kindNames`.
     @inline(__always)
     mutating func succeeded(_ request: IssuedRequest, kind: Int, isAbsent: Bool, now: UInt64) {
         guard let second = noteEnd(of: request, now) else { return }

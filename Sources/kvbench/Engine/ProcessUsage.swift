@@ -25,7 +25,7 @@ struct ProcessUsage {
         close(descriptor)
     }
 
-    /// The most resident memory since the last `restartPeak`.
+    /// The peak resident memory since the last call to `restartPeak`.
     static var peakBytes: UInt64 { (field("VmHWM:", of: "/proc/self/status") ?? 0) * 1024 }
 
     /// The resident memory now.

@@ -4,11 +4,11 @@ struct IssuedRequest {
     var tag: UInt64
     /// The scheduled send time, from which latency counts even if the request was sent later.
     var due: UInt64
-    /// When it was handed to the connection.
+    /// When the request was handed to the connection.
     var sent: UInt64
 }
 
-/// Why a request got no reply; it may have been carried out.
+/// Why a request got no reply; the server may still have executed the request.
 enum RequestFailure {
     /// The connection closed before the reply.
     case connectionLost

@@ -3,7 +3,7 @@ import FoundationEssentials
 import KVClient
 import SystemPackage
 
-// Imports from Redis and from another cluster write whole keys instead of records, and share this code.
+// Code shared by the imports from Redis and from another cluster, both of which write whole keys instead of records.
 
 /// The options of `kvctl import` for a running Redis server or cluster.
 struct ServerSourceOptions: ParsableArguments {

@@ -2,7 +2,9 @@ import KVClient
 
 /// All elements of a key's value, for `kvctl get`.
 struct WholeValue {
-    /// The most elements that `kvctl get` loads; use `kvctl export` for larger collections, since it streams them.
+    /// The maximum number of elements that `kvctl get` loads.
+    ///
+    /// For larger collections, use `kvctl export`, which streams the elements.
     static let elementsMax = 1_000_000
     static let bytesMax = 256 << 20
 
@@ -64,7 +66,7 @@ struct WholeValue {
         struct Element: Encodable {
             let member: JSONBytes
             let value: JSONBytes?
-            /// Text, because JSON has no number for infinity.
+            /// The score as a string, because a JSON number cannot represent infinity.
             let score: String?
             let expiresAt: UInt64?
         }

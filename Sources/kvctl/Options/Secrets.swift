@@ -7,7 +7,8 @@ enum Secrets {
     }
 
     private static func blottedLine(_ line: String) -> String {
-        // `name=value`, `name: value`, `"name": "value"`, `name value`; `Basic` and `Bearer` belong to the value.
+        // Matches `name=value`, `name: value`, `"name": "value"` and `name value`. A `Basic` or `Bearer` prefix counts
+        // as part of the value.
         let named =
             /((?:password|passwd|secret|token|authorization)\w*["']?(?:\s*[:=]\s*|\s+))("(?:[^"\\]|\\.)*"|'[^']*'|(?:(?:basic|bearer)\s+)?[^\s,;&}\]]+)/
             .ignoresCase()

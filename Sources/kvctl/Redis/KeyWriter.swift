@@ -111,8 +111,8 @@ final class KeyWriter: Sendable {
                         ValueElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt)
                     },
                     mode: part.isFirst ? .replace : .extend,
-                    // Every part sets the expiry. Otherwise a key that expires between two parts would be recreated
-                    // without one.
+                    // Set the expiry with every part. Otherwise, a key that expires between two parts would be
+                    // recreated with no expiry.
                     expiry: KeyExpiry(part.key.expiresAt)
                 )
             }

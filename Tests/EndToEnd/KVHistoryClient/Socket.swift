@@ -59,7 +59,9 @@ package final class Socket: @unchecked Sendable {
         }
     }
 
-    /// Returns the next bytes, or none at the end of the stream; do not mix it with the buffered reads.
+    /// Returns the next bytes from the socket, or an empty array at the end of the stream.
+    ///
+    /// This method bypasses the read buffer, so do not mix it with the buffered read methods.
     package func receive() throws -> [UInt8] {
         var piece = [UInt8](repeating: 0, count: 1 << 16)
         let count = piece.withUnsafeMutableBytes { recv(descriptor, $0.baseAddress, $0.count, 0) }
@@ -94,7 +96,7 @@ package final class Socket: @unchecked Sendable {
         }
     }
 
-    /// Exactly this many bytes.
+    /// Reads exactly `count` bytes.
     package func read(_ count: Int) throws -> [UInt8] {
         while received.count - start < count {
             guard try fill() else {

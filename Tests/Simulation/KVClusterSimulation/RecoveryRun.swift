@@ -3,7 +3,7 @@ import KVNode
 import KVRequests
 import KVSimulation
 
-/// A majority is lost permanently, and a node that lacks the last writes is recovered alone.
+/// Simulates the permanent loss of a majority, followed by a recovery from one node that lacks the latest writes.
 package enum RecoveryRun {
     /// Versions of one key.
     package struct Outcome: Sendable {

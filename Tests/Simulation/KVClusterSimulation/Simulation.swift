@@ -146,7 +146,8 @@ final class SimulationRun: @unchecked Sendable {
 
     private func settle(_ cluster: SimulatedCluster, _ faults: FaultDriver) throws {
         try advance(cluster, seconds: 60, "the cluster comes to rest after faults stopped") { [self] cluster in
-            // The absent hosts can change meanwhile, because a restarted node may find its data damaged.
+            // Look up the absent hosts on every check, because the set changes if a restarted node finds that its data
+            // is damaged.
             let absent = faults.absentHosts
             let hosts = cluster.hosts.filter { !absent.contains($0.id) }
             return workload.isIdle

@@ -134,7 +134,7 @@ final class FileNode {
     }
 }
 
-/// An open file of the simulated disk; it fails after a crash.
+/// An open file on the simulated disk; its operations fail after a crash.
 // SENDABLE: the simulator runs in one thread.
 final class SimulatedFile: File, @unchecked Sendable {
     let path: String

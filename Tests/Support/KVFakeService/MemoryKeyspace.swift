@@ -2,7 +2,7 @@ import KVBase
 package import KVCollections
 package import KVRequests
 
-/// Keys and pages in dictionaries, on which the engine runs one command after the other.
+/// An in-memory keyspace on which the collection engine runs commands one at a time.
 package final class MemoryKeyspace: CollectionRows {
     package var keys: [[UInt8]: KeyRow] = [:]
     package var pages: [PageKey: [UInt8]] = [:]

@@ -1,4 +1,4 @@
-/// A key of a string store with get, put and append; it starts as the empty string.
+/// Models one key of a store that supports get, put and append; the key's initial value is the empty string.
 package struct StringStoreModel: SequentialModel {
     package enum Call: Hashable, Sendable {
         case get

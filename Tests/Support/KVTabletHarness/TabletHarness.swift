@@ -200,7 +200,7 @@ package final class TabletHarness {
         Array("key".utf8) + Array(String(number * 7919 % 1000).utf8) + [UInt8](repeating: 0xff, count: number % 3)
     }
 
-    /// Opens the tablet on another disk, in a new simulated process.
+    /// Opens a tablet on `disk`, in a new simulated process.
     package static func open(
         _ disk: SimulatedFileSystem,
         _ directory: String = "t",

@@ -14,9 +14,9 @@ struct Manifest: Decodable {
         let path: String
         fileprivate let dependencies: [Dependency]
 
-        /// Its direct dependencies among this project's modules.
+        /// The modules of this project on which this target depends directly.
         var ours: Set<String> { Set(dependencies.compactMap { $0.target?[0] }) }
-        /// Its direct dependencies among the products of other packages.
+        /// The products of other packages on which this target depends directly.
         var foreign: Set<String> { Set(dependencies.compactMap { $0.product?[0] }) }
     }
 

@@ -2,21 +2,23 @@
 public indirect enum RESPValue: Equatable, Sendable {
     /// `+OK`: a short text.
     case simple(String)
-    /// `-ERR …` or a RESP3 blob error: the first word and the rest.
+    /// An error reply (`-ERR …` or a RESP3 blob error), split into its first word and the remaining text.
     case error(code: String, message: String)
     /// `:1`: a 64-bit number.
     case integer(Int64)
-    /// `$3`: bytes; a RESP3 verbatim string comes as its bytes, without the format's name.
+    /// A bulk string, such as `$3`.
+    ///
+    /// A RESP3 verbatim string also uses this case, without its format prefix.
     case bulk([UInt8])
-    /// A null of either version: `_`, `$-1`, `*-1`.
+    /// A null: `_` in RESP3, or `$-1` or `*-1` in RESP2.
     case null
-    /// `#t`.
+    /// A Boolean: `#t` or `#f`.
     case boolean(Bool)
-    /// `,1.5`.
+    /// A floating-point number, such as `,1.5`.
     case double(Double)
     /// `(123…`: a number of any length, as text.
     case bigNumber(String)
-    /// `*2` and RESP3's set `~2`.
+    /// An array (`*2`) or a RESP3 set (`~2`).
     case array([RESPValue])
     /// `%2`: keys and values in order.
     case map([RESPPair])
@@ -55,7 +57,7 @@ public enum RESPError: Error, Equatable, Sendable {
     case badNumber(String)
     /// The bytes after a bulk string are not CR LF.
     case missingTerminator
-    /// A line, bulk string, aggregate or reply is over its limit; the text names which.
+    /// A line, bulk string, aggregate or reply exceeds its size limit; the associated string says which one.
     case tooLong(String)
     /// Aggregates are nested deeper than the limit.
     case tooDeep(Int)

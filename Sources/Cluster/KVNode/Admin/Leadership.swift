@@ -75,7 +75,8 @@ final class Leadership: @unchecked Sendable {
                 let text = "node \(settings.node) does not lead group \(group)"
                 return completion(.failure(ServiceError(.notLeader, text, leader: leaders.leader(of: group))))
             }
-            // After each check of its quorum, a leader counts followers as inactive until they answer again.
+            // Allow two election timeouts, because after each quorum check a leader treats its followers as inactive
+            // until they answer again.
             let patience = 2 * UInt64(settings.group.electionTicks) * settings.group.tickNanoseconds
             let call = RollCall()
             lifecycle.wait(until: clock.monotonicNanoseconds + patience) { [self] in

@@ -6,7 +6,9 @@ struct RepeatFilter {
     private var passed: Set<[UInt8]> = []
     private var periodEnd: UInt64 = 0
 
-    /// Returns true once per period for each message, and for at most `countMax` messages.
+    /// Returns true the first time that a message is seen in the current period.
+    ///
+    /// At most `countMax` messages are admitted in each period.
     mutating func admits(_ message: [UInt8], now: UInt64) -> Bool {
         if now >= periodEnd {
             passed.removeAll()

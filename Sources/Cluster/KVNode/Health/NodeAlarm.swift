@@ -46,11 +46,11 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case clockBehind = "clock_behind"
     /// A group has fewer working replicas than it should.
     case underReplicated = "under_replicated"
-    /// No node leads a group, as the placement driver sees it.
+    /// The placement driver has found a group without a leader.
     case noMajority = "no_majority"
     /// Data has to move, and no node has room for it.
     case clusterFull = "cluster_full"
-    /// One zone holds the majority of a group.
+    /// A majority of a group's voters are in the same zone.
     case oneZone = "one_zone"
     /// The placement driver has started no step towards an unmet goal for an hour.
     case placementStuck = "placement_stuck"

@@ -225,7 +225,7 @@ final class Membership: @unchecked Sendable {
             + " old cluster, stop the recovered one, then delete the file \(settings.supersededPath) on each old host and restart its node"
         health.raise(.superseded, text)
         log.critical("\(text)")
-        // Group 0 still applies its log: it holds the users, who must log in to read the alarm.
+        // Keep group 0 running, because it stores the user accounts, and an operator must log in to read the alarm.
         for group in groups.sorted where group.id != .controller {
             group.stop("a recovered cluster superseded this one")
         }

@@ -93,8 +93,8 @@ final class HeavyWrites {
     private func weight(of batch: RequestBatch, on scale: inout WriteScale, at router: Router) -> Int {
         batch.bytes.withUnsafeBytes { bytes in
             var weight = 0
-            // EXPIRE is skipped: it is frequent, its reply is short, and the leader limits its memory by splitting
-            // entries.
+            // Do not count EXPIRE requests. They are frequent, their replies are short, and the leader limits their
+            // memory use by splitting log entries.
             for item in batch.items where item.isWrite && item.operation != .expire {
                 let request = UnsafeRawBufferPointer(rebasing: bytes[Int(item.offset)..<Int(item.offset + item.length)])
                 var written = request.count

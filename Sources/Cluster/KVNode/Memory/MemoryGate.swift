@@ -36,7 +36,9 @@ final class MemoryGate: @unchecked Sendable {
 
     // MARK: Waiting
 
-    /// Counts the bytes of a request that is about to wait; returns false if too many wait already.
+    /// Accounts for the memory of a request that is about to wait.
+    ///
+    /// Returns false if the waiting requests have already reached `heldBytesMax`.
     func hold(bytes: Int) -> Bool {
         guard heldBytes < heldBytesMax else { return false }
         heldBytes += bytes + Self.overheadBytes

@@ -10,7 +10,9 @@ struct MemoryQueue {
     struct Claim {
         let kind: Kind
         let bytes: Int
-        /// Nil for a page of keys or changes, whose client is always ready to receive it.
+        /// The recipient of the reply.
+        ///
+        /// It is nil for a page of keys or changes, because such a client is always ready to receive the page.
         var sink: (any ReplySink)?
         var tag: UInt64 = 0
 
@@ -31,7 +33,9 @@ struct MemoryQueue {
     }
 
     static let modestBytesMax = 64 << 10
-    /// Limits the total reply size of the reads in flight; more would fill the leader's send queue and be refused.
+    /// The maximum total reply size of the reads in flight.
+    ///
+    /// Without this limit, the replies would fill the leader's send queue and be refused.
     static let readingBytesMax = 16 << 20
     /// If memory has been short for this long, clients that do not read their replies are disconnected.
     static let starvedNanoseconds: UInt64 = 1_000_000_000
@@ -45,7 +49,9 @@ struct MemoryQueue {
     private var readingBytes = 0
     private var shortSince: UInt64?
     private var progressAt: UInt64 = 0
-    /// The only sink that may exceed the budget to finish its reply, until `debt` is released.
+    /// The one sink that is currently allowed to exceed the budget in order to finish its reply.
+    ///
+    /// It keeps this right until the charge in `debt` is released.
     private var debtor: ObjectIdentifier?
     private weak var debt: ReplyCharge?
 

@@ -1,12 +1,12 @@
 import KVBase
 
-// Passes changes of group 0's state and of the leaders to the components.
+// Notifies the node's components when group 0's state or a group's leader changes.
 
 extension Node {
     func controllerChanged() {
         cluster.noteFeatureLevel()
         retentionKeeper.noteRetention()
-        // This may close connections, which must not happen while entries are being applied.
+        // Defer these calls, because they may close connections, which is not allowed while entries are being applied.
         home.execute { [weak self] in
             self?.membership.syncPeers()
             self?.replicaKeeper.syncGroups()

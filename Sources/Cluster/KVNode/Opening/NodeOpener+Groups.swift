@@ -47,7 +47,8 @@ extension NodeOpener {
         let truncation = TruncationPoint(index: store.state.truncatedIndex, term: store.state.truncatedTerm)
         var hard = found?.hardState ?? HardState()
         hard.term = max(hard.term, truncation.term, store.state.recoveryTerm)
-        // The stored commit index may point past entries that a torn write lost; the leader will send it again.
+        // The stored commit index may cover entries that were lost in a torn write. Lowering it is safe, because the
+        // leader will send its commit index again.
         hard.commit = max(truncation.index, min(hard.commit, found?.lastIndex ?? truncation.index))
         for hosted in machine.tablets
         where hosted.tablet.mark.appliedIndex > max(found?.lastIndex ?? 0, truncation.index) {
@@ -96,7 +97,8 @@ extension NodeOpener {
         var raft = RaftSettings()
         raft.electionTicks = settings.group.electionTicks
         raft.heartbeatTicks = settings.group.heartbeatTicks
-        // A follower can miss one heartbeat without campaigning.
+        // Keep the idle heartbeat interval short enough that a follower can miss one heartbeat without starting an
+        // election.
         raft.restingHeartbeatTicks = min(2 * settings.group.heartbeatTicks, settings.group.electionTicks * 2 / 5)
         raft.messageBytesMax = settings.group.appendBytesMax
         raft.inflightMessagesMax = settings.group.appendsInFlightMax

@@ -8,7 +8,9 @@ import KVService
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Overview: @unchecked Sendable {
-    /// Short enough that a console that polls every second shows a frozen node within two seconds.
+    /// How long to wait for a node's summary.
+    ///
+    /// With this timeout, a console that polls every second shows a frozen node within two seconds.
     private static let summaryTimeoutNanoseconds: UInt64 = 700_000_000
     private static let sizeLifeNanoseconds: UInt64 = 5_000_000_000
 

@@ -13,12 +13,12 @@ struct RelatedClusters {
     }
 
     private static let memoryNanoseconds: UInt64 = 30_000_000_000
-    /// Bounds the list, because callers can claim any id.
+    /// The maximum number of tracked nodes; a limit is needed because a connecting node can claim any id.
     private static let countMax = 64
 
     private var sightings: [Sighting] = []
 
-    /// Records a hello, and returns for how many nanoseconds its sender has been seen.
+    /// Records a hello, and returns the nanoseconds since its sender was first seen.
     mutating func note(_ hello: PeerHello, _ lineage: Lineage, now: UInt64) -> UInt64 {
         sightings = recent(now: now)
         let index = sightings.firstIndex { $0.hello.node == hello.node && $0.hello.cluster == hello.cluster }

@@ -10,12 +10,14 @@ struct ShardQuery: Sendable, Equatable {
     var consistency: Consistency
     /// Ascending, without repeats.
     var shards: [ShardID]
-    /// If set, keys with this prefix are counted per database; nil asks for one total, which earlier versions support.
+    /// If set, the keys with this prefix are counted separately for each database.
+    ///
+    /// If nil, the query asks for a single total, which nodes of earlier versions also support.
     var censusPrefix: [UInt8]?
 
-    /// How far past its expiry a key may be before the query advances the group's logged time and runs again.
+    /// How long a key may be past its expiry time before the query must advance the group's logged time and run again.
     ///
-    /// Counts allow a margin, because they nearly always find some key that has just expired.
+    /// A query that counts keys tolerates a small delay, because it nearly always finds a key that has just expired.
     var overdueMilliseconds: UInt64 { scan == nil ? 100 : 0 }
 
     /// Restricts the query to some of its shards.
@@ -62,7 +64,7 @@ struct ShardQuery: Sendable, Equatable {
         }
     }
 
-    /// The part whose first row comes next; nil if all are empty.
+    /// The index of the slice in `rests` whose first row is next in scan order; nil if all slices are empty.
     private func nearest(_ rests: [ArraySlice<ScanPage.Row>]) -> Int? {
         var best: (part: Int, key: [UInt8])?
         for (part, rest) in rests.enumerated() {

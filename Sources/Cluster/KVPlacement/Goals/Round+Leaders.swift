@@ -1,8 +1,8 @@
 import KVBase
 import KVService
 
-// The goal `leaders`: every node leads about the same number of shards. A transfer takes milliseconds, so many run
-// together.
+// Plans the steps for the `leaders` goal: every node leads about the same number of shards. A leadership transfer takes
+// only milliseconds, so many can run concurrently.
 
 extension Round {
     /// How long a requested leadership transfer is assumed to have succeeded, even if no report shows it yet.

@@ -1,7 +1,8 @@
 import KVBase
 import KVRequests
 
-// The goals `zones` and `disks`: spread replicas over zones, and relieve full disks. Both goals may move pinned groups.
+// Plans the steps for two goals: `zones` spreads replicas over zones, and `disks` moves replicas off full disks. Both
+// goals may move pinned groups.
 
 extension Round {
     /// Spreads each group's replicas as evenly as possible over the zones.

@@ -12,7 +12,7 @@ extension RaftCore {
     ///   configuration; `logLost` if this replica lacks entries that it acknowledged.
     package mutating func step(_ message: Message) throws(RaftError) {
         try check(message)
-        // Checked before the term, so that a removed replica cannot end the current term.
+        // Check the sender before the term, so that a response from a removed replica cannot end the current term.
         if message.payload.kind.isAnswer, tracker.position(of: message.from) == nil { throw .unknownPeer(message.from) }
         if message.term < term {
             answerLowerTerm(message)
@@ -54,7 +54,7 @@ extension RaftCore {
         case .voteResponse(let response):
             if role == .candidate { countVote(response, from: sender) }
         case .preVoteResponse(let response):
-            // A grant for any other term belongs to an earlier campaign.
+            // Count a granted pre-vote only if it is for the next term; any other grant belongs to an earlier campaign.
             if role == .preCandidate, !response.isGranted || message.term == term + 1 {
                 countVote(response, from: sender)
             }
@@ -88,7 +88,7 @@ extension RaftCore {
         guard message.to == replica, message.from != replica, message.from.rawValue != 0 else {
             throw .malformed("a \(kind) from \(message.from) to \(message.to) at \(replica)")
         }
-        // The limit is a power of two, so one comparison checks all the numbers.
+        // The limit is a power of two, so comparing the bitwise OR of the numbers with it checks them all.
         let numbers = message.term | fields.logTerm | fields.index | fields.commit | fields.rejectHint
         guard numbers < Self.numberMax, message.term > 0 else {
             throw .malformed("a \(kind) with a number past the limit, term \(message.term)")
@@ -121,7 +121,8 @@ extension RaftCore {
         case .follower:
             electionElapsed = 0
             lostLeader = false
-            // A term has one leader, so `leader` can differ only if it is nil. Then no forwarded reads are pending.
+            // Each term has at most one leader, so `leader` differs from the sender only if it is nil. In that case, no
+            // forwarded reads are pending.
             if leader != sender {
                 leader = sender
                 trace(.becameFollower(term: term, leader: sender))
@@ -165,8 +166,8 @@ extension RaftCore {
 
     /// The number of ticks until the next timer may fire; at least 1.
     ///
-    /// An idle host may deliver that many ticks together. Elections and quorum checks are reported one tick early, so
-    /// that a process that was paused reads its sockets before they fire.
+    /// An idle host may deliver that many ticks together. For the election and quorum timers, the result is one tick
+    /// too low on purpose. A process that was paused then reads its sockets before those timers fire.
     package var ticksUntilDue: Int {
         guard !lostLeader, forwardedReads.count == 0, !leaderReads.awaitsQuickest else { return 1 }
         if role == .leader {
@@ -245,7 +246,9 @@ extension Message.Payload {
 }
 
 extension MessageKind {
-    /// Whether this is a response to a leader or a candidate; false for `readIndexResponse`, which goes to a follower.
+    /// Whether this kind of message is a response that a leader or a candidate receives.
+    ///
+    /// It is false for `readIndexResponse`, which goes to a follower.
     fileprivate var isAnswer: Bool {
         switch self {
         case .preVoteResponse, .voteResponse, .appendResponse, .heartbeatResponse: true

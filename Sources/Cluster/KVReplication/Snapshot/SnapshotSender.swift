@@ -24,7 +24,7 @@ final class SnapshotSender: @unchecked Sendable {
     private var lastRewound: UInt64
     /// Whether the receiver has all the data and was told to install it.
     private(set) var isDelivered = false
-    /// Whether the message to install the snapshot has been repeated.
+    /// Whether the receiver has been told a second time to install the snapshot.
     var wasToldAgain = false
 
     private let chunkBytes: Int
@@ -66,7 +66,7 @@ final class SnapshotSender: @unchecked Sendable {
     /// Whether the receiver has accepted or refused anything.
     var wasAnswered = false
 
-    /// How many chunks may be on their way.
+    /// The maximum number of chunks that have been sent but not yet acknowledged.
     private static let window: UInt64 = 8
     /// Unacknowledged chunks are resent after this long without progress.
     private static let resendNanoseconds: UInt64 = 3_000_000_000

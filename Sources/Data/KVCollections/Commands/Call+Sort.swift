@@ -39,9 +39,9 @@ private struct SortOptions {
         }
     }
 
-    /// Throws unless the pattern can only produce keys in `slot`, which takes a hash tag before the `*`.
+    /// Throws if the pattern could produce a key outside `slot`.
     ///
-    /// If `slot` is nil, every pattern is accepted.
+    /// To stay in one slot, a pattern needs a hash tag before its `*`. If `slot` is nil, every pattern is accepted.
     private static func checked(_ pattern: Bytes, _ option: String, _ slot: Slot?) throws -> Bytes {
         guard let slot, !SortKeys.stays(pattern, in: slot) else { return pattern }
         throw ServiceError.refused(
@@ -101,7 +101,7 @@ extension Call {
             }
             return x.compared(to: y)
         }
-        // Comparisons cost far more than reading the elements.
+        // Charge extra work for sorting, because the comparisons cost far more than reading the elements.
         try workspace.spend(members.count * 256)
         let indices = members.indices.sorted { a, b in
             let order = order(a, b)

@@ -34,7 +34,7 @@ struct HyperLogLog {
 
     mutating func discardCachedCount() { bytes[Format.headerSize - 1] |= Format.staleBit }
 
-    /// Sets each of `registers` to the maximum of its value and this HyperLogLog's value.
+    /// Merges this HyperLogLog into `registers`, keeping the larger value for each register.
     func merge(into registers: inout Registers) throws(ServiceError) {
         guard !isDense else {
             for index in 0..<Format.registerCount { registers.raise(index, to: denseValue(index)) }
@@ -60,7 +60,7 @@ struct HyperLogLog {
         return (Int(hash % UInt64(Format.registerCount)), UInt8(rank))
     }
 
-    /// Makes a register at least `value`; returns whether that changed it.
+    /// Raises the register at `index` to `value` if it is lower; returns whether the register changed.
     mutating func raise(_ index: Int, to value: UInt8) throws(ServiceError) -> Bool {
         if !isDense, value <= SparseRun.valueMax, let isChanged = try raiseSparse(index, to: value) { return isChanged }
         try makeDense()

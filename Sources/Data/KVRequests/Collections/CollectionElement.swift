@@ -2,7 +2,9 @@
 
 /// One element of a collection; a string counts as one element.
 package struct CollectionElement: Equatable, Sendable {
-    /// The field of a hash, the member of a set or a sorted set, the element of a list, or the string.
+    /// The element's name or content, depending on the value's type.
+    ///
+    /// It is a hash's field, a member of a set or sorted set, a list's element, or the bytes of a string.
     package var member: [UInt8]
     /// The value of a hash field.
     ///
@@ -41,7 +43,7 @@ package struct CollectionPage: Equatable, Sendable {
     /// The requested count is only a hint, so there may be more elements, or none.
     package var elements: [CollectionElement] = []
 
-    /// The arguments of the command; the first page has the cursor 0.
+    /// Builds the arguments of the command that reads a page; pass a cursor of 0 for the first page.
     package static func arguments(key: [UInt8], cursor: UInt64, count: Int) -> [[UInt8]] {
         [key, Array(String(cursor).utf8), Array(String(count).utf8)]
     }
@@ -63,7 +65,9 @@ package struct CollectionPage: Equatable, Sendable {
     }
 }
 
-/// The arguments of `CollectionCommand.load`, which returns the number of elements that the value has afterwards.
+/// The arguments of `CollectionCommand.load`.
+///
+/// The command returns the number of elements in the value after loading.
 package struct CollectionLoad: Sendable {
     /// How to handle a key that already exists.
     package enum Mode: String, Sendable {

@@ -43,9 +43,9 @@ package struct Decision {
     package var returnsPrevious = false
     package var failure: Failure?
 
-    /// Why a write fails.
+    /// The reason why a write fails.
     ///
-    /// It has no message, so that a decision needs no allocation.
+    /// The cases carry no message text, so that creating a `Decision` does not allocate.
     package enum Failure: Equatable, Sendable {
         case isRead
         case keepsExpiry

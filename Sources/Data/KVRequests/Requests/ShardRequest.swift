@@ -5,10 +5,10 @@ import Synchronization
 package enum ShardRequest: Sendable, Equatable {
     /// Opens a session, whose id the caller chooses at random.
     case openSession(UInt64, lifeMilliseconds: UInt64)
-    /// Keeps a session from expiring; a shard that does not know it says "absent".
+    /// Keeps a session from expiring; if the shard does not know the session, the outcome is `absent`.
     case keepSession(UInt64)
     case endSession(UInt64)
-    /// Removes all keys, those of `Database.system` too.
+    /// Removes all keys, including the keys in `Database.system`.
     case clear
     /// Removes all keys of some databases.
     case clearDatabases(DatabaseSet)
@@ -16,7 +16,7 @@ package enum ShardRequest: Sendable, Equatable {
     /// Whether the request removes keys.
     package var clears: Bool { if case .clearDatabases = self { true } else { self == .clear } }
 
-    /// Adds the request for the shard that has `slot` to a batch.
+    /// Adds this request to `batch`, addressed to the shard that owns `slot`.
     package func add(to batch: inout RequestBatch, _ slot: Slot, tag: UInt64) {
         switch self {
         case .openSession(let session, let life):

@@ -37,11 +37,11 @@ package struct CommandSeries: Sendable {
 
 /// The outcome of a series of commands.
 package struct CommandResults: Sendable, Equatable {
-    /// One for each command.
+    /// One reply for each command.
     package var replies: [CommandReply]
     /// The keys that were still watched at the end.
     package var watched: [CommandSeries.Watched]
-    /// These count the replies against the node's memory budget until they are released.
+    /// The replies' reservations in the node's memory budget, which last until these objects are released.
     package var charges: [ReplyCharge]
 
     package init(replies: [CommandReply], watched: [CommandSeries.Watched], charges: [ReplyCharge] = []) {

@@ -11,7 +11,7 @@ package struct NodeSummary: Sendable, Equatable {
         package var requests: UInt64 = 0
         /// How many of `requests` failed or have an unknown outcome.
         package var failures: UInt64 = 0
-        /// A histogram of the non-blocking operations, with the buckets of `Distribution.latencyBounds`.
+        /// A latency histogram of the non-blocking operations, with the buckets of `Distribution.latencyBounds`.
         package var latencyCounts: [UInt64] = []
 
         package init() {}

@@ -67,9 +67,10 @@ package final class MessageHub: Sendable {
         change { $0.settle(outlet, through: position) }
     }
 
-    /// Drops a peer's queue and sends it `restart`, because it may have missed the batch that ends at `position`.
+    /// Drops a peer's queue and sends the peer a `restart` record.
     ///
-    /// Does nothing if that position is already settled.
+    /// Call this if the peer may have missed the batch that ends at `position`. Does nothing if that position is
+    /// already settled.
     package func restart(_ peer: MessageOutlet, afterLosing position: UInt64) {
         change { if position > peer.settled { $0.restart(peer) } }
     }
@@ -129,17 +130,19 @@ package final class MessageHub: Sendable {
         change { $0.receiverCount(on: channel, kind) }
     }
 
-    /// The names that have subscribers on any node, in no order.
+    /// The channels or patterns that have subscribers on any node, in no particular order.
     package func names(of kind: Subscription.Kind) -> [[UInt8]] {
         router.withLock { $0.index.subscriptions }.filter { $0.kind == kind }.map(\.name)
     }
 
-    /// The number of different subscriptions of a kind on all nodes.
+    /// The number of distinct channels or patterns of this kind that have subscribers anywhere in the cluster.
     package func nameCount(of kind: Subscription.Kind) -> Int { router.withLock { $0.index.count(of: kind) } }
 
     // MARK: Messages and events
 
-    /// Queues a message; if a queue is congested, the publisher should pause until `whenSettled`.
+    /// Queues a message for its subscribers.
+    ///
+    /// If a queue is congested, the publisher should call `whenSettled` and pause until it completes.
     @discardableResult
     package func publish(
         _ payload: UnsafeRawBufferPointer,
@@ -153,7 +156,9 @@ package final class MessageHub: Sendable {
         }
     }
 
-    /// The classes of events that anybody on any node listens for; it takes no lock.
+    /// The event classes that have a subscriber on any node.
+    ///
+    /// Reading this property takes no lock.
     package var wantedEvents: KeyspaceFlags { KeyspaceFlags(rawValue: wanted.load(ordering: .acquiring)) }
 
     package var wantsKeyEvents: Bool { !wantedEvents.isEmpty }

@@ -27,7 +27,7 @@ extension ShardStateMachine {
 
     /// Tries to stage a command with the `PackedEdit` fast path.
     ///
-    /// Returns nil and stages nothing if it does not apply.
+    /// If the fast path cannot handle the command, returns nil and stages nothing.
     func editPacked(_ collection: CollectionRequest, _ key: UnsafeRawBufferPointer) -> StagedReply? {
         guard let index = known.index(forKey: BorrowedKey(key)) else { return nil }
         let (before, isLive) = (known.values[index], isLive(known.values[index]))
@@ -146,7 +146,7 @@ extension ShardStateMachine {
         staged.chainedHash = chained.value
     }
 
-    /// Returns the size of the row in the batch.
+    /// Writes the row to the batch, and returns its size there.
     private func write(_ row: KnownRow, to key: UnsafeRawBufferPointer) -> Int {
         guard row.state == .present else {
             batch.delete(TabletRows.userPrefix, key)

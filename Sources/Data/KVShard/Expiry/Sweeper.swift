@@ -4,9 +4,9 @@ import KVStorage
 
 /// Scans one tablet's expiry index, so that the leader can log the removal of expired rows.
 ///
-/// One search moves forward in time from the first round. A second search goes backward once, for rows that the
-/// previous leader left. It has its own budget and starts with the latest times, because older index entries are mostly
-/// stale.
+/// There are two searches. The forward search starts at the time of the sweeper's first round, and follows the clock.
+/// The backward search runs once, to find expired rows that the previous leader did not remove. It has its own budget
+/// and starts with the latest times, because older index entries are mostly stale.
 ///
 /// Every replica checks the row again when it applies a removal, so a key that was rewritten meanwhile is kept.
 struct Sweeper: Sendable {

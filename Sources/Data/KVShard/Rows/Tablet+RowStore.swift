@@ -19,9 +19,9 @@ extension Tablet: RowStore {
         }
     }
 
-    /// A cursor as of `snapshot`, or now.
+    /// Returns a cursor over `snapshot`, or over the current data if `snapshot` is nil.
     ///
-    /// Blocks that it reads do not push others out of the cache.
+    /// The cursor does not fill the block cache, so it evicts nothing.
     package func makeCursor(at snapshot: Snapshot?) throws(StorageError) -> TabletIterator {
         try makeIterator(snapshot, fillCache: false)
     }

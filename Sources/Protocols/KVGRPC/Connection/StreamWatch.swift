@@ -20,7 +20,8 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// If other requests are waiting for memory, a call is ended once its client has stopped reading for this long.
     private static let stallMax = TimeAmount.seconds(2)
-    /// A long message is written in pieces of this size, so that a slow reader shows progress.
+    /// Long messages are written in pieces of this size, so that the server can tell that a slow client is still
+    /// reading.
     private static let pieceBytes = 64 << 10
 
     private let sweeper: StreamSweeper
@@ -168,7 +169,7 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
     /// Sends an error status, discards further input, and resets the stream a little later.
     private func refuse(_ context: ChannelHandlerContext, _ code: Status.Code, _ text: String) {
         isRefused = true
-        // After an immediate reset, a client that is still sending would miss the status.
+        // Delay the reset. If the stream were reset immediately, a client that is still sending would miss the status.
         inputDeadline = .now() + Self.refusalGrace
         // A call may have only one status.
         guard !hasEnded else { return }

@@ -1,7 +1,7 @@
 import GRPCCore
 import KVRequests
 
-// The calls of kv.v1.KV on the elements of collections.
+// Implements the kv.v1.KV methods that read and write the elements of collections.
 
 extension GRPCServerContext {
     func readElements(

@@ -4,7 +4,8 @@ import KVRequests
 import KVService
 import Synchronization
 
-//     POST   /admin/v1/groups/recovery             {"group","acceptDataLoss"}; without the flag nothing is changed
+// The route that recovers a group: POST /admin/v1/groups/recovery, with the body {"group","acceptDataLoss"}. Nothing is
+// changed unless "acceptDataLoss" is true.
 
 extension HTTPServerContext {
     /// Answers `kvctl group recover`.

@@ -64,7 +64,7 @@ struct CollectionCommands: CommandHandlers {
         }
     }
 
-    /// Throws unless the arguments and the keys are short enough; returns whether they span slots.
+    /// Throws if an argument or a key is too long; returns whether the keys are in more than one slot.
     private func checkKeys(of command: CollectionCommand, _ arguments: Arguments) throws(RESPError) -> Bool {
         let sizes = arguments.ranges.dropFirst().lazy.map(\.count)
         if command == .xadd {

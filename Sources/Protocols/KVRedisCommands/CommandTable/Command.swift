@@ -19,24 +19,24 @@ struct Command: Sendable {
         static let open = Flags(rawValue: 1 << 9)
         /// Has subcommands; set by the initializer.
         static let container = Flags(rawValue: 1 << 10)
-        /// A write command that only reads with certain arguments.
+        /// Marks a write command that is read-only when it is called with certain arguments.
         ///
         /// Like a read, it waits for earlier writes.
         static let mayOnlyRead = Flags(rawValue: 1 << 11)
         /// Runs a script; the second argument is the number of keys that follow.
         static let script = Flags(rawValue: 1 << 12)
-        /// Scripts may call it although it has no keys.
+        /// Scripts may call the command even though it takes no keys.
         static let allowedInScripts = Flags(rawValue: 1 << 13)
         /// A read whose reply can be too long for a transaction.
         static let mayBeLong = Flags(rawValue: 1 << 14)
-        /// Can wait for an element.
+        /// The command may block until an element is available.
         static let blocking = Flags(rawValue: 1 << 24)
     }
 
     /// Parses the arguments, then either replies or adds requests to the connection's batch.
     typealias Handler = @Sendable (RedisSession, Arguments) throws(RESPError) -> Void
 
-    /// In lower case.
+    /// The command's name, in lower case.
     let name: String
     /// The number of arguments including the name; a negative number is a minimum.
     let arity: Int
@@ -45,11 +45,13 @@ struct Command: Sendable {
     /// Defaults to the group's category; COMMAND adds the categories that follow from the flags.
     private(set) var categories: Set<ACLCategory>
     let routing: ClusterRouting?
-    /// HELP comes last.
+    /// The subcommands, of which HELP is the last.
     let subcommands: [Subcommand]
     let summary: String
     let handler: Handler
-    /// Runs instead of `handler` inside a transaction or a script; the same handler unless `nested` was called.
+    /// The handler to use inside a transaction or a script.
+    ///
+    /// It equals `handler` unless the command was declared with `Command.nested`.
     private(set) var nestedHandler: Handler
     /// The group's name in COMMAND DOCS.
     private(set) var group = ""
@@ -89,7 +91,7 @@ struct Command: Sendable {
         return command
     }
 
-    /// A copy that has the defaults of its group.
+    /// Returns a copy of this command with the defaults of its command group filled in.
     func inGroup(_ group: String, category: ACLCategory?, reasonAgainstScripts reason: String) -> Command {
         var command = self
         command.group = group

@@ -80,12 +80,12 @@ extension CommandHandlers {
         return stride(from: 1 + step, to: arguments.count, by: step).contains { Slot(key: arguments[$0]) != slot }
     }
 
-    /// Requires one slot on the cluster listener, as Redis Cluster does.
+    /// On the Redis Cluster listener, throws if the keys are in more than one slot, as Redis Cluster does.
     func requireOneSlotIfRedirecting(_ arguments: Arguments, step: Int = 1) throws(RESPError) {
         if shared.settings.isRedirecting, hasSeveralSlots(arguments, step: step) { throw .crossSlot }
     }
 
-    /// Throws unless keys of several slots may be used together on this listener.
+    /// Throws if this listener does not allow a command to use keys from several slots.
     func requireSpanning() throws(RESPError) {
         if shared.settings.isRedirecting { throw .crossSlot }
     }

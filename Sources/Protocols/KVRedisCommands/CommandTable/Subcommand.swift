@@ -2,17 +2,17 @@
 ///
 /// Its name and arity are checked on arrival, so that MULTI refuses a bad subcommand before EXEC.
 struct Subcommand: Sendable {
-    /// In lower case.
+    /// The subcommand's name, in lower case.
     let name: String
-    /// The number of arguments including both names; a negative number is a minimum.
+    /// The number of arguments, including the names of the command and the subcommand; a negative number is a minimum.
     let arity: Int
     let keys: CommandKeys
-    /// Added to the container's categories.
+    /// The ACL categories that the subcommand has in addition to those of its parent command.
     let categories: Set<ACLCategory>
     let routing: ClusterRouting?
-    /// Whether each call goes to the audit log; applies only if the container has the flag `admin`.
+    /// Whether each call goes to the audit log; this applies only if the parent command has the `admin` flag.
     let isAudited: Bool
-    /// The syntax after the container's name.
+    /// The syntax that follows the parent command's name.
     let usage: String
     let summary: String
 

@@ -32,7 +32,7 @@ extension Command {
     }
 }
 
-/// These run HPEXPIRETIME and convert the times in its reply.
+/// Commands that are implemented by running HPEXPIRETIME and converting the times in its reply.
 private let fieldExpiryVariants: [Command] = [
     Command(
         .hpexpiretime,

@@ -13,7 +13,7 @@ final class ClientPause: Sendable {
     private struct State {
         var deadline = NIODeadline.distantPast
         var timer: Scheduled<Void>?
-        /// Bounded by the number of connections.
+        /// The paused sessions; there is at most one for each connection.
         var waiting: [ObjectIdentifier: RedisSession] = [:]
     }
 

@@ -10,7 +10,7 @@ final class DenialLog: Sendable {
     struct Entry {
         let id: UInt64
         let reason: Reason
-        /// The command's name; keys never get into logs.
+        /// The name of the denied command; key names are never logged.
         let object: String
         let user: String
         var client: String

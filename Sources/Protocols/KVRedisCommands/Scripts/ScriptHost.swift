@@ -4,7 +4,7 @@ import KVScript
 import KVTelemetry
 import NIOCore
 
-/// The end of one run of a script.
+/// The outcome of one run of a script.
 enum ScriptOutcome {
     /// The reply in RESP, and the actions that wait until the script's writes have taken effect.
     case answer([UInt8], actions: [@Sendable () -> Void])
@@ -17,7 +17,7 @@ enum ScriptOutcome {
 
 /// Runs a script once, and serves its commands from `keys`.
 final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
-    /// The base cost of a Redis command in steps; its bytes are charged separately.
+    /// The base cost of one Redis command, measured in script steps; the command's bytes are charged separately.
     private static var callSteps: Int { 250 }
     /// The limit on deferred actions, such as published messages.
     ///
@@ -30,7 +30,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private(set) var isOutOfTime = false
     private let watched: WatchedScript?
     private let order: ScriptOrder
-    /// Turns commands into requests and their replies into RESP; nothing is sent through it.
+    /// A session that is used only to translate commands into requests, and replies into RESP; it sends nothing.
     private let session: RedisSession
     private let limits: ScriptLimits
     private var actions: [@Sendable () -> Void] = []
@@ -42,7 +42,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private var earlyEnd: ScriptOutcome?
     /// The current command's index in the table, and whether it was allowed to run.
     private var attempt: (index: Int, isAdmitted: Bool)?
-    // All commands share these, to save allocations.
+    // These buffers are reused for every command, to avoid allocations.
     private var ranges: [ArgumentRange] = []
     private var replies: [UInt8] = []
     private var output = ByteBuffer()
@@ -93,8 +93,9 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             + " raise limits.atomic_bytes, or read or return less at a time"
     }
 
-    /// The outcome that retries the script at the leader after an oversized reply; nil if the leader's limit is no
-    /// higher.
+    /// The outcome to report when a command's reply is too long, which makes the script retry on the leader.
+    ///
+    /// It is nil if the leader's reply limit is no higher than the current limit, because a retry would not help.
     private var endAtLongReply: ScriptOutcome? {
         limits.replyBytesMax < settings.replyBytesMax ? .exhausted(longReplyLine) : nil
     }
@@ -168,7 +169,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         output.writeSimple("OK")
     }
 
-    /// The error for a command of Redis that this server refuses.
+    /// The error message if the arguments name a Redis command that kv does not support; nil otherwise.
     private func refusal(of arguments: Arguments) -> String? {
         session.shared.table.unsupportedLine(arguments.shown(0, bytesMax: 128).lowercased())
     }
@@ -196,8 +197,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
                 session.shared.dataLimitRefusals.add()
                 throw RESPError.line(Admission.shortDataLimitLine)
             }
-            // As in Redis, `maxmemory` no longer applies after a script's first write. This lets a worker move a job
-            // from its queue to another key.
+            // As in Redis, `maxmemory` no longer applies after a script's first write. A job queue's script can
+            // therefore pop a job and store it under another key, even when the limit is exceeded.
             refusesGrowth = false
         }
         attempt = (index, true)
@@ -226,7 +227,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             for (tag, item) in session.pipeline.batch.items.enumerated() {
                 let range = Int(item.offset)..<(Int(item.offset) + Int(item.length))
                 try keys.serve(UnsafeRawBufferPointer(rebasing: bytes[range]), tag: UInt64(tag), &replies)
-                // A command can ask for the same long value many times.
+                // Limit the reply's size, because even a short command can ask for the same long value many times.
                 guard replies.count <= limits.replyBytesMax else {
                     earlyEnd = endAtLongReply
                     throw RESPError.line(longReplyLine)

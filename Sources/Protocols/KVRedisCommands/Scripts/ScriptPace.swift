@@ -15,7 +15,7 @@ final class ScriptPace: @unchecked Sendable {
 
     init(_ eventLoop: any EventLoop) { self.eventLoop = eventLoop }
 
-    /// Runs `script` after the waiting scripts, which may be immediately.
+    /// Queues `script` behind the scripts that are already waiting; if there are none, it may run immediately.
     func run(_ script: @escaping () -> Void) {
         waiting.append(script)
         if !isRunning { resume() }

@@ -7,9 +7,9 @@ import KVService
 /// A script can move to a later place in that list, but never back. This type does no I/O; `ScriptCall` carries out its
 /// decisions. The parameter `isUpgraded` says whether the leader is known to accept scripts.
 struct ScriptPlacement {
-    /// How often a script may run into a conflicting write before it fails.
+    /// The number of write conflicts after which a script fails instead of being retried.
     static let triesMax = 1_000
-    /// How many keys a script may use outside the leader.
+    /// The maximum number of keys for a script that runs on the client's node; a script with more runs on the leader.
     static let keysMax = 1_024
 
     /// Why earlier calls of the same script moved to the leader.
@@ -20,7 +20,7 @@ struct ScriptPlacement {
 
     enum Place: Equatable {
         case hereWithoutKeys
-        /// On the event loop, after reading the keys, which are all in this slot.
+        /// The script runs on the event loop once its keys have been read; all of them are in the given slot.
         case here(Slot)
         /// At the leader of this key's group.
         case leader([UInt8])
@@ -36,10 +36,10 @@ struct ScriptPlacement {
         case exhausted(String, mayRunLonger: Bool)
     }
 
-    /// A move to the leader of a key's group.
+    /// A decision to run the script on the leader of the group that owns `key`.
     struct Move: Equatable {
         let key: [UInt8]
-        /// Whether the cause is the amount of work, rather than the keys that the script uses.
+        /// True if the script moves because it does too much work; false if it moves because of the keys that it uses.
         let isLong: Bool
     }
 
@@ -49,14 +49,14 @@ struct ScriptPlacement {
         case waitForRoom(then: Place)
         /// Read all keys that the run used, and run again.
         case readAgain
-        /// Run again on the thread; if the thread is not available, call `moveForLength`.
+        /// Run the script again on the long-script thread; if that thread is not available, call `moveForLength`.
         case runOnThread
         case move(Move)
         case fail(String)
         case failAtLimit(String)
     }
 
-    /// The stored keys that the call names.
+    /// The keys that were passed to the script, in their stored form (with any database prefix).
     private let keys: [[UInt8]]
     private var conflicts = 0
     private var hasHadThread = false
@@ -100,7 +100,7 @@ struct ScriptPlacement {
     /// Decides whether a failed request moves the script to the leader; nil if the script should fail instead.
     mutating func move(after error: ServiceError) -> Move? {
         if error == GatheringSink.overflow { return moveForLength() }
-        // Only the leader runs scripts on collections.
+        // A script that uses collections can run only on the leader.
         guard error.code == .wrongType, !isAtLeader, let first = keys.first else { return nil }
         return move(to: first, isLong: false)
     }

@@ -7,7 +7,7 @@ struct ScriptOrder: Sendable {
     let script: CachedScript
     /// The function to call, if the script is a library.
     var function: String?
-    /// Names, without the prefix of the database.
+    /// The names of the script's keys, without the database prefix.
     let keys: [[UInt8]]
     let arguments: [[UInt8]]
     let isReadOnly: Bool
@@ -15,7 +15,9 @@ struct ScriptOrder: Sendable {
     let isRESP3: Bool
     /// Whether all keys must be in one slot, as for clients of Redis Cluster.
     let isOfOneSlot: Bool
-    /// Whether commands that add data are refused until the script has written something.
+    /// Whether the data limit is exceeded.
+    ///
+    /// If so, commands that add data are refused, unless the script has already written something.
     var isOverDataLimit = false
     /// Whether all writes are refused because of `min-replicas-to-write`.
     var lacksReplicas = false
@@ -39,7 +41,7 @@ struct ScriptOrder: Sendable {
 // Each text has a varint length before it. Either the digest or the source is enough, so the other field can hold the
 // room for the answer as a varint, which earlier versions ignore.
 
-/// A script with everything that the leader needs to run it as its client would.
+/// A script, together with everything that the leader needs to run it on the client's behalf.
 struct ScriptProgram {
     private struct Flags: OptionSet {
         let rawValue: UInt8
@@ -79,8 +81,8 @@ struct ScriptProgram {
         }
         let (digestBytes, source) = (try reader.readLengthPrefixed(), try reader.readLengthPrefixed())
         let digest = String(decoding: digestBytes, as: UTF8.self)
-        // The unused field may hold the answer's size limit as a varint. A real digest is too long to be mistaken for
-        // one.
+        // Only one of the digest and the source is needed, so the other field may hold the answer's size limit as a
+        // varint. A real digest is too long to be mistaken for a varint.
         var spare = ByteReader(flags.contains(.hasSource) ? digestBytes : source)
         answerBytesMax = (try? spare.readVarint()).flatMap { spare.isAtEnd ? Int(clamping: $0) : nil }
         let function = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)

@@ -4,13 +4,16 @@ import KVRequests
 import KVScript
 import NIOCore
 
-/// Runs scripts at the leader, which has all of the group's keys and blocks other writes during the run.
+/// Runs scripts on the leader, which has all of the group's keys and blocks other writes during the run.
 ///
-/// The answer is RESP, which the client's node forwards unchanged. An empty answer asks for the script's source.
+/// The answer is encoded as RESP, and the client's node forwards it unchanged. An empty answer tells that node to send
+/// the script again with its source.
 final class ScriptRunner: ProgramRunner {
     private let shared: RESPShared
     private let loop: LoopContext
-    /// Separate from the listener's cache, whose content clients can see.
+    /// The runner's own script cache.
+    ///
+    /// It is separate from the listener's cache, because clients can observe which scripts the listener has cached.
     private let scripts = ScriptCache()
 
     init(_ shared: RESPShared, _ eventLoop: any EventLoop) {
@@ -57,7 +60,7 @@ final class ScriptRunner: ProgramRunner {
 /// Gives a script access to the leader's keys, and enforces its user's permissions.
 private struct LeaderKeys: ScriptKeys {
     private let keys: any ProgramKeys
-    /// Nil if the user may do everything.
+    /// The session against which permissions are checked; nil if the user is unrestricted.
     private let session: ClientSession?
     private let isOfOneSlot: Bool
     private var slot: Slot?

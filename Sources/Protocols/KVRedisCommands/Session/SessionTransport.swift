@@ -12,10 +12,10 @@ package protocol SessionTransport: AnyObject {
     /// Closes without waiting, and calls `RedisSession.transportClosed`.
     func close()
 
-    /// Whether the transport only waits for the client to read a final error.
+    /// Whether the connection is being kept open only so that the client can read a final error.
     var isLingering: Bool { get }
 
-    /// Reads again after `RedisSession.wantsInput` was false.
+    /// Resumes reading from the connection, which was paused while `RedisSession.wantsInput` was false.
     func resumeReading()
 
     /// Whether the session should pause, given that it holds `bytes` of output in addition to the backlog.
@@ -24,7 +24,7 @@ package protocol SessionTransport: AnyObject {
     /// Records bytes that were sent while the transport was not writable.
     func countUnread(_ bytes: Int)
 
-    /// Removes from the backlog the bytes that the client has read meanwhile.
+    /// Updates the backlog by subtracting the bytes that the client has read since the last count.
     func recountUnread()
 }
 
@@ -53,7 +53,7 @@ package struct OutputBacklog {
 package struct ClientActivity {
     /// When the last complete command arrived, or else when the client connected.
     package let commandAt: UInt64
-    /// When the client last got output; until then it was waiting, not idle.
+    /// When the client last received output; time spent waiting for that output does not count as idle.
     package let answeredAt: UInt64
     /// When an incomplete command began to arrive; nil if there is none.
     package let incompleteSince: UInt64?

@@ -3,16 +3,17 @@ import KVBase
 import KVRequests
 import KVService
 
-/// Decides when to count the keys for INFO; monitoring tools ask often, and counting reads all data.
+/// Decides when to count the keys for INFO.
 ///
-/// A count stays valid until a write is applied. After that, a quick count is repeated on demand. A slow count runs for
-/// at most 1 % of the time, and callers get the previous result meanwhile.
+/// Monitoring tools call INFO often, and counting reads all data, so the result is reused until a write is applied.
+/// After a write, the keys are counted again on demand if the last count was quick. If it was slow, counting is
+/// throttled to 1 % of the time, and callers get the previous result in between.
 struct KeyCounting {
     /// Identifies a version of the data.
     ///
     /// If two values are equal, the key count has not changed between them.
     struct Moment: Equatable, Sendable {
-        /// How far each group was applied here.
+        /// The applied index of each group on this node.
         var applied: [GroupID: LogIndex] = [:]
         var slots: SlotSet?
         /// The time of the request, set only if some keys are stored on other nodes.
@@ -30,9 +31,9 @@ struct KeyCounting {
     /// Which count a caller gets.
     enum Answer: Equatable {
         case known(KeyCensus)
-        /// The count that is running or starts now.
+        /// The caller gets the result of the count that is in progress or is about to start.
         case present
-        /// The next count, because the running count may have missed the client's writes.
+        /// The caller must wait for the next count, because the one in progress may have missed the client's writes.
         case next
     }
 
@@ -48,7 +49,9 @@ struct KeyCounting {
     /// The earliest time at which a slow count may be repeated.
     private var dueAt: UInt64 = 0
 
-    /// Handles a request; if this changes `present`, the caller must start a count.
+    /// Decides how to answer a request for the key count.
+    ///
+    /// If the call changes the `present` property, the caller must start a count.
     mutating func ask(_ moment: Moment, now: UInt64) -> Answer {
         if let last, last.moment == moment { return .known(last.count) }
         if let present {
@@ -62,9 +65,9 @@ struct KeyCounting {
         return .present
     }
 
-    /// Records the result of the running count in `last`; `count` is nil if counting failed.
+    /// Stores the result of the key count that has just ended; `count` is nil if counting failed.
     ///
-    /// If `present` is set afterwards, the caller must start another count.
+    /// If the `present` property is not nil afterwards, the caller must start another count.
     mutating func end(_ count: KeyCensus?, now: UInt64) {
         guard let moment = present else { return }
         if let count { last = (count, moment) }

@@ -11,7 +11,9 @@ enum Invalidation: Sendable, Equatable {
 ///
 /// Owned by its connection, and used only on its event loop.
 final class Tracker {
-    /// Nil once tracking is off; `TrackedKeys` then removes the tracker lazily.
+    /// The tracked session, or nil once tracking is turned off.
+    ///
+    /// `TrackedKeys` lazily removes trackers that have no session.
     var session: RedisSession?
     var options: TrackingOptions
     /// Whether CLIENT CACHING has reversed the default for the next command or transaction.
@@ -25,11 +27,11 @@ final class Tracker {
     var scriptMark: UInt64?
     /// The invalidations caused by the current batch of events.
     var due: [Invalidation] = []
-    /// For BCAST: the keys of the current batch, by the position of their prefix.
+    /// In BCAST mode, the keys that changed in the current batch, grouped by the index of the prefix that they match.
     var changedKeys: [Int: Set<[UInt8]>] = [:]
-    /// Invalidations to redirect to another connection.
+    /// Invalidations that will be redirected to another connection.
     ///
-    /// Each is held until this connection's replies before `sequence` are written.
+    /// Each one is held until this connection has written all replies with a number below `sequence`.
     var redirected: [(sequence: UInt64, invalidation: Invalidation)] = []
 
     init(_ session: RedisSession, _ options: TrackingOptions) {
@@ -41,7 +43,7 @@ final class Tracker {
         !options.isBroadcast && (options.isOptIn ? hasException : !(options.isOptOut && hasException))
     }
 
-    /// The client that gets the invalidations, or 0 for this one.
+    /// The id of the client that receives the invalidations, or 0 if they are not redirected.
     var redirect: Int64 { Int64(clamping: options.redirect ?? 0) }
 
     /// The flags in CLIENT LIST.

@@ -24,9 +24,9 @@ struct CommandQueue {
     private(set) var byteCount = 0
     /// Whether a command was refused on arrival, which makes EXEC fail.
     var isRefused = false
-    /// Nil if any keys may be used together.
+    /// The restriction on which keys the transaction may combine; nil if it may combine any keys.
     var group: TransactionGroup?
-    /// Whether no queued command can write.
+    /// Whether all queued commands are read-only.
     private(set) var onlyReads = true
 
     mutating func append(_ index: Int, _ arguments: Arguments, mayWrite: Bool) {

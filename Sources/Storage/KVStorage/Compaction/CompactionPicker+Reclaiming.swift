@@ -4,8 +4,9 @@
 extension CompactionPicker {
     /// An idle tablet reclaims space once 1 in this many entries is a deletion.
     static let reclaimShare: UInt64 = 8
-    /// The stricter value of `reclaimShare` for a tablet that is being written to, since writes trigger compactions
-    /// anyway.
+    /// Replaces `reclaimShare` for a tablet that is receiving writes.
+    ///
+    /// The threshold is stricter, because writes trigger compactions anyway.
     static let reclaimShareWhileBusy: UInt64 = 2
     /// During a purge (see `GarbageLedger`), a table is compacted once 1 in this many entries is a deletion.
     static let purgeShare: UInt64 = 64

@@ -102,6 +102,8 @@ package final class Tablet: @unchecked Sendable {
         isInBudget = false
     }
 
+    /// The size of the active memtable.
+    ///
     /// Home scheduler only.
     package var activeMemtableBytes: Int { active.used }
 
@@ -169,7 +171,7 @@ package final class Tablet: @unchecked Sendable {
         return max(memtables, min(1, max(0, tables)), options.shared.pressure)
     }
 
-    /// Replaces the view after memtables or version changed.
+    /// Publishes a new `ReadView` after the memtables or the set of tables have changed.
     func publishView(_ state: borrowing BackgroundState, active: Memtable) {
         let view = ReadView(memtables: [active] + state.sealed.reversed(), version: state.version)
         let sealedBytes = state.sealed.reduce(0) { $0 + $1.used }
@@ -228,9 +230,7 @@ struct BackgroundState: Sendable {
     var compactsAll = false
     /// Whether the current `compactAll` has freed any space.
     var hasReclaimed = false
-    /// Maps a table's number to a sequence.
-    ///
-    /// Deletions up to that sequence have already been checked against the table.
+    /// For each table number, the sequence number up to which deletions have been checked against that table.
     var judgedThrough: [UInt64: UInt64] = [:]
     var garbage = GarbageLedger()
     var compactAllWaiters: [@Sendable (Result<Void, StorageError>) -> Void] = []

@@ -38,9 +38,9 @@ extension Tablet {
         return verdict
     }
 
-    /// Whether no background work runs or is due: memtables are flushed and levels within their targets.
+    /// Whether the tablet has no background work running or due.
     ///
-    /// Thread-safe.
+    /// This means that all sealed memtables are flushed and all levels are within their target sizes. Thread-safe.
     package var isIdle: Bool {
         background.withLock { state in
             !state.isFlushing && !state.isCompacting && !state.isInstalling && state.sealed.isEmpty

@@ -33,6 +33,6 @@ package final class MemtableProbe {
 
     package var count: Int { memtable.entryCount }
 
-    /// How many bytes of its arena are used.
+    /// The number of bytes in use in the memtable's arena.
     package var used: Int { memtable.used }
 }

@@ -1,7 +1,7 @@
-/// Prefetches the search paths of upcoming writes across tablets, so that even small batches overlap their cache
-/// misses.
+/// Prefetches the memtable search paths of upcoming writes to several tablets.
 ///
-/// Collect with `Tablet.announce`, then `run`, then write. Reuse the instance, which keeps its memory. Not thread-safe.
+/// This lets CPU cache misses overlap, even if each tablet's batch is small. Pass each batch to `Tablet.announce`, call
+/// `run`, and then write the batches. Reuse the instance, because it keeps its buffers. Not thread-safe.
 package struct WritePrefetch {
     private static let bytesKept = 1 << 20
 

@@ -7,7 +7,7 @@ import KVBase
 /// SAFETY: `make` writes the bytes before the block is shared. Views are valid while the block is held.
 // SENDABLE: immutable after `make`.
 struct Block: @unchecked Sendable {
-    /// The header is the byte count.
+    /// The block's memory; the `ManagedBuffer` header holds the byte count.
     final class Storage: ManagedBuffer<Int, UInt8> {}
 
     /// The bytes used by the object header, the allocator and the cache entry.

@@ -6,7 +6,9 @@ enum SSTableFormat {
     static let headerSize = 32
     static let footerSize = 64
     static let blockHeaderSize = 16
-    /// A block's raw bytes end with its restart offsets and their count, u32 each.
+    /// The size of one restart offset.
+    ///
+    /// An uncompressed block ends with its restart offsets and then their count, each stored as a u32.
     static let restartSize = 4
 
     enum BlockType {
@@ -38,7 +40,7 @@ enum SSTableFormat {
         static let keyCount: UInt64 = 23
         static let codecLevel: UInt64 = 25
         static let expiryIndex: UInt64 = 27
-        // A reader must understand even tags to return correct results.
+        // Even tags mark required fields: a reader that does not understand one cannot return correct results.
         static let smallest: UInt64 = 2
         static let largest: UInt64 = 4
         static let rangesOffset: UInt64 = 6
@@ -49,9 +51,9 @@ enum SSTableFormat {
 
     enum Expiry {
         static let stepMilliseconds: UInt64 = 16
-        /// The last step; all later expiry times map to it.
+        /// The highest step to which an expiry time can be rounded; all later times map to this step.
         static let stepMax: UInt64 = 1 << 40 - 1
-        /// A page of the expiry index is ended at this size.
+        /// The size at which a page of the expiry index is closed and a new page is started.
         static let pageBytes = 2 << 10
     }
 

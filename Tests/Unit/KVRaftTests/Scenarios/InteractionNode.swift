@@ -96,7 +96,9 @@ final class InteractionNode {
         if core.role == .preCandidate { core.electionElapsed = elapsed }
     }
 
-    /// Runs `body` without letting a pre-vote draw a new election timeout, as the scenario files expect.
+    /// Runs `body`, and keeps the election timeout unchanged if a pre-vote starts.
+    ///
+    /// The scenario files expect that a pre-vote does not draw a new timeout.
     private func keepingTimeout(_ body: (inout RaftCore) -> Void) {
         let timeout = core.electionTimeout
         body(&core)

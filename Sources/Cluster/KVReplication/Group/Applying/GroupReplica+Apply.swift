@@ -170,7 +170,7 @@ extension GroupReplica {
         }
     }
 
-    /// Tries the same entry again after a delay.
+    /// Pauses applying, and retries the current entry after `delay`.
     func block(forNanoseconds delay: UInt64) {
         block { resume in _ = host.home.schedule(afterNanoseconds: delay) { resume(nil) } }
     }
@@ -201,7 +201,8 @@ extension GroupReplica {
     }
 
     private func applyConfiguration(_ entry: Entry) {
-        // After a restart, the manifest may already include a replayed change.
+        // Skip the change if the manifest already includes it, which can happen when the log is replayed after a
+        // restart.
         guard entry.index > store.state.membershipIndex else { return }
         do {
             let context = try GroupMembership.Context(decoding: ConfigurationChange(decoding: entry.payload).context)

@@ -7,7 +7,7 @@ import KVRequests
 extension GroupReplica {
     // MARK: Lost replicas
 
-    /// Whether the group may have been recovered without this replica, which therefore must not serve.
+    /// Whether the group may have been recovered without this replica; if so, the replica must not serve requests.
     package var mayBeReplaced: Bool {
         guard host.viewLease.isRequired, id != .controller else { return false }
         return !host.viewLease.permits(
@@ -36,13 +36,15 @@ extension GroupReplica {
     /// The time of the newest entry in the log, in milliseconds since 1970.
     package var lastEntryTime: UInt64 { core.lastTime }
 
-    /// Whether this replica has completed a recovery, which is identified by its first new replica id.
+    /// Whether this replica has completed the recovery whose new replica ids start at `firstNewReplica`.
     package func hasRecovered(firstNewReplica: UInt64) -> Bool { store.state.peerReplicaMin >= firstNewReplica }
 
     /// From now on, drops messages from replicas whose id is below `number`.
     package func ignoreReplicas(below number: UInt64) { peerReplicaMin = max(peerReplicaMin, number) }
 
-    /// Whether `standAlone` may be called: the replica is healthy, its log is durable, and it installs no snapshot.
+    /// Whether `standAlone` may be called.
+    ///
+    /// The replica must be healthy, its whole log must be durable, and it must not be installing a snapshot.
     package var mayStandAlone: Bool {
         stopReason == nil && !isQuarantined && !pipeline.isInstalling && core.durableIndex == core.log.lastIndex
     }

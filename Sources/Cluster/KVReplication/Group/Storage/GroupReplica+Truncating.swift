@@ -44,14 +44,14 @@ extension GroupReplica {
         host.log.truncatePrefix(id, to: truncation)
     }
 
-    /// Truncates the core's log to match, after the node's log has dropped segments.
+    /// Truncates the Raft core's log after the node's log has dropped segments, so that both start at the same index.
     package func logDropped() {
         let first = host.log.firstIndex(id)
         guard stopReason == nil, first > core.firstIndex else { return }
         core.truncateLog(through: first - 1)
     }
 
-    /// Flushes the tablets that keep the log from dropping entries up to `index`.
+    /// Flushes every tablet that has unflushed entries at or before `index`, so that the log can drop those entries.
     package func flush(through index: LogIndex) {
         guard stopReason == nil, !pipeline.isInstalling else { return }
         for hosted in machine.tablets where (hosted.tablet.firstUnflushedIndex ?? .max) <= index {

@@ -7,9 +7,10 @@ import Synchronization
 /// See docs/design/scripts.md, "Long scripts".
 final class BusyScripts: Sendable {
     static let settings = ["busy-reply-threshold", "lua-time-limit"]
-    /// The default threshold has no effect, because the ordinary limits end a script sooner.
+    /// The default value of `busy-reply-threshold`.
     ///
-    /// Only lower values matter.
+    /// No script reaches this threshold, because the ordinary script limits end it sooner. The setting has an effect
+    /// only if it is lowered.
     static let defaultMilliseconds: Int64 = 5_000
 
     private struct State {
@@ -63,7 +64,7 @@ final class BusyScripts: Sendable {
         return isFree
     }
 
-    /// Forgets a script; from now on, nothing cancels it.
+    /// Stops tracking a script, which can then no longer be cancelled.
     func end(_ script: WatchedScript) {
         let waiting = change { state -> [CheckedContinuation<Void, Never>] in
             state.overdue[ObjectIdentifier(script)] = nil

@@ -6,7 +6,7 @@ import Synchronization
 /// The catalog as a listener last saw it.
 struct KnownCatalog: Sendable {
     var catalog = FunctionCatalog()
-    /// The version of its key; 0 if the key is absent.
+    /// The version of the key that stores the catalog; 0 if that key is absent.
     var version: UInt64 = 0
     /// Whether the stored bytes cannot be decoded, so that only FUNCTION FLUSH helps.
     var isDamaged = false
@@ -56,9 +56,9 @@ struct CatalogStore: SessionPart {
         }
     }
 
-    /// Replaces the catalog by compare-and-set; `change` runs again if another client was faster.
+    /// Updates the catalog with a compare-and-set, and passes the previous catalog to `next`.
     ///
-    /// `next` gets the catalog that was replaced.
+    /// If another client modifies the catalog first, the `change` closure is called again.
     func changeCatalog(
         tries: Int = 0,
         _ change: @escaping @Sendable (KnownCatalog) throws(RESPError) -> FunctionCatalog,
@@ -88,7 +88,9 @@ struct CatalogStore: SessionPart {
         }
     }
 
-    /// Brings the listener's catalog up to date for an FCALL that was just queued, because EXEC cannot wait for a read.
+    /// Refreshes the listener's catalog when an FCALL is queued in a transaction.
+    ///
+    /// This must happen in advance, because EXEC cannot wait for the catalog to be read.
     func refreshCatalogForTransaction() {
         session.dispatcher.holdCommands()
         readCatalog { result in

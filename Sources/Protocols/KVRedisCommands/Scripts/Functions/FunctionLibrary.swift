@@ -3,7 +3,7 @@ import KVScript
 /// A function that a library has registered.
 struct LibraryFunction: Equatable, Sendable {
     let name: String
-    /// Empty if there is none.
+    /// The function's description, or an empty array if it has none.
     let description: [UInt8]
     let flags: ScriptFlags
 }
@@ -65,7 +65,7 @@ private final class Registration: ScriptDelegate {
             line = "-\(error.text)\r\n"
         }
         line.withUTF8 { reply.set(UnsafeRawBufferPointer($0)) }
-        // Charging a step for each byte lets the step limit bound the size of names and descriptions.
+        // Charge one step for each byte, so that the step limit also bounds the size of names and descriptions.
         return 100 + request.bytes.count
     }
 

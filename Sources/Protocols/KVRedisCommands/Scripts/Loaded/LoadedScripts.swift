@@ -7,7 +7,9 @@ struct LoadedScripts {
     private(set) var size = 0
     /// The last SCRIPT FLUSH that the listener knows of.
     private(set) var flushedAt: UInt64 = 0
-    /// The copies are valid until this time, because SCRIPT FLUSH waits for all leases before it answers.
+    /// The time until which the cached scripts may be used.
+    ///
+    /// This is safe because SCRIPT FLUSH waits for all leases to expire before it answers.
     var leaseEnd = NIODeadline.distantPast
 
     /// Records the time of the last SCRIPT FLUSH as read from the cluster, and returns whether the cache was cleared.
@@ -22,7 +24,9 @@ struct LoadedScripts {
         return true
     }
 
-    /// Keeps a script that was stored after the flush at `time`, unless another flush has followed.
+    /// Caches a script that was stored after the SCRIPT FLUSH at `time`.
+    ///
+    /// Does nothing if there has been another flush since then.
     mutating func keep(_ script: CachedScript, storedAfter time: UInt64) {
         guard time == flushedAt, scripts[script.digest] == nil else { return }
         scripts[script.digest] = script

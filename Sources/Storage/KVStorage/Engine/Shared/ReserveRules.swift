@@ -44,7 +44,7 @@ package struct ReserveRules: Equatable, Sendable {
         wantedBytes = leastBytes / pieceBytes * pieceBytes
     }
 
-    /// The most memtable data that could still be flushed into the reserve.
+    /// The maximum amount of memtable data that could still be flushed into the reserved disk space.
     package var memtableBytesMax: UInt64 { mostBytes / 3 * 4 }
 
     /// The space to keep free outside the reserve, for small log segments and other small writes.

@@ -84,7 +84,8 @@ final class BlockCacheShard: @unchecked Sendable {
 
     func hasRoom(for bytes: Int) -> Bool { charge + bytes <= bytesMax }
 
-    /// Records that a block was offered to the cache, and returns whether it was offered recently before.
+    /// Records that a block was offered to the cache, and returns whether the same block had already been offered
+    /// recently.
     func wasOffered(_ hash: UInt64) -> Bool {
         let index = Int(UInt32(truncatingIfNeeded: hash)) % offered.count
         let fingerprint = UInt32(truncatingIfNeeded: hash >> 24)
