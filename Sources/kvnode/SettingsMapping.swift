@@ -14,7 +14,7 @@ import Logging
 
 // Converts the configuration to each module's settings.
 
-/// Sets the resolution of the random election timeouts, which are counted in ticks.
+/// The number of ticks per heartbeat interval, which determines the granularity of the random election timeouts.
 private let ticksPerHeartbeat = 5
 
 extension NodeConfiguration {

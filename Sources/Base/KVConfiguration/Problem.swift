@@ -48,14 +48,14 @@ package struct ConfigurationProblem: Hashable, Sendable, CustomStringConvertible
     package var description: String { "\(origin): \(message)" }
 }
 
-/// Everything that is wrong with a configuration, not only the first thing.
+/// An error that lists all the problems found in a configuration.
 package struct ConfigurationError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The problems, never empty.
     ///
     /// Problems in the file come first, followed by problems in the environment and in the flags.
     package let problems: [ConfigurationProblem]
 
-    /// One problem a line.
+    /// Lists the problems, one per line.
     package var description: String { problems.map(\.description).joined(separator: "\n") }
 }
 

@@ -51,11 +51,13 @@ package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
 }
 
 package enum OpenMode: Sendable {
-    /// Must exist; reading only.
+    /// Opens an existing file for reading only.
     case read
-    /// Must exist; reading and writing.
+    /// Opens an existing file for reading and writing.
     case readWrite
-    /// Must not exist; made empty. The name is durable only after `synchronizeDirectory` of its directory.
+    /// Creates an empty file, and fails if the file already exists.
+    ///
+    /// The file's name is durable only after `synchronizeDirectory` is called on the parent directory.
     case createNew
 }
 
@@ -64,9 +66,11 @@ package enum OpenMode: Sendable {
 /// Thread-safe, but callers must not write the same range concurrently. The file is closed by `close` or on
 /// deallocation.
 package protocol File: AnyObject, Sendable {
-    /// The path it was opened with.
+    /// The path with which the file was opened.
     var path: String { get }
-    /// Reads up to `buffer.count` bytes at `offset`; fewer only at the end of the file. Returns how many.
+    /// Reads up to `buffer.count` bytes at `offset`, and returns the number of bytes read.
+    ///
+    /// A short read happens only at the end of the file.
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(FileError) -> Int
     /// Fills `buffer` from the system's cache; returns false if that would wait for the disk, or fails in any way.
     func readIfCached(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) -> Bool
@@ -92,7 +96,7 @@ package protocol File: AnyObject, Sendable {
     /// with zeros. `truncate` and `read` switch back to buffered I/O.
     func bypassCache()
 
-    /// Writes go through the system's cache again.
+    /// Makes later writes go through the operating system's page cache again.
     func useCache()
     /// Closes; later calls fail. Idempotent.
     func close()
@@ -133,7 +137,9 @@ package protocol FileSystem: Sendable {
     func exists(_ path: String) -> Bool
     /// The size of a file in bytes.
     func size(_ path: String) throws(FileError) -> UInt64
-    /// Gives `from` the name `to`, atomically replacing a file there. Durable after `synchronizeDirectory`.
+    /// Renames a file, atomically replacing any file at the destination.
+    ///
+    /// The rename is durable after `synchronizeDirectory`.
     func rename(_ from: String, to: String) throws(FileError)
     /// Removes a file. Durable after `synchronizeDirectory`.
     func remove(_ path: String) throws(FileError)

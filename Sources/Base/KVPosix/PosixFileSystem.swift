@@ -137,8 +137,8 @@ package struct PosixFileSystem: FileSystem {
     package func lock(_ path: String) throws(FileError) -> any FileLock {
         let descriptor = retryingInterrupts { Glibc.open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600) }
         guard descriptor >= 0 else { throw FileError(.lock, path: path) }
-        // `flock` belongs to the open file description. It therefore also excludes a second holder in this process, and
-        // is released however the process exits.
+        // An `flock` lock belongs to the open file description. The lock therefore also excludes a second holder within
+        // this process, and is released no matter how the process exits.
         guard retryingInterrupts({ flock(descriptor, LOCK_EX | LOCK_NB) }) == 0 else {
             let error =
                 errno == EWOULDBLOCK

@@ -1,15 +1,19 @@
 package import KVBase
 
-// Queries for the nodes of each group, and the commands that control the placement driver. See
+// This extension looks up the nodes of each group, and applies the commands that control the placement driver. See
 // docs/design/placement.md.
 
 extension ControllerState {
-    /// The nodes that should hold a group, ascending: arriving replicas count, and leaving ones do not.
+    /// The nodes that should hold a group, in ascending order.
+    ///
+    /// The list includes replicas that are being added, and excludes replicas that are being removed.
     package func nodes(of group: GroupID) -> [NodeID] {
         placements(of: group).filter { !$0.isLeaving }.map(\.node).ordered()
     }
 
-    /// The nodes that should vote in a group, ascending: arriving replicas count, and leaving ones do not.
+    /// The nodes that should vote in a group, in ascending order.
+    ///
+    /// The list includes replicas that are being added, and excludes replicas that are being removed.
     package func voterNodes(of group: GroupID) -> [NodeID] {
         placements(of: group).filter { $0.isVoter && !$0.isLeaving }.map(\.node).ordered()
     }

@@ -11,7 +11,9 @@ final class PeerLink: @unchecked Sendable {
     let node: NodeID
     /// The node's address as recorded by the cluster.
     private(set) var address: PeerAddress
-    /// Earlier or self-reported addresses, tried in turn with `address` while the node is unreachable.
+    /// The node's previous or self-reported addresses.
+    ///
+    /// While the node is unreachable, connection attempts rotate through `address` and these alternatives.
     private var others: [PeerAddress] = []
     private var turn = 0
     /// The address that was last dialed for the outgoing stream.

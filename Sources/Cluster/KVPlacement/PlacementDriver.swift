@@ -21,7 +21,7 @@ package struct PlacementDriver: Sendable {
         package var status = ClusterPlacement()
         /// The conditions that an operator should look at.
         package var problems: [Problem: String] = [:]
-        /// How many groups lack live replicas.
+        /// The number of groups that have too few live replicas.
         package var underReplicatedCount = 0
         /// How long each unmet goal has gone without progress.
         package var unmetNanoseconds: [PlacementGoal: UInt64] = [:]

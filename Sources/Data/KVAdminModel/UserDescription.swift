@@ -28,7 +28,7 @@ public struct UserDescription: Codable, Sendable, Equatable {
     public let hasPassword: Bool
     /// The user's permissions.
     public let grants: [Grant]
-    /// The ids of its tokens.
+    /// The ids of the user's tokens.
     public let tokens: [String]
 
     package init(name: String, admin: Bool, hasPassword: Bool, grants: [Grant], tokens: [String]) {

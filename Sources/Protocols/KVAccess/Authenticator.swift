@@ -25,7 +25,7 @@ package protocol PasswordHashing: Sendable {
 /// Tokens are long and random, so comparing their digests in constant time suffices. Thread-safe.
 package final class Authenticator: Sendable {
     package struct Settings: Sendable {
-        /// The most slow hashes that may be queued or running.
+        /// The maximum number of password hash computations that may be queued or running.
         package var pendingMax = 64
         /// The capacity of the cache of verified credentials.
         package var provenMax = 4_096
@@ -33,7 +33,7 @@ package final class Authenticator: Sendable {
         package var failuresMax = 10
         /// The time after which one failure is forgotten, in nanoseconds.
         package var failureInterval: UInt64 = 2_000_000_000
-        /// For logins from an address without recent failures, a user name's failure limit is this many times higher.
+        /// Multiplies a user name's failure limit for logins that come from addresses without recent failures.
         ///
         /// An attacker therefore needs at least this many addresses to lock a user out.
         package var newcomerFactor = 10
@@ -47,7 +47,7 @@ package final class Authenticator: Sendable {
         var proven: Set<[UInt8]> = []
         var order: [[UInt8]] = []
         var limiter: AttemptLimiter
-        /// Counts each name's failures from addresses that had not failed before.
+        /// Counts failed logins per user name, but only from addresses that had no earlier failures.
         var newcomers: AttemptLimiter
         var pending = 0
         /// Digests of recently refused credentials; clients repeat them automatically, and a repeat is not a new guess.
@@ -144,9 +144,10 @@ package final class Authenticator: Sendable {
         )
     }
 
-    /// Verifies a user's password, and counts a failure against `address`.
+    /// Verifies a user's password.
     ///
-    /// `completion` is called once, either immediately or later on the pool.
+    /// A failed attempt counts toward the rate limit of `address`. `completion` is called once, either immediately or
+    /// later on the pool.
     package func prove(
         _ name: String,
         password: [UInt8],
@@ -260,14 +261,14 @@ package final class Authenticator: Sendable {
                 return .refused
             }
             state.pending += 1
-            // Counts the failure in advance, or concurrent attempts would all pass the limit.
+            // Count the attempt as failed in advance. Otherwise, concurrent attempts would all get past the rate limit.
             if let keys { state.fail(keys, now: now) }
             if let digest { state.underWay[digest] = [] }
             return .reserved
         }
     }
 
-    /// Records an attempt's outcome, and returns the other callers that wait for it.
+    /// Records the outcome of a login attempt, and returns the callbacks of other callers waiting for the same attempt.
     private func settle(_ keys: AttemptKeys, _ digest: [UInt8], isProven: Bool) -> [Completion] {
         state.withLock { state in
             state.pending -= 1
@@ -295,7 +296,9 @@ package final class Authenticator: Sendable {
         return false
     }
 
-    /// The cache key for credentials; it includes the stored hash, so a password change invalidates it.
+    /// Computes the cache key for credentials.
+    ///
+    /// The key covers the stored password hash, so changing the password invalidates the cache entry.
     private func digest(_ name: String, _ password: [UInt8], _ hash: String) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(lengthPrefixed: Array(hash.utf8))
@@ -306,7 +309,9 @@ package final class Authenticator: Sendable {
 }
 
 extension Principal {
-    /// Whether this user's token may be sent with `name`; clients without a user name send `default`.
+    /// Whether `name` is a valid login name for this user's token.
+    ///
+    /// The name `default` is always accepted, because clients send it if they have no user name.
     fileprivate func answers(to name: String) -> Bool { name == "default" || name == self.name }
 }
 

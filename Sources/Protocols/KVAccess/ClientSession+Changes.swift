@@ -5,7 +5,9 @@ package import KVService
 // before it is answered.
 
 extension ClientSession {
-    /// Narrows the query to the client's prefixes, and fails with `permissionDenied` if nothing remains.
+    /// Restricts a change query to the key prefixes that the client may read.
+    ///
+    /// The query fails with `permissionDenied` if the client may read none of the requested keys.
     @discardableResult
     package func changes(_ query: ChangeQuery, completion: @escaping ChangeCompletion) -> ChangeWait {
         var narrowed = query

@@ -197,7 +197,7 @@ struct LoopListenerFactory: HTTP2ServerTransport.ListenerFactory {
         connectionConfigurator: HTTP2ServerTransport.ConnectionConfigurator
     ) async throws -> NIOAsyncChannel<HTTP2ServerTransport.ConnectionConfigurator.ConnectionChannel, Never> {
         let channel = try await ServerBootstrap(group: loop)
-            // Leaves the next connection to another loop.
+            // Accept one connection at a time, so that another event loop can take the next one.
             .serverChannelOption(.maxMessagesPerRead, value: 1)
             .serverChannelInitializer { [gate, number, logger] channel in
                 listenerConfigurator.configure(channel: channel)

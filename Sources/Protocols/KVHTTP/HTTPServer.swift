@@ -15,7 +15,7 @@ import Synchronization
 ///
 /// After a graceful shutdown, `run` returns once the open requests are answered.
 package struct HTTPServer: Service {
-    /// Takes the encoded response to a forwarded request.
+    /// A callback that receives the encoded response to a forwarded request.
     package typealias RelayCompletion = @Sendable (Result<[UInt8], ServiceError>) -> Void
     /// Sends an encoded request to `answerRelayed` on another node.
     ///

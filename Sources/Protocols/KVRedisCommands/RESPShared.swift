@@ -26,7 +26,7 @@ final class ClientInfo: Sendable {
     let id: UInt64
     let remoteAddress: String
     let localAddress: String
-    /// When it connected, in milliseconds since 1970.
+    /// When the client connected, in milliseconds since 1970.
     let connectedAt: UInt64
     let names = Mutex(Names())
     let usage: ClientUsage
@@ -77,7 +77,7 @@ package final class RESPShared: Sendable {
     package let receivedBytes: Counter
     let sentBytes: Counter
     let protocolErrors: Counter
-    /// Clients that spoke HTTP.
+    /// The number of clients that sent an HTTP request to the Redis port.
     let foreignProtocols: Counter
     /// Connections that could not be accepted for lack of system resources.
     package let acceptFailures: Counter
@@ -85,7 +85,7 @@ package final class RESPShared: Sendable {
     let inputOverflows: Counter
     /// The budget for buffered commands that have not run yet.
     let heldBytes: ByteBudget
-    /// Bytes of replies that wait for clients who do not read.
+    /// The memory budget for replies that are queued because clients are not reading them.
     package let unreadBytes: ByteBudget
     /// The memory budget for all clients' unanswered commands; nil without a memory limit.
     let pipelineBytes: ByteBudget?
@@ -108,7 +108,7 @@ package final class RESPShared: Sendable {
     let scriptGate = ScriptGate()
     let scriptSenders = AnswerRoom.Senders()
     let loadedScripts = Mutex(LoadedScripts())
-    /// Orders the changes to the stored scripts.
+    /// Serializes changes to the stored scripts.
     let scriptStoreGate = ScriptGate()
     /// Counts scripts that were aborted for exceeding a limit.
     let scriptOverruns: Counter
@@ -128,8 +128,8 @@ package final class RESPShared: Sendable {
         self.authenticator = authenticator
         self.settings = settings
         heldBytes = ByteBudget(bytesMax: settings.inputBytesTotalMax, partOf: settings.buffers)
-        // If there is a reply budget, `QueuedOutput` charges unread replies to it. They then do not use up the buffer
-        // budget, which requests need.
+        // If there is a reply budget, `QueuedOutput` counts unread replies against that budget. This keeps the buffer
+        // budget free for incoming requests.
         unreadBytes = ByteBudget(
             bytesMax: min(settings.outputBytesTotalMax, settings.replies?.unread.bytesMax ?? .max),
             partOf: settings.replies == nil ? settings.buffers : nil
@@ -186,7 +186,7 @@ package final class RESPShared: Sendable {
         }
     }
 
-    /// Creates the runner for scripts that are sent to this node as a group's leader.
+    /// Creates the runner for scripts that this node executes in its role as a group's leader.
     ///
     /// The scripts never run on `eventLoop`.
     package func makeScriptRunner(_ eventLoop: any EventLoop) -> any ProgramRunner { ScriptRunner(self, eventLoop) }
@@ -288,13 +288,13 @@ package final class RESPShared: Sendable {
     /// Where Cluster clients reach a node.
     func address(of node: NodeID) -> ClientAddress? { state.withLock { $0.addresses[node] } }
 
-    /// The latest map; nil on the plain listener, and before the first refresh.
+    /// The latest cluster map; nil before the first refresh, and on the listener that does not redirect clients.
     var clusterMap: ClusterMap? { settings.isRedirecting ? state.withLock { $0.map } : nil }
 
     /// Fetches the current cluster map.
     ///
-    /// If some slots have no leader, the cluster listener retries for up to 200 ms. That happens briefly during a
-    /// leadership transfer, and clients reject a map that does not cover all slots.
+    /// If some slots have no leader, the cluster listener retries for up to 200 ms, because clients reject an
+    /// incomplete map. Slots are briefly without a leader during a leadership transfer.
     func findMap(on loop: any EventLoop, retries: Int = 20, _ answer: @escaping @Sendable (ClusterMap) -> Void) {
         service.status { [self] status in
             let map = note(status)

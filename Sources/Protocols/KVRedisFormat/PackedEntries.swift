@@ -13,7 +13,7 @@ struct PackedEntries {
     }
 
     private static let endMark: UInt8 = 0xff
-    /// In a ziplist or a zipmap, this length says that the real one follows in four bytes.
+    /// In a ziplist or a zipmap, a length byte with this value means that the real length is in the next four bytes.
     private static let longLengthMark: UInt64 = 254
 
     private let encoding: Encoding
@@ -106,8 +106,8 @@ struct PackedEntries {
 
     /// Whether servers disagree on how to encode this listpack entry size.
     ///
-    /// Redis 7 starts it with a zero byte, and Redis 8.8 and Valkey 9.1 with 0x7f. The RDB version does not tell the
-    /// forms apart, and a server can crash on the other form.
+    /// The encoded size starts with a zero byte in Redis 7, but with 0x7f in Redis 8.8 and Valkey 9.1. The RDB version
+    /// does not tell the two forms apart, and a server can crash on the form that it does not expect.
     static func hasTwoForms(_ size: Int) -> Bool { size == (1 << 14) - 1 || size == (1 << 21) - 1 }
 
     private mutating func shortOrLongLength() throws(RDBError) -> UInt64 {

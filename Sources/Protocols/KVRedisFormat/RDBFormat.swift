@@ -13,23 +13,25 @@ import KVBase
 package enum RDBFormat {
     /// The length of the signature and the version.
     package static let headerBytes = 9
-    /// The longest string, or block of packed elements, that is read into memory.
+    /// The maximum size in bytes of a string or packed block that the reader loads into memory.
     package static let stringBytesMax = Limits.valueBytesMax
-    /// The most elements in one part of a value.
+    /// The maximum number of elements in one part of a value.
     package static let partElementsMax = 5_000
-    /// The most bytes in one part of a value, unless it has only one element.
+    /// The maximum size in bytes of one part of a value; a part with a single element may be larger.
     package static let partBytesMax = 1 << 20
 
     static let signatures = [Array("REDIS".utf8), Array("VALKEY".utf8)]
     static let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
     static let firstVersionWithChecksum = 5
-    /// The version of Redis 2.6, which introduced DUMP.
+    /// The RDB format version used by Redis 2.6, the release that introduced DUMP.
     static let firstVersionWithDump: UInt16 = 6
     static let firstVersionWithFieldExpiry: UInt16 = 12
     static let payloadFooterBytes = 10
-    /// The latest expiry of a hash's field, in milliseconds since 1970.
+    /// The maximum expiry time of a hash field, in milliseconds since 1970.
     static let fieldExpiryMax: UInt64 = (1 << 48) - 1
-    /// The latest expiry that HPEXPIREAT accepts in Redis and kv, in the year 4199; Valkey has no such limit.
+    /// The maximum expiry time that HPEXPIREAT accepts in Redis and kv.
+    ///
+    /// This time falls in the year 4199. Valkey has no such limit.
     static let settableFieldExpiryMax: Int64 = (1 << 46) - 1
 
     /// Whether `head` is the beginning of an RDB file; nil if more bytes are needed to tell.
@@ -51,7 +53,7 @@ package struct RDBVersion: Equatable, Sendable {
     var isValkey: Bool { number >= 80 }
 }
 
-/// The first byte of a record that is not a key.
+/// The first byte of an RDB record, for all records other than keys.
 enum RDBOpcode: UInt8 {
     /// In Redis, the data that modules attach to the next key. In Valkey, slots that are moving to the server.
     case keyMetadataOrSlotImport = 243
@@ -110,7 +112,7 @@ enum RDBValueType: Int {
 
     var byte: UInt8 { UInt8(rawValue % 1_000) }
 
-    /// Nil for the types that this store lacks.
+    /// The type of the value; nil if kv does not support the type.
     var type: RedisType? {
         switch self {
         case .string: .string

@@ -179,9 +179,9 @@ struct StreamReader {
         return .consumer(consumer, group: group, seenAt: seenAt, activeAt: activeAt)
     }
 
-    /// Reads the next entry that XNACK released.
+    /// Reads the next pending entry that was released with XNACK.
     ///
-    /// It has no owner, so its consumer name is empty, as in Redis's XPENDING.
+    /// Such an entry has no owner, so its consumer name is empty, as in Redis's XPENDING.
     private mutating func readReleased(_ input: inout RDBInput) throws(RDBError) -> StreamItem? {
         if releasedLeft == nil { releasedLeft = try input.readLength() }
         guard let left = releasedLeft, left > 0 else { return nil }

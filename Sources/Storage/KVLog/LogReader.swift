@@ -4,7 +4,7 @@ package import KVEnvironment
 /// One record of a log as it is read.
 package struct LogRecord {
     package let kind: LogRecordKind
-    /// The bytes after the kind; valid only during the callback.
+    /// The record's bytes after its kind field; valid only during the callback.
     package let payload: UnsafeRawBufferPointer
     package let location: LogRecordLocation
     /// The record's number within the whole log, starting at 1.
@@ -21,7 +21,7 @@ package struct LogSegment: Equatable, Sendable {
     package var length: UInt64
     /// The number of records in the log before this segment.
     package var sequenceBefore: UInt64
-    /// How many records were read from it, excluding the header.
+    /// The number of records read from this segment, excluding the header.
     package var recordCount: UInt64
 }
 

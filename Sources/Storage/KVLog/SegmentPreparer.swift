@@ -1,12 +1,12 @@
 package import KVEnvironment
 import Synchronization
 
-/// Creates the next segment in advance: zero-filled, synced and with a durable name.
+/// Creates the next segment file in advance: zero-filled, synced and with a durable directory entry.
 ///
 /// Syncing such a file costs a third less than syncing a growing one, and a full disk is noticed before any append. A
-/// small spare file lets the log continue if a whole segment does not fit.
+/// small spare file lets the log continue if the disk has no room for a whole segment.
 ///
-/// Thread-safe; it prepares one file at a time.
+/// This class is thread-safe, and prepares one file at a time.
 package final class SegmentPreparer: Sendable {
     private let fileSystem: any FileSystem
     private let directory: String

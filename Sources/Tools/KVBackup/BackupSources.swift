@@ -23,11 +23,11 @@ package struct BackupSources {
 
     /// The kind of replica that suits a backup best.
     package enum Preference: Sendable {
-        /// Reading from followers spares the leaders.
+        /// Prefer followers, to keep the load off the leaders.
         case followers
-        /// A fenced backup needs the node that leads all groups.
+        /// Prefer leaders, because a fenced backup must read from a node that leads all groups.
         case leaders
-        /// A stale backup does not wait for a replica to catch up, so it needs the most up-to-date replica.
+        /// Prefer the most up-to-date replica, because a stale backup does not wait for its source to catch up.
         case newest
     }
 

@@ -49,7 +49,8 @@ struct GlobalOptions: ParsableArguments {
 
     /// Runs a command with a client, and reports its outcome.
     ///
-    /// A command that changes something passes `changing`, so that the cluster is named on standard error first.
+    /// If the command modifies the cluster, pass the `changing` argument. The target cluster is then printed to
+    /// standard error before the command runs.
     func perform(changing part: ClusterPart? = nil, _ body: (Session) async throws -> CtlExit) async throws {
         try await OutputChoice.$current.withValue(local.outputChoice) {
             let shared = namesCluster ? nil : Session.inherited

@@ -6,7 +6,7 @@ struct OrderOptions: ParsableArguments {
     @OptionGroup var global: GlobalOptions
     @Flag(name: .long, help: "Show the consequences without changing anything.") var dryRun = false
 
-    /// Runs a command that changes the cluster unless it is a dry run.
+    /// Runs a placement command, which is treated as changing the cluster unless `--dry-run` is set.
     func perform(_ body: (Session) async throws -> Void) async throws {
         try await global.perform(changing: dryRun ? nil : .administration) { session in
             try session.requireHTTP()
@@ -22,7 +22,9 @@ struct OrderOptions: ParsableArguments {
         try report(plan, outcome(plan) + (plan.isChanged ? "" : " (nothing was changed)"))
     }
 
-    /// Submits a change that takes time, and with `--wait` waits for `target`.
+    /// Submits a long-running change.
+    ///
+    /// If `--wait` was given, this also waits until `target` is reached.
     func give(
         _ change: PlacementChange,
         _ session: Session,

@@ -36,7 +36,9 @@ extension EndToEnd {
             throws
         {
             try TestCluster.run(settings: ["raft.leases=true"]) { cluster in
-                /// Retries while there is no leader, but not after a stale value.
+                /// Sends a request, and retries only after a 5xx status, such as when there is no leader.
+                ///
+                /// A response with a stale value is returned as it is.
                 func ask(
                     _ method: String,
                     _ path: String,

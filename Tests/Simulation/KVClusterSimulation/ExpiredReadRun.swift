@@ -3,7 +3,7 @@ import KVNode
 package import KVRequests
 import KVSimulation
 
-/// A leader reads a key from disk after it has expired, but before the expiry is logged.
+/// Tests a leader that reads an expired key from disk before the expiry has been logged.
 ///
 /// The leader may lose its leadership during the read.
 package enum ExpiredReadRun {
@@ -76,7 +76,9 @@ package enum ExpiredScanRun {
         func complete(_ tag: UInt64, _ reply: borrowing Reply) { written += reply.outcome == .done ? 1 : 0 }
     }
 
-    /// Writes 40 keys, one with a one-second TTL, then scans and counts at every node just after it expires.
+    /// Writes 40 keys, of which one has a one-second TTL.
+    ///
+    /// Just after that key expires, the run scans and counts the keys on every node.
     ///
     /// - Throws: `SimulationViolation` if the cluster does not come up, or accepts no write.
     package static func run(seed: UInt64) throws -> [Seen] {

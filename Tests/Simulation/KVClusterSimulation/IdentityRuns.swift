@@ -45,7 +45,7 @@ package enum WrongIdentityRun {
         package var refusal: String?
         /// Whether the cluster formed.
         package var isReady = false
-        /// The error from starting with the wrong id again, once the node has data.
+        /// The error that the node reports when it already has data and is again started with the wrong id.
         package var refusalWithData: String?
     }
 
@@ -56,7 +56,7 @@ package enum WrongIdentityRun {
         let (world, cluster) = (calm.world, calm.cluster)
         let (first, wrong) = (cluster.hosts[0], cluster.hosts[2])
         cluster.configure(wrong) { $0.node = NodeID(2) }
-        // Node 1 connects to the host under the wrong id, 2, before it is corrected.
+        // Node 1 connects to the misconfigured host while that host still uses the wrong id (2).
         cluster.start(first)
         cluster.start(wrong)
         guard let hello = wrong.node?.hello, hello.node == NodeID(2) else {
@@ -85,9 +85,9 @@ package enum ClonedNodeRun {
         package var answers: [String] = []
         /// The member's alarms after the clone has tried to connect.
         package var alarms: [String] = []
-        /// Whether the original was connected and ready all the time.
+        /// Whether the original node stayed connected and ready throughout the run.
         package var isOriginalWell = true
-        /// The alarms that a process raises after it is told that it is a copy.
+        /// The alarms that a node raises after learning that it runs on a copy of another node's data directory.
         package var copyAlarms: [String] = []
         package var copyTakesPart = true
     }

@@ -81,7 +81,7 @@ final class MemberDriver: @unchecked Sendable {
         case 2:
             if let new = absent.last { bring(new, .replace(one, by: new, peerAddress: SimulatedCluster.address(new))) }
         default:
-            // Wipe the host and replace it with itself.
+            // Wipe the host's data, and replace the node with a new one that has the same id.
             guard present.count > 2 else { return }
             bring(one, .replace(one, by: one, peerAddress: SimulatedCluster.address(one)))
         }
@@ -143,7 +143,8 @@ final class MemberDriver: @unchecked Sendable {
                 lastSeen = known.members.map { member in
                     "member \(member.id) \(member.state) \(member.replicas.map { "\($0.group):\($0.role)#\($0.replica)" })"
                 }.joined(separator: "; ")
-                // A change with an unknown outcome has taken effect.
+                // An awaited member in `uncertain` shows that an earlier change with an unknown outcome did take
+                // effect.
                 for member in known.members where member.state == "awaited" {
                     let id = NodeID(reported: member.id)
                     if uncertain.contains(id) { restart(id) }

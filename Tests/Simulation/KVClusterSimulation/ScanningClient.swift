@@ -13,7 +13,7 @@ final class ScanningClient: ReplySink, @unchecked Sendable {
     private let randomness: SeededRandomness
     private var anchored: Set<UInt64> = []
     private(set) var scans = 0
-    /// The result of a wrong scan.
+    /// Describes a scan that returned the wrong keys; nil if all scans were correct.
     private(set) var violation: String?
     var isStopped = false
 
@@ -52,7 +52,8 @@ final class ScanningClient: ReplySink, @unchecked Sendable {
             let live = cluster.live
             if anchored.count == Self.anchorCount, !live.isEmpty {
                 let host = live[randomness.below(live.count)]
-                // Rotate among all slots and the two halves that two masters of a Redis Cluster might own.
+                // Successive scans cover all slots, the lower half, and the upper half. The halves imitate a Redis
+                // Cluster with two masters.
                 let slots = [nil, SlotSet([0...8_191]), SlotSet([8_192...16_383])][scans % 3]
                 let request = ScanRequest(prefix: Array("anchor-".utf8), limit: 100, keysOnly: true, slots: slots)
                 if let node = host.node, let home = host.home {

@@ -8,9 +8,10 @@ import KVSimulation
 /// finally restarted to join the cluster.
 package enum WipedFounderRun {
     package struct Outcome: Sendable {
-        /// Whether the wiped founder voted or acknowledged as its old replica, whose log was lost.
+        /// Whether the wiped founder voted or acknowledged entries under its old replica id, even though it had lost
+        /// that replica's log.
         package var tookPartBlank = false
-        /// Whether the founder took part after it had joined again.
+        /// Whether the founding node participated in the cluster after rejoining.
         package var tookPartJoined = false
     }
 

@@ -5,7 +5,7 @@ import KVNode
 import KVRequests
 import Testing
 
-/// Whether a new cluster starts with placement on.
+/// Tests whether a new cluster starts with placement enabled.
 struct FoundingTests {
     private func found(nodes: Int, _ configure: (inout NodeSettings) -> Void) throws -> ControllerState {
         let placed = try PlacedCluster(seed: 1, nodes: nodes, waitsForRest: false, configure: configure)

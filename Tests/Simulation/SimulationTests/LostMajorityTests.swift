@@ -28,7 +28,7 @@ private struct Disaster {
         placed.permitDataLoss()
     }
 
-    /// Gives the nodes that will be lost a longer log than the survivor's.
+    /// Writes entries that reach the nodes that are about to be lost, but not the surviving node.
     func writePastSurvivor() throws {
         placed.deafen(survivor, to: group, for: .seconds(1))
         for _ in 0..<20 { try placed.put(Self.key, "lost", at: lost[0]) }
@@ -51,7 +51,7 @@ private struct Disaster {
 }
 
 extension PlacedCluster {
-    /// Recovers each group that has a majority on the lost nodes.
+    /// Recovers each group that had most of its replicas on the lost nodes.
     fileprivate func recoverGroups(lost: [NodeID]) throws {
         try run(for: .seconds(4))
         for group in state.dataGroups where state.nodes(of: group).count(where: lost.contains) > 1 {

@@ -8,7 +8,9 @@ import KVService
 import Testing
 
 @Suite struct `requests at a node without the group` {
-    /// Six nodes with a paused placement driver, and the shard, group and nodes that hold the key `k`.
+    /// A six-node cluster whose placement driver is paused.
+    ///
+    /// The fields say which shard, group and nodes hold the key `k`.
     private struct Layout {
         let placed: PlacedCluster
         let shard: ShardID

@@ -4,8 +4,8 @@
 ///
 ///     INFO  jepsen.util - <process> TAB :invoke|:ok|:fail|:info TAB :read|:write|:cas TAB <value>
 ///
-/// A failed compare-and-set was answered "the value differed"; a failed read has no result and is dropped; `:info`
-/// leaves the outcome open. Lines of other loggers are passed over.
+/// A failed compare-and-set means that the register held a different value. A failed read has no result and is dropped.
+/// `:info` means that the outcome is unknown. Lines from other loggers are skipped.
 package enum RegisterHistoryFormat {
     package typealias Operation = HistoryOperation<RegisterModel.Call, RegisterModel.Result>
 

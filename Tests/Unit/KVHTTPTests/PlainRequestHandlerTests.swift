@@ -124,7 +124,7 @@ private struct Connection {
                 #expect(ours.headers[.date]?.hasSuffix(" GMT") == true)
                 #expect(ours.headers[.cacheControl] == "no-store")
                 ours.headers[.date] = nil
-                // On a real socket, the general server's 204 also loses its Content-Length.
+                // On a real socket, Content-Length is also stripped from the general server's 204 response.
                 if its.status == 204 { its.headers[.contentLength] = nil }
                 #expect(ours.status == its.status)
                 #expect(ours.body == its.body)

@@ -33,7 +33,7 @@ struct CheckpointSweepTests {
         return harness.disk.operationCount
     }
 
-    /// Checks that a directory with a CURRENT holds a complete tablet.
+    /// Checks that the directory holds a complete tablet if it has a CURRENT file.
     private func checkCopy(
         _ harness: TabletHarness,
         _ mark: TabletMark,

@@ -138,8 +138,8 @@ extension KVClient {
 
     /// Replaces a node in one step.
     ///
-    /// If a node lost its data, pass its id twice. That requires `force`, or a join request from the node with a new
-    /// data directory. The old directory is then refused permanently.
+    /// If a node lost its data, pass its id as both `old` and `new`. In that case, either set `force` or first let the
+    /// node ask to join with a new data directory. The old directory is then refused permanently.
     /// - Throws: `ClientError`; `.httpStatus(409, …)` if there is no evidence that the node lost its data.
     @discardableResult
     public func replaceMember(
@@ -189,7 +189,8 @@ extension KVClient {
 
     /// The groups that a node could lead.
     ///
-    /// Returns nil, for no restriction, if the node holds all groups or none.
+    /// If the node has a replica of every group or of no group, the result is nil, which means that there is no
+    /// restriction.
     private func groups(leadableBy node: String, _ statuses: [NodeStatus]) async throws(ClientError) -> [String]? {
         let locations = statuses.first { $0.node == node }?.locations ?? []
         guard locations.contains(where: { !$0.nodes.contains(node) }) else { return nil }
@@ -300,8 +301,8 @@ extension KVClient {
 
         /// Whether enough time is left for another attempt.
         ///
-        /// If a late attempt timed out, the caller would get "outcome unknown" instead of the earlier, definite
-        /// refusal.
+        /// An attempt that starts too close to the deadline may time out. The caller would then get "outcome unknown"
+        /// instead of the definite refusal from an earlier attempt.
         func leavesTime(_ left: Duration, of whole: Duration) -> Bool {
             !isNoted || left >= min(whole / 10, .milliseconds(250))
         }

@@ -1,6 +1,7 @@
-/// Takes the replies of requests that were submitted in bulk.
+/// Receives the replies to requests that were submitted in bulk.
 ///
-/// Called on the connection's event loop, in order of submission: do little, never block.
+/// The methods are called on the connection's event loop, in order of submission. They must return quickly and never
+/// block.
 public protocol RESPReplySink: AnyObject, Sendable {
     /// The reply to the request with this number.
     func received(_ reply: RESPValue, for number: UInt64)

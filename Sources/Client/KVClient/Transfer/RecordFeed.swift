@@ -10,7 +10,7 @@ final class RecordFeed: Sendable {
     }
 
     private static let batchRecordsMax = 512
-    /// Also limits a batch by size, to bound the memory of queued batches.
+    /// The maximum size of a batch, which bounds the memory used by queued batches.
     private static let batchBytesMax = 1 << 20
     private static let batchesAheadMax = 8
 

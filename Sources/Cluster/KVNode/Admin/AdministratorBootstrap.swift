@@ -16,7 +16,9 @@ struct AdministratorBootstrap {
 
     mutating func enqueue(_ administrator: Administrator) { self.administrator = administrator }
 
-    /// Removes the pending administrator, and returns it if it must be created.
+    /// Takes the pending administrator, or returns nil if no administrator needs to be created.
+    ///
+    /// The pending administrator is cleared in either case.
     mutating func takeAdministrator(clusterHasOne: Bool) -> Administrator? {
         defer { administrator = nil }
         return administrator.flatMap { $0.isRecovery || !clusterHasOne ? $0 : nil }

@@ -3,9 +3,9 @@ import KVEnvironment
 import KVPlacement
 import KVReplication
 
-/// Checks whether every group keeps its majority without a node.
+/// Checks whether every group would keep its majority if a given node were gone.
 ///
-/// Only nodes that answer now and have caught up count.
+/// A node counts toward a majority only if it is responding and has caught up.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class QuorumCheck: @unchecked Sendable {
@@ -50,11 +50,11 @@ final class QuorumCheck: @unchecked Sendable {
         return Set(silent)
     }
 
-    /// Polls the peers for a quorum check, and passes those that did not answer to `completion`.
+    /// Polls the peers for a quorum check, and calls `completion` with the peers that did not answer.
     ///
-    /// The wait ends when two conditions hold. The leaders have reported their followers' progress, and either all
-    /// peers have answered or the check `passes` without the rest. A timeout covers older leaders, which report no
-    /// progress.
+    /// The wait ends when two conditions hold. First, the leaders have reported their followers' progress. Second, all
+    /// peers have answered, or `passes` returns true despite the silent ones. Leaders that run an older release report
+    /// no progress, so the wait also has a timeout.
     func callRoll(
         until passes: @escaping @Sendable (_ silent: Set<NodeID>) -> Bool,
         then completion: @escaping @Sendable (_ silent: Set<NodeID>) -> Void
@@ -69,7 +69,9 @@ final class QuorumCheck: @unchecked Sendable {
         }
     }
 
-    /// Why a group would have no majority without `node` and the `silent` peers; nil if every group keeps one.
+    /// Explains which group would lose its majority if `node` and the peers in `silent` were unavailable.
+    ///
+    /// Returns nil if every group would keep its majority.
     func quorumLoss(without node: NodeID, isRemoval: Bool, silent: Set<NodeID>) -> String? {
         let state = controller.state
         for id in cluster.isPlaced ? state.groups.keys.ordered() : groups.sorted.map(\.id) {

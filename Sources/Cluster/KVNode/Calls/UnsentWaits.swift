@@ -7,7 +7,9 @@ import KVTransport
 /// Other calls do not need this, because they time out within seconds and are then retried. A blocked client's call
 /// stays open for a minute.
 struct UnsentWaits {
-    /// Beyond this many bytes for one peer, a message is lost and its client waits until its call times out.
+    /// The maximum number of bytes queued for one peer.
+    ///
+    /// Messages beyond the limit are dropped, and the affected clients wait until their calls time out.
     static let bytesMax = 64 << 20
     private static let overheadBytes = 64
 

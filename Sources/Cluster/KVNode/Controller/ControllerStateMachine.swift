@@ -41,7 +41,7 @@ final class ControllerStateMachine: GroupStateMachine {
 
     private func load() throws {
         if let stored = try stored(Self.row) { state = try stored.withUnsafeBytes { try ControllerState($0) } }
-        // Check the level first, because the other rows may have a newer format.
+        // Check the feature level first, because the other rows may have a newer format.
         try check(state.featureLevel)
         if let stored = try stored(Self.shardsRow) { try stored.withUnsafeBytes { try state.takeShards($0) } }
         if let stored = try stored(Self.placementRow) { try stored.withUnsafeBytes { try state.takePlacement($0) } }

@@ -33,7 +33,7 @@ final class HealthReports {
     private var eventTexts: [Key: String] = [:]
     private var hostTexts: [NodeAlarm: String] = [:]
 
-    /// The alarms that events raised, by name and group.
+    /// The alarms raised by events, sorted by name and group.
     var eventAlarms: [Alarm] { eventTexts.ordered { $0.key.rank < $1.key.rank }.map { ($0.key.alarm, $0.value) } }
 
     /// The alarms about the host's disk, memory, descriptors and certificates.
@@ -47,7 +47,9 @@ final class HealthReports {
         eventTexts[Key(alarm: alarm, group: group)] = nil
     }
 
-    /// Sets or clears a host alarm; a new text for a raised alarm does not count as a change.
+    /// Raises or clears a host alarm.
+    ///
+    /// If only the text of an already raised alarm differs, the result is `.unchanged`.
     func setHostAlarm(_ alarm: NodeAlarm, _ text: String?) -> Change {
         let wasRaised = hostTexts[alarm] != nil
         hostTexts[alarm] = text

@@ -4,10 +4,11 @@ import KVReplication
 
 /// Decides when a leader may safely report its group's configuration to group 0.
 ///
-/// The leader must first commit a *seal*, which is an empty configuration change. The seal carries an index of group 0
-/// at which the report was already pending. See docs/design/placement.md, "Changing the nodes of a group".
+/// The leader must first commit a *seal*, which is an empty configuration change. The seal records how far the leader
+/// had applied group 0's log. That index must be at least the index at which the report became pending. See
+/// docs/design/placement.md, "Changing the nodes of a group".
 struct Seals {
-    /// Each group's pending report, and the index of group 0 at which it first became pending.
+    /// Each group's pending report, with the applied index of group 0 at the time when the report became pending.
     private var due: [GroupID: (fact: ControllerCommand, since: LogIndex)] = [:]
 
     /// Whether the group's last applied change, described by `stamp`, is a seal recent enough to confirm `fact`.

@@ -9,7 +9,7 @@ import KVTransport
 extension NodeOpener {
     /// The groups of a data directory.
     struct FoundGroups {
-        /// These groups are opened, and created first if the node is new.
+        /// The groups to open; a new node has to create them first.
         var live: Set<GroupID> = [.controller]
         var gone: Set<GroupID> = []
         var empty: Set<GroupID> = []

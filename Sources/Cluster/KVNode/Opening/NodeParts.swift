@@ -20,7 +20,7 @@ struct NodeParts {
     let reporter: FlushReporter
 }
 
-/// A group whose tablets and log are open and which does not run yet.
+/// A group that has opened its tablets and log, but has not started running.
 struct OpenedGroup {
     let id: GroupID
     let core: RaftCore

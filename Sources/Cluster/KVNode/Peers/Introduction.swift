@@ -11,7 +11,7 @@ package struct Introduction: Equatable {
         let address: String
     }
 
-    /// The index of group 0 that the sender had applied.
+    /// The sender's applied index in group 0's log.
     private(set) var viewIndex: LogIndex = 0
     private(set) var voters: [NodeID: Voter] = [:]
 

@@ -38,7 +38,7 @@ extension ByteReader {
 
     mutating func readOptional() throws(DecodingError) -> UInt64? { try readBits().0 ? readVarint() : nil }
 
-    /// Reads the length of a list, whose items take at least one byte each.
+    /// Reads the length of a list, and checks that at least one byte of input remains for each item.
     mutating func readListCount() throws(DecodingError) -> Int {
         let count = try readVarint(as: Int.self)
         guard count <= remaining else { throw .truncated(offset: offset) }

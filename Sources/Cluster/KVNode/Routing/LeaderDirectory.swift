@@ -40,7 +40,7 @@ final class LeaderDirectory: @unchecked Sendable {
         return group?.isLeader == true ? settings.node : remoteLeader(of: id, group)
     }
 
-    /// Looks up a group's leader when the caller already knows that it is not this node.
+    /// Looks up a group's leader; the caller must already know that this node is not the leader.
     @inline(__always)
     func remoteLeader(of id: GroupID, _ group: GroupReplica?) -> NodeID? {
         guard !leaderTable.isEmpty else { return group?.leaderNode }
@@ -88,7 +88,7 @@ final class LeaderDirectory: @unchecked Sendable {
     /// The highest term in which a peer claims to lead a group; 0 if none does.
     func claimedTerm(of group: GroupID) -> Term { leaderTable[group]?.term ?? 0 }
 
-    /// Makes retried stale reads go to the next replica.
+    /// Selects the next replica as the target for stale reads, so that a retry asks a different node.
     func rotateStaleSources() { staleRotation += 1 }
 
     var noLeaderError: ServiceError { noLeaderError(of: .controller) }

@@ -11,9 +11,10 @@ struct WaitingRequests {
     private let countMax: Int
     private let bytesMax: Int
     private var byteCount = 0
-    /// Whether the previous request was accepted.
+    /// Whether the previous request was accepted into the queue.
     ///
-    /// Initially true, because a joined request can arrive without its predecessor if only its own shard is moving.
+    /// The initial value is true, because a request that is joined to the previous one can arrive here alone. That
+    /// happens if its shard is moving while the previous request's shard is not.
     private var tookLast = true
 
     init(countMax: Int, bytesMax: Int = .max) {

@@ -6,10 +6,10 @@ import KVService
 
 /// Finds the key at which a SCAN cursor resumes.
 ///
-/// The node that issues a SCAN cursor stores it. Any other node accepts the cursor too, by asking that node.
+/// A cursor is stored on the node that issued it. Other nodes resolve the cursor by asking the issuing node.
 ///
-/// The question is a proxied `get` of the cursor's eight bytes, addressed to a group that no node has. The answer is
-/// the key at which the scan resumes. The question is never routed by slot or retried automatically.
+/// The lookup is a proxied `get` of the cursor's eight bytes, addressed to a reserved group id. The reply is the key at
+/// which the scan resumes. The lookup is never routed by slot or retried automatically.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ScanCursors: @unchecked Sendable {
@@ -98,7 +98,7 @@ final class ScanCursors: @unchecked Sendable {
 }
 
 extension GroupID {
-    /// A pseudo-group that addresses the receiving node's table of cursors.
+    /// A reserved group id; requests sent to it look up a scan cursor on the receiving node.
     static let scanPositions = GroupID(UInt32.max)
 }
 

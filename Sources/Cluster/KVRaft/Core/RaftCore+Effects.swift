@@ -16,8 +16,8 @@ extension RaftCore {
 
     /// Reads computed properties without copying the core.
     ///
-    /// Use it on hot paths if the core is stored in a class. There, the compiler copies the whole core before it calls
-    /// a getter, but not before a mutating method.
+    /// Use this method on hot paths if the core is a property of a class. In that case, the compiler copies the whole
+    /// core before calling a getter, but not before calling a mutating method.
     @inlinable @inline(never)
     package mutating func peek<Value>(_ read: (borrowing RaftCore) -> Value) -> Value { read(self) }
 

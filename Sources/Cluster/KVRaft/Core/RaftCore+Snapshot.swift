@@ -33,9 +33,10 @@ extension RaftCore {
         trace(.snapshotNeeded(by: peer, atLeast: log.applied))
     }
 
-    /// Tells a follower's core that the snapshot's data has reached its host.
+    /// Sends a follower the Raft message which announces that a snapshot's data has been delivered.
     ///
-    /// The message is repeated with heartbeats until answered. A rebuilding follower repeats its request instead.
+    /// The leader repeats the message with its heartbeats until the follower answers. If the follower is rebuilding,
+    /// the follower repeats its own request instead.
     package mutating func snapshotDelivered(
         to peer: ReplicaID,
         index: LogIndex,

@@ -22,7 +22,8 @@ extension GroupReplica {
             if isFromLeader { leadership.heardWhileStopped(fromLeader: node, term: message.term, ownTerm: core.term) }
             return
         }
-        // The change that adds the sender may not be applied here yet. Remember its node in order to reply.
+        // This replica may not yet have applied the membership change that adds the sender. Remember the sender's node,
+        // so that a reply can reach it.
         if membership.node(of: message.from) == nil {
             // Evict the oldest id: removed replicas also count as unknown senders, and must not crowd out a new leader.
             if unknownSenders.count >= Self.unknownSendersMax, let oldest = unknownSenders.keys.min() {
@@ -64,15 +65,16 @@ extension GroupReplica {
             return false
         }
         guard host.log.isDiskFull, entries.contains(where: { $0.kind == .commands }) else { return true }
-        // Even with a full disk, accept entries that may free space. These are deletions, and entries of group 0, which
-        // may tell this node to delete a replica.
+        // Even if the disk is full, accept two kinds of entries that may free space. The first kind is deletions. The
+        // second is entries of group 0, which may tell this node to delete a replica.
         let mayFreeSpace = pressure.leaderRefusesWrites || (id == .controller && host.isPlacementOn)
         return !host.log.takesNoEntries(entries.reduce(0) { $0 + $1.size }, areOrdinary: !mayFreeSpace)
     }
 
-    /// A node closed its connection, so its process has ended or is stopping.
+    /// Handles a connection that the peer closed, which means that the peer's process has ended or is stopping.
     ///
-    /// If it was the leader, each follower campaigns after a short random delay instead of waiting for the timeout.
+    /// If the peer was the leader, each follower campaigns after a short random delay instead of waiting for the
+    /// election timeout.
     package func leaderConnectionClosed(_ node: NodeID) {
         guard stopReason == nil, let peer = membership.replica(on: node) else { return }
         catchUp()

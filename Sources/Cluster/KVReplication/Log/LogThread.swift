@@ -87,10 +87,14 @@ final class LogThread: @unchecked Sendable {
         self.report = report
     }
 
-    /// Queues work, from any thread; the caller limits the amount.
+    /// Queues one operation.
+    ///
+    /// This may be called from any thread. The queue is unbounded, so the caller must limit how much it submits.
     func submit(_ work: Work) { submit([work]) }
 
-    /// Queues several operations to share one write and one sync, from any thread; the caller limits the amount.
+    /// Queues several operations so that they share one write and one sync.
+    ///
+    /// This may be called from any thread. The queue is unbounded, so the caller must limit how much it submits.
     func submit(_ work: [Work]) {
         let mustWake = queue.withLock { queue in
             queue.work.append(contentsOf: work)
@@ -157,7 +161,7 @@ final class LogThread: @unchecked Sendable {
         if unwritten == nil { report(batch) }
     }
 
-    /// The report to `NodeLog` while `batch` cannot be written.
+    /// Creates the report which tells `NodeLog` that `batch` cannot be written yet.
     private static func stuck(_ batch: Batch) -> Batch {
         var told = Batch()
         told.waitsFor = batch.waitsFor
@@ -275,7 +279,9 @@ final class LogThread: @unchecked Sendable {
         )
     }
 
-    /// Starts a new segment if `count` bytes do not fit; its first record holds every group's state.
+    /// Starts a new segment if the current one has no room for `count` more bytes.
+    ///
+    /// The new segment's first record holds the state of every group.
     private func makeRoom(_ count: Int, _ batch: inout Batch) throws(LogError) {
         guard writer.wouldRoll(count) else { return }
         try writer.roll()
@@ -340,7 +346,7 @@ final class LogThread: @unchecked Sendable {
         do throws(LogError) {
             try writer.markSynced()
         } catch .segmentUnavailable(_) {
-            // The mark stays in the buffer and is written with the next batch.
+            // The sync mark stays in the writer's buffer, and is written with the next batch.
         } catch {
             hasFailed = true
             var batch = Batch()

@@ -2,7 +2,7 @@ package import KVBase
 
 /// Metrics of log writes, updated once per batch on the home scheduler.
 package struct LogTimings: Sendable {
-    /// From dequeuing a batch until its write returned.
+    /// The time from dequeuing a batch until the batch's write call returns.
     package var writes = Distribution.latency
     /// The duration of each sync.
     package var syncs = Distribution.latency

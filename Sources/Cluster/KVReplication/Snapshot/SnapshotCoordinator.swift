@@ -57,11 +57,13 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     /// The retry state of each follower whose transfer failed; cleared when a transfer succeeds.
     private var retries: [Target: SnapshotRetries] = [:]
-    /// Keeps the log for followers that have just installed a snapshot: from index `first` on, until the time `until`.
+    /// The log entries retained for followers that have just installed a snapshot.
+    ///
+    /// `first` is the lowest index to keep, and `until` is the time at which the retention ends.
     private var lingering: [Target: (first: LogIndex, until: UInt64)] = [:]
     /// The followers to which this node keeps failing to deliver a snapshot, with the reasons.
     package var givenUp: [Target: String] { retries.filter(\.value.isAlarming).mapValues(\.reason) }
-    /// Tables of snapshots that were not installed here.
+    /// For each group, the SSTables left over from snapshots that this node received but did not install.
     private var leftTables: [GroupID: LeftSSTables] = [:]
     /// For each group, a damaged table found while sending a snapshot to `receiver`.
     ///
@@ -96,7 +98,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     /// Whether `name` is a temporary folder of a snapshot or backup, which may be deleted after a restart.
     ///
-    /// The folder of received tables counts only if the disk is full; otherwise it is kept for the next snapshot.
+    /// The folder of received tables is treated as temporary only if the disk is full. Otherwise, it is kept so that
+    /// the next snapshot can reuse the tables.
     package static func isUnderWay(_ name: String, isDiskFull: Bool) -> Bool {
         (isDiskFull || name != ReceivedSSTables.folderName)
             && ["incoming-", "outgoing-", "backup-"].contains { name.hasPrefix($0) }

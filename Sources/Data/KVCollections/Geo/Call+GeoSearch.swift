@@ -13,7 +13,7 @@ extension Call {
 
     /// The work of measuring one candidate's distance, in the unit of `Workspace.spend`.
     private static let candidateWorkBytes = 256
-    /// A search with COUNT discards its worst matches when it has `2 * COUNT + surplusMatchesMax` of them.
+    /// A search with COUNT discards its worst matches once it has collected `2 * COUNT + surplusMatchesMax` matches.
     private static let surplusMatchesMax = 1_024
 
     /// GEOSEARCH, GEORADIUS and their other forms.

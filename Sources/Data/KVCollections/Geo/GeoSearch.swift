@@ -31,7 +31,7 @@ struct GeoSearch {
         self.call = call
         self.set = set
         isGeosearch = call.command == .geosearch || call.command == .geosearchstore
-        // The options start after the minimum number of arguments.
+        // The options follow the command's required arguments.
         var index = isGeosearch ? 1 : -call.command.arity - 1
         switch call.command {
         case .geosearch: break
@@ -48,7 +48,7 @@ struct GeoSearch {
         if count != nil, order == nil, !takesAny { order = .nearestFirst }
     }
 
-    /// Nil only if the source is absent.
+    /// The area to search; nil only if the source key does not exist.
     var area: GeoArea? {
         guard let center, let shape else { return nil }
         return GeoArea(center: center, shape: shape, metersPerUnit: metersPerUnit)

@@ -25,20 +25,20 @@ package enum CollectionFormat {
     ///
     /// That keeps buckets small and cheap to rewrite.
     static let inlineValueBytesMax = 512
-    /// A table gains a bucket if the average bucket has more members or more bytes than this.
+    /// A hash table grows by one bucket when its average bucket exceeds either of these two limits.
     static let bucketMembersMax = 16
     static let bucketBytesMax = 512
     /// The overhead charged for each changed row, covering its key and its framing in a write batch.
     package static let rowOverheadBytes = 48
 
-    /// The most bytes that one command may read; a few seconds of work.
+    /// The maximum number of bytes that one command may read, which corresponds to a few seconds of work.
     package static let workBytesMax = 2 << 30
-    /// Each row lookup or random pick of an element is charged as reading this many bytes.
+    /// The cost of one row lookup or one random pick of an element, expressed as a number of bytes read.
     static let accessWorkBytes = 512
-    /// The most bytes that one command may gather in memory.
+    /// The maximum number of bytes that one command may accumulate in memory.
     static let heldBytesMax = 256 << 20
 
-    /// The id and the number of elements in the row of a spread collection.
+    /// Reads a spread collection's id and element count from the row of its key.
     package static func summary(ofSpread row: UnsafeRawBufferPointer) throws -> (id: UInt64, count: Int) {
         var reader = CellReader(row)
         let id = try reader.readWord()

@@ -61,7 +61,8 @@ final class Workspace {
 
     /// Returns a page for editing.
     ///
-    /// If `isLent`, the page was moved out of `changes`, and the caller must set it again before it is read.
+    /// If `isLent` is true, the page was moved out of `changes`. The caller must then put the page back before anything
+    /// else reads it.
     func borrow(_ key: PageKey) throws -> (page: [UInt8]?, isLent: Bool) {
         let lent = changes.pages.lend(key)
         let page = if let lent { lent } else { try rows.page(key) }
@@ -95,7 +96,7 @@ final class Workspace {
 
     // MARK: Limits
 
-    /// Charges work to the command, measured in bytes read, and throws if that exceeds a limit.
+    /// Adds `bytes` to the command's work, which is measured in bytes read, and throws if the total exceeds a limit.
     @inline(__always)
     func spend(_ bytes: Int) throws {
         workBytes += bytes
@@ -105,7 +106,7 @@ final class Workspace {
         }
     }
 
-    /// Charges memory that stays allocated until the command ends, and throws if that exceeds a limit.
+    /// Accounts for memory that stays allocated until the command ends, and throws if the total exceeds a limit.
     func hold(_ bytes: Int) throws {
         heldBytes += bytes + 64
         guard heldBytes <= CollectionFormat.heldBytesMax || allowance.admits(rowBytes: heldBytes) else {

@@ -12,7 +12,7 @@ private struct TrimOptions {
 
     var bound: Bound?
     var isApproximate = false
-    /// The most entries to remove; 0 means no limit.
+    /// The maximum number of entries to remove; 0 means no limit.
     var limit: Int?
     var createsStream = true
     /// The index of the first argument after the options; for XADD, that is the entry's id.
@@ -124,7 +124,7 @@ extension Call {
 
     private static func badOptions(_ reason: String) -> ServiceError { .refused("syntax error, \(reason)") }
 
-    /// Returns how many entries it removed.
+    /// Trims the stream as `options` specify, and returns the number of entries removed.
     @discardableResult
     private func trim(_ stream: StoredStream, _ options: TrimOptions) throws -> Int {
         guard let bound = options.bound else { return 0 }

@@ -45,9 +45,9 @@ struct CountedTree {
 
     /// A place between two elements.
     enum Place {
-        /// Before the element with this rank, or at the end.
+        /// The position before the element with this rank, or the end of the sequence.
         case rank(Int)
-        /// Before the first element that is greater than or equal to these bytes.
+        /// The position before the first element that is greater than or equal to these bytes.
         case element(Bytes)
     }
 
@@ -96,7 +96,7 @@ struct CountedTree {
         _ = try visit(root, height, ranks, isReversed, space) { try body($0.bytes[$1]) }
     }
 
-    /// Like `visit`, but with views, which avoid the reference counting of slices.
+    /// Like `visit`, but passes raw buffer pointers, which avoids the reference counting of array slices.
     func visitViews(
         _ ranks: Range<Int>,
         isReversed: Bool,

@@ -35,7 +35,7 @@ extension StoredCollection {
         repeat { position = try scan(from: position, withValues: withValues, body) } while position != 0
     }
 
-    /// All elements in memory.
+    /// Loads all elements into an array.
     func elements(withValues: Bool = true) throws -> [Element] {
         var elements: [Element] = []
         try visitAll(withValues: withValues) { element in

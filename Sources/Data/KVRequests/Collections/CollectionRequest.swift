@@ -4,11 +4,11 @@ package import KVBase
 //
 //   u8 command · u8 packed limit · varint milliseconds ahead · varint seed · repeated: varint length · argument
 
-/// Limits of collections that clients can observe.
+/// The limits on collections, as far as they are visible to clients.
 package enum CollectionLimits {
-    /// The most elements that a collection keeps in its key's own row.
+    /// The maximum number of elements that a collection can keep packed in the row of its key.
     package static let packedElementsMax = 128
-    /// The longest reply that is built in one piece, in bytes.
+    /// The maximum size in bytes of a reply that is built in one piece.
     package static let replyBytesMax = Limits.valueBytesMax + 4_096
 }
 
@@ -135,7 +135,7 @@ package struct SortKeys {
 }
 
 extension SortKeys {
-    /// Whether every key that a pattern can form is in `slot`.
+    /// Whether all keys that can result from replacing the `*` in `pattern` hash to `slot`.
     package static func stays(_ pattern: some Collection<UInt8>, in slot: Slot) -> Bool {
         guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { return true }
         let prefix = Array(pattern[..<star])

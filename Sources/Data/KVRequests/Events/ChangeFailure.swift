@@ -3,7 +3,7 @@
 /// If `error.isRetryable`, the same query may succeed later or at another node, and nothing is lost.
 package struct ChangeFailure: Error, Sendable, Equatable {
     package var error: ServiceError
-    /// With the code `compacted`, the oldest position from which a query can start.
+    /// The oldest position from which a query can start; set only if the error code is `compacted`.
     package var oldest: ChangePosition?
 
     package init(_ error: ServiceError) { self.error = error }

@@ -74,7 +74,7 @@ package struct KeyEvents: Sendable, Equatable {
     /// Discards the newest events by truncating `bytes` to an earlier length.
     package mutating func rollBack(toByteCount count: Int) { bytes.removeLast(bytes.count - count) }
 
-    /// Visits the events; each key is valid during its call.
+    /// Calls `body` for each event; `key` is valid only until `body` returns.
     package func visit(_ body: (KeyEvent, _ key: UnsafeRawBufferPointer) -> Void) {
         // Decoding cannot fail, because this type wrote or validated the bytes.
         try? bytes.withUnsafeBytes { try Self.read($0, body) }

@@ -4,7 +4,7 @@ import Synchronization
 ///
 /// Thread-safe. See docs/design/memory.md.
 package final class ReplyBudget: Sendable {
-    /// Smaller replies never wait, and are not charged.
+    /// Replies below this size never wait for memory, and do not count against the budget.
     @inlinable package static var chargedBytesMin: Int { 4 << 10 }
 
     /// While usage is at or above this limit, requests with large results must wait.

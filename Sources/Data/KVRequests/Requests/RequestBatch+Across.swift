@@ -1,11 +1,12 @@
 package import KVBase
 
-// Requests for the leader executor, and claims of blocked clients.
+// Builds requests for the leader executor, and `claim` requests for blocked clients.
 
 extension RequestBatch {
-    /// Lets the last request have keys in several slots of one group.
+    /// Allows the batch's last request to use keys from several slots of one group.
     ///
-    /// The leader executor runs it, so it can be reordered with this client's other writes in flight.
+    /// Such a request runs in the leader executor, so it may be reordered relative to this client's other writes in
+    /// flight.
     /// - Precondition: the request is a rename, a command on collections or a transaction.
     package mutating func makeLastSpanSlots() {
         wrapLast(.across, tag: nil) { _ in }
@@ -52,9 +53,9 @@ extension RequestBatch {
         return last
     }
 
-    /// Wraps the last request in a claim, so that it pops at most once.
+    /// Wraps the batch's last request in a claim, so that retrying the request cannot pop a second element.
     ///
-    /// If it pops an element, the shard stores the reply for retries.
+    /// If the request pops an element, the shard stores the reply and returns it to any retry.
     package mutating func claimLast(_ stamp: ClaimStamp) {
         wrapLast(.claim, tag: nil, stamp.append(to:))
         requireForLast(FeatureLevel.applications)
@@ -79,7 +80,7 @@ extension RequestBatch {
 }
 
 extension Request {
-    /// If `groupView` built this request, the reads inside it, each prefixed with its length; otherwise nil.
+    /// The length-prefixed reads inside a request that `groupView` built; nil for any other request.
     package var readsOfGroupView: UnsafeRawBufferPointer? {
         guard case .across(let bytes) = body, let inner = try? Request(bytes, from: .logged),
             case .transaction(let reads) = inner.body, inner.flags.contains(.allOrNothing)
@@ -87,7 +88,7 @@ extension Request {
         return Self.areKeyReads(reads) ? reads : nil
     }
 
-    /// Whether the requests of a transaction are all gets and heads.
+    /// Whether every request in a transaction is a `get` or a `head` operation.
     static func areKeyReads(_ requests: UnsafeRawBufferPointer) -> Bool {
         var reader = ByteReader(requests)
         while !reader.isAtEnd {
@@ -165,7 +166,9 @@ extension Operation {
 }
 
 extension UnsafeRawBufferPointer {
-    /// This runs for every request, so it tests the first byte before calling into another module.
+    /// Whether the key starts with a database prefix.
+    ///
+    /// This check runs for every request, so it tests the first byte before making a call into another module.
     @inline(__always)
     var hasDatabasePrefix: Bool { first == 0xff && Database(of: self) != .first }
 }

@@ -142,7 +142,7 @@ extension AccessCommand {
 }
 
 extension AccessState {
-    /// The state's bytes, equal for equal states.
+    /// The encoded state; equal states always produce the same bytes.
     package var encoded: [UInt8] {
         var bytes = [AccessFormat.stateVersion]
         bytes.append(flag: isEnabled)

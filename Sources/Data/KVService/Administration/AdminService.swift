@@ -39,7 +39,7 @@ package enum MemberChange: Sendable, Equatable {
     case remove(NodeID)
     /// Replaces a node in one step.
     ///
-    /// To replace a node that lost its data, pass its id twice. That requires `isKnownLost`, or a join request from the
-    /// node with a new data directory.
+    /// To replace a node that lost its data, pass the same id for the old and the new node. In that case, either set
+    /// `isKnownLost` or first let the node ask to join with a new data directory.
     case replace(NodeID, by: NodeID, peerAddress: String, isKnownLost: Bool = true)
 }

@@ -41,17 +41,19 @@ package struct Subscription: Hashable, Sendable {
 }
 
 extension GlobPattern {
-    /// Whether the pattern's literal prefix allows matching a name that starts with `other`.
+    /// Whether the pattern could match a name that starts with `other`, judging only by the pattern's literal prefix.
     package func mayMatch(prefix other: [UInt8]) -> Bool { prefix.starts(with: other) || other.starts(with: prefix) }
 }
 
-/// The bounds of one node's messaging. docs/design/messages.md
+/// The limits on one node's pub/sub messaging.
+///
+/// See docs/design/messages.md.
 package struct MessageLimits: Sendable {
     static let subscriptionOverheadBytes = 128
 
     /// The memory for the subscriptions of all clients.
     package var subscriptionBytesMax = 64 << 20
-    /// The number of different patterns; each message is compared with every pattern.
+    /// The maximum number of distinct patterns; it is limited because each message is compared with every pattern.
     package var patternsMax = 10_000
     /// The size at which a queue starts a new batch.
     package var batchBytes = 256 << 10

@@ -6,7 +6,9 @@ import KVStorage
 // FLUSHALL and FLUSHDB: range deletions, which take constant time.
 
 extension ShardStateMachine {
-    /// Removes the keys of some databases; nil also removes the cluster's own keys.
+    /// Removes all keys of the given databases.
+    ///
+    /// If `databases` is nil, every key is removed, including the cluster's internal keys.
     func clear(_ databases: DatabaseSet?) -> StagedReply {
         staged.revision += 1
         var hash = ContentHash(staged.chainedHash)

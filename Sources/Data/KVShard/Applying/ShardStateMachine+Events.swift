@@ -18,7 +18,7 @@ package struct EventDemand: OptionSet, Sendable {
 }
 
 extension ShardStateMachine {
-    /// Whether a request must read its key's row only to report events.
+    /// Whether the key's row must be read just so that the request can report its keyspace events.
     @inline(__always)
     func looksForNewKey(_ request: Request) -> Bool {
         guard demand.contains(.newKeys) || demand.contains(.expiries), request.operation == .put else { return false }
@@ -49,9 +49,9 @@ extension ShardStateMachine {
         }
     }
 
-    /// Call this when a row is removed or replaced.
+    /// Counts and reports an expiry if the key's old row had already expired.
     ///
-    /// If the key had already expired, it counts and reports the expiry.
+    /// Call this whenever a row is removed or replaced.
     @inline(__always)
     func noteIfExpired(_ key: @autoclosure () -> UnsafeRawBufferPointer, _ before: KnownRow) {
         guard before.state == .present, !isLive(before) else { return }

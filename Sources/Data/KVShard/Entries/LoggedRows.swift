@@ -143,7 +143,7 @@ extension ShardStateMachine {
         }
         var changes = rows.changes
         if plantedBugs.contains(.pushWakesNobody) { changes.events = KeyEvents() }
-        // The revision moves past the new ids, so that this shard never gives them out again.
+        // Advance the revision past the new collection ids, so that this shard never assigns those ids again.
         changes.idsUsed = max(rows.lastID, staged.revision) - staged.revision
         return stage(changes) ? StagedReply(outcome: .done) : failed(Self.entryIsFull(shard))
     }

@@ -10,7 +10,7 @@ package struct AtomicLimits: Sendable {
     package var bytesMax = Limits.valueBytesMax
     /// `limits.atomic_read_bytes`.
     package var readBytesMax = 256 << 20
-    /// Longer writes are logged in parts of `partBytes`.
+    /// A write that exceeds this size is logged in several parts of `partBytes` bytes each.
     package var entryBytesMax = Limits.batchBytesMax
     package var partBytes = 256 << 10
     /// The limit on working memory, which also applies to reads on workers.
@@ -22,7 +22,7 @@ package struct AtomicLimits: Sendable {
     ///
     /// It can only raise the built-in limits, never lower them.
     package var allowance: Allowance { Allowance(bytes: bytesMax, readBytes: readBytesMax) }
-    /// Whether the allowance makes any difference.
+    /// Whether the configured limits are higher than the built-in ones; if not, `allowance` has no effect.
     package var raisesFixedLimits: Bool {
         bytesMax > Limits.valueBytesMax || readBytesMax > CollectionFormat.workBytesMax
     }

@@ -18,9 +18,11 @@ struct BorrowedKey: Hashable {
     func hash(into hasher: inout Hasher) { hasher.combine(bytes: bytes) }
 
     // swift-format-ignore: NoLeadingUnderscores
-    /// A fast hash for `Dictionary`; with `Hasher`, hashing would be a tenth of the cost of applying a command.
+    /// Computes a fast hash for `Dictionary`.
     ///
-    /// This is a folded multiplication with a secret in both factors. Without this method, `hash(into:)` is used.
+    /// The standard `Hasher` would account for a tenth of the cost of applying a command. This hash is a folded
+    /// multiplication with a secret in both factors. If this method is absent, `Dictionary` falls back to
+    /// `hash(into:)`.
     func _rawHashValue(seed: Int) -> Int {
         let secrets = Self.secrets
         var state = secrets.0 &+ UInt64(truncatingIfNeeded: seed)

@@ -44,7 +44,7 @@ enum Asked: Sendable {
 
 /// Converts messages to service requests, and checks their limits.
 struct RequestReader: Sendable {
-    /// A thousand years, so that adding a duration to the current time cannot overflow.
+    /// The maximum duration: a thousand years, so that adding a duration to the current time cannot overflow.
     static let millisecondsMax: UInt64 = 31_557_600_000_000
 
     let limits: RequestLimits

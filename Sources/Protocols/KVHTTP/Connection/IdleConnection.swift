@@ -13,18 +13,18 @@ final class IdleConnection: ChannelDuplexHandler {
     typealias OutboundIn = HTTPServerResponsePart
     typealias OutboundOut = HTTPServerResponsePart
 
-    /// Applies between requests.
+    /// How long a connection may stay idle between requests.
     private let idleTimeout: TimeAmount
-    /// Applies before the first request.
+    /// How long a new connection may stay silent before its first request.
     private let silenceTimeout: TimeAmount
-    /// Applies within a request, and is also the longest interval between checks.
+    /// The timeout while a request is being received; also the maximum interval between timeout checks.
     private let requestTimeout: TimeAmount
     private var lastActivity = NIODeadline.now()
     /// The number of requests whose responses are not fully sent.
     private var unanswered = 0
     /// The number of responses that are written but not fully sent.
     private var leaving = 0
-    /// Closes that are deferred until the written responses are sent.
+    /// The close requests that are postponed until all written responses have been sent.
     private var closes: [(mode: CloseMode, promise: EventLoopPromise<Void>?)] = []
     /// Whether a request is partly received.
     private var isRequestOpen = false
@@ -104,7 +104,7 @@ final class IdleConnection: ChannelDuplexHandler {
         }
     }
 
-    /// When the connection closes if nothing happens; nil while its client waits for an answer.
+    /// The time at which the connection will be closed if it stays idle; nil while the client waits for a response.
     private var end: NIODeadline? {
         if unanswered > 0, !isRequestOpen { return nil }
         if let headBeganAt { return headBeganAt + requestTimeout }

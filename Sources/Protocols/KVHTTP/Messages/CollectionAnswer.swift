@@ -98,7 +98,7 @@ extension JSONText {
         }
     }
 
-    /// JSON has no number for infinity, so that is the string `inf` or `-inf`.
+    /// Writes a score; infinity becomes the string `inf` or `-inf`, because JSON numbers cannot represent it.
     fileprivate mutating func score(_ name: String, _ score: Double) {
         if score.isFinite { field(name, number: ScoreText.write(score)) } else { field(name, ScoreText.write(score)) }
     }

@@ -58,7 +58,8 @@ extension HTTPServerContext {
             let names = PlacementOrder.allCases.map(\.rawValue).joined(separator: ", ")
             throw .badRequest("'change' is '\(body.change ?? "")'; expected one of \(names)")
         }
-        // Refuses extra fields: ignoring "group" in a pause, for example, would pause the whole cluster.
+        // Refuse fields that this change does not use. For example, ignoring a "group" field in a pause request would
+        // pause the whole cluster.
         let given: KeyValuePairs<AdminBody.CodingKeys, Name?> = [
             .replicas: body.replicas, .group: body.group, .from: body.from, .to: body.to, .like: body.like,
             .node: body.node,

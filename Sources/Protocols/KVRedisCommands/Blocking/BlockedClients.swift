@@ -33,7 +33,7 @@ final class BlockedClients: Sendable {
         }
     }
 
-    /// For the section `clients` of INFO.
+    /// The fields about blocked clients for the `clients` section of INFO.
     var lines: [(String, String)] {
         state.withLock { state in
             [

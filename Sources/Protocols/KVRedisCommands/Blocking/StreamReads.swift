@@ -49,7 +49,7 @@ struct StreamReads: CommandHandlers {
         session.blocking.begin { [read] sequence in findEnds(for: read, sequence) }
     }
 
-    /// Reads the last ids that `$` and `+` stand for.
+    /// Resolves the special ids `$` and `+` by reading the last id of each stream that uses them.
     private func findEnds(for read: StreamRead, _ sequence: UInt64) {
         let relative = read.keys.indices.filter(read.isRelative)
         guard !relative.isEmpty else { return attempt(read, then: read, sequence) }

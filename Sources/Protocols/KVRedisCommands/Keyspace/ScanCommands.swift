@@ -22,7 +22,8 @@ struct ScanCommands: CommandHandlers {
         }
         service.scan(first, in: database) { result in
             guard case .success(let page) = result, page.hasMore else { return end(result) }
-            // Find the last key, then read a page in between. If that page is empty, use the first page.
+            // Find the last key, then read a page that starts between the first and last keys. If that page is empty,
+            // use the first page.
             var last = first
             (last.limit, last.isReversed) = (1, true)
             service.scan(last, in: database) { found in

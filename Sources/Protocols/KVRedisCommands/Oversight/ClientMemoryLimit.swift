@@ -2,9 +2,9 @@ import KVTelemetry
 import NIOCore
 import Synchronization
 
-/// The setting `maxmemory-clients`: a limit on the unfinished commands and unread replies of a node's Redis clients.
+/// Implements `maxmemory-clients`, a limit on the incomplete commands and unread replies of a node's Redis clients.
 ///
-/// Above the limit, the clients that hold most are disconnected. The listeners' own limits apply as well.
+/// Above the limit, the clients that use the most memory are disconnected. The listeners' own limits apply as well.
 final class ClientMemoryLimit: Sendable {
     static let setting = "maxmemory-clients"
 
@@ -56,7 +56,9 @@ final class ClientMemoryLimit: Sendable {
         mutating func forget(_ id: ObjectIdentifier) { byteCount -= holders.removeValue(forKey: id)?.bytes ?? 0 }
     }
 
-    /// As in Redis, lower limits are raised to this, so that a mistake cannot lock all clients out.
+    /// The minimum limit.
+    ///
+    /// As in Redis, a lower setting is rounded up to this value, so that a mistake cannot lock out all clients.
     private static let bytesMin: UInt64 = 128 << 10
 
     /// Changed only under the lock.

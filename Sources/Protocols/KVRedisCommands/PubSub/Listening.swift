@@ -24,9 +24,10 @@ struct Subscriptions {
     }
 }
 
-/// The state of a connection that subscribes, tracks keys or gets pushes; other connections have none.
+/// Extra state for a connection that subscribes, tracks keys or receives push messages.
 ///
-/// Owned by its connection, and used only on its event loop.
+/// Other connections do not allocate this object. The connection owns it, and uses it only on the connection's event
+/// loop.
 final class Listening {
     var subscriptions = Subscriptions()
     /// The subscriptions that the client will have if its current transaction commits.
@@ -44,7 +45,7 @@ struct ListeningSummary: Sendable {
     var patterns = 0
     var shardChannels = 0
     var trackingFlags = ""
-    /// The client that gets the invalidations; 0 for this one, and -1 without tracking.
+    /// The id of the client that receives the invalidations; 0 if they are not redirected, and -1 if tracking is off.
     var redirect: Int64 = -1
 
     var isSubscriber: Bool { channels + patterns + shardChannels > 0 }

@@ -64,7 +64,7 @@ final class ReplyCharges: Sendable {
         }
     }
 
-    /// Releases the charge of a reply that arrived after the connection had closed.
+    /// Releases the memory budget reserved for a reply that arrived after the connection had closed.
     func noteDropped(_ tag: UInt64) { state.withLock { state in Self.remove(from: &state) { $0 == tag } } }
 
     private static func remove(from state: inout State, where isOver: (UInt64) -> Bool) {

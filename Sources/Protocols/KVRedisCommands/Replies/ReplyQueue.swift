@@ -80,7 +80,7 @@ struct ReplyQueue: SessionPart {
         } else {
             state.output.clear()
         }
-        // After a failed write the session is closed, and nothing would release these bytes.
+        // Do not count the bytes if a failed write has closed the session, because nothing would release them again.
         if !session.backlog.isWritable, !session.isClosed { transport.countUnread(count) }
     }
 
@@ -337,7 +337,9 @@ struct ReplyQueue: SessionPart {
         checkOutput()
     }
 
-    /// Sends the oldest command's waiting part if the transport is writable, and requests the next part.
+    /// Sends the buffered part of the oldest command's long reply, and requests the next part.
+    ///
+    /// Nothing is sent while the transport is not writable.
     private func continueLongReply() {
         let sequence = state.pending.head
         guard session.backlog.isWritable, let part = state.longReplies.take(sequence) else { return }
@@ -374,7 +376,7 @@ struct ReplyQueue: SessionPart {
         session.abort()
     }
 
-    /// Frees the buffers that a long pipeline has left.
+    /// Frees the buffers that grew during a long pipeline.
     func freeBuffers() {
         state.pending.shrink()
         state.letters = ReplyMailbox.Letters()

@@ -11,7 +11,7 @@ final class TrafficRates: Sendable {
         var outputBytes = 0.0
     }
 
-    /// Calls within this time get the same rates.
+    /// The minimum interval between samples; a call that comes sooner gets the previous rates again.
     private static let millisecondsMin: UInt64 = 100
 
     private let state: Mutex<(sampledAt: UInt64, totals: Amounts, rates: Amounts)>

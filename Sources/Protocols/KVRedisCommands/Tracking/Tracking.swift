@@ -143,7 +143,9 @@ struct Tracking: CommandHandlers {
         }
     }
 
-    /// For NOLOOP, notes the events that a command will cause, after its handler has accepted it.
+    /// Records the events that a command will cause, so that NOLOOP can skip the client's own writes.
+    ///
+    /// This is called after the command's handler has accepted the command.
     func trackWrites(_ index: Int, _ arguments: Arguments) {
         guard let tracker = state.tracker, tracker.options.skipsOwnWrites else { return }
         let command = shared.table.commands[index]
@@ -185,9 +187,10 @@ struct Tracking: CommandHandlers {
         session.pushes.push(notice)
     }
 
-    /// Pushes an invalidation.
+    /// Pushes an invalidation to the client.
     ///
-    /// A RESP2 client gets it only in subscriber mode, because it would otherwise mistake it for a reply.
+    /// A RESP2 client receives invalidations only in subscriber mode. In any other mode, the client would mistake the
+    /// message for a reply.
     private func deliver(_ invalidation: Invalidation) {
         guard isRESP3 || session.subscriber.isSubscriber else { return }
         let words = isRESP3 ? ["invalidate"] : ["message", Invalidation.channel]
@@ -216,13 +219,13 @@ struct Tracking: CommandHandlers {
     // The keys that a script reads are known only after it ends. Any that changed since the script began are
     // invalidated right after the reply. The rest are tracked as usual.
 
-    /// Returns the reply in a script's answer, and tracks the keys that the script has read.
+    /// Extracts the client's reply from the leader's answer to a script, and tracks the keys that the script read.
     func extractReply(in answer: [UInt8], to order: ScriptOrder) -> [UInt8] {
         guard let mark = order.trackingMark else { return answer }
         guard let (reads, reply) = try? ScriptReads.split(answer) else {
             return Array("-ERR internal: the leader's answer to the script cannot be decoded\r\n".utf8)
         }
-        // Deferred, because the reply may be in the middle of being written.
+        // Track the keys in a later task, because a reply may be only partly written at this point.
         loop.eventLoop.execute { track(reads ?? ScriptReads(order.keys), since: mark) }
         return reply
     }

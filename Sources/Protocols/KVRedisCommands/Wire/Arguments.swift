@@ -30,7 +30,7 @@ struct Arguments {
         return Arguments(base: base, ranges: UnsafeBufferPointer(rebasing: ranges[count...]))
     }
 
-    /// An argument as text, invalid UTF-8 repaired.
+    /// Decodes an argument as text, replacing any invalid UTF-8.
     func text(_ index: Int) -> String { String(decoding: self[index], as: UTF8.self) }
 
     /// An argument as a number, by Redis's strict rules: no sign `+`, no space, no leading zeros.
@@ -46,7 +46,7 @@ struct Arguments {
         return timeout
     }
 
-    /// An argument as the number of a database, for which Redis takes 32 bits.
+    /// Parses an argument as a database index, which must fit in 32 bits, as in Redis.
     func databaseIndex(_ index: Int) throws(RESPError) -> Int32 {
         guard let number = Int32(exactly: try integer(index)) else {
             throw .line("ERR value is out of range, value must between -2147483648 and 2147483647")
@@ -61,7 +61,7 @@ struct Arguments {
         String(decoding: self[index].prefix(bytesMax).prefix { $0 != 0 }, as: UTF8.self)
     }
 
-    /// Whether an argument is this word; `word` is in capitals.
+    /// Whether the argument at `index` equals `word`, ignoring case; `word` must be in uppercase.
     func matches(_ index: Int, _ word: StaticString) -> Bool {
         isWord(self[index], word)
     }

@@ -54,8 +54,8 @@ extension Tablet {
         return true
     }
 
-    // The steps of a write: checkLength, prepare, apply, sealIfFull. A writer that logs several batches with one sync
-    // calls them itself.
+    // A write has four steps: `checkLength`, `prepare`, `apply` and `sealIfFull`. A writer that logs several batches
+    // with one sync calls these functions directly.
 
     /// - Throws: `batchTooLong`.
     package func checkLength(_ byteCount: Int) throws(StorageError) {
@@ -74,7 +74,9 @@ extension Tablet {
         return active.mark.appliedIndex
     }
 
-    /// Puts a batch into the active memtable, which has room, and makes it visible.
+    /// Inserts a batch into the active memtable and makes the batch visible to readers.
+    ///
+    /// The memtable must have room for the batch.
     package func apply(_ batch: StagedBatch, mark: TabletMark) {
         guard options.rewrittenPrefix != nil else { return insert(batch, mark: mark) }
         pinned.withLock { sequence in
@@ -207,9 +209,9 @@ extension Tablet {
         scheduleWork()
     }
 
-    /// Calls `completion` once memtable `id` and all earlier ones are flushed.
+    /// Calls `completion` once memtable `id` and all earlier memtables are flushed.
     ///
-    /// On a full disk it reports an error, unless the caller waits for room.
+    /// If the disk is full and `waitsForRoom` is false, `completion` receives an error.
     func awaitFlushed(
         through id: UInt64,
         waitsForRoom: Bool = true,

@@ -6,7 +6,8 @@ import Synchronization
 /// Only a few idle arenas are kept, and `trim` frees those that stay unused. Large arenas are not kept, because their
 /// huge pages cause few faults anyway.
 ///
-/// A reused arena is fully resident however little it holds, so only a few may be in use at a time.
+/// A reused arena occupies physical memory for its whole capacity, even if it holds little data. Only a few reused
+/// arenas may therefore be in use at a time.
 final class ArenaPool: Sendable {
     // SENDABLE: an arena has one owner at a time.
     private struct Arena: @unchecked Sendable {
@@ -30,7 +31,7 @@ final class ArenaPool: Sendable {
         func free() { if capacity >= bytesMin { kv_unmap(memory, capacity) } else { memory.deallocate() } }
     }
 
-    /// The most idle arenas that the pool keeps.
+    /// The maximum number of idle arenas that the pool keeps.
     private static let countMax = 2
     /// Larger arenas are not kept, because they would tie up too much memory.
     private static let arenaBytesMax = 32 << 20

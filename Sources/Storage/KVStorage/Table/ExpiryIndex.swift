@@ -74,7 +74,7 @@ struct ExpiryIndex: Equatable, Sendable {
 struct ExpiryIndexBuilder {
     private static let blockBits: UInt64 = 24
 
-    /// Each is `step << blockBits | block`.
+    /// The (step, block) pairs, each packed as `step << blockBits | block`.
     private var pairs: [UInt64] = []
 
     mutating func add(_ moment: UInt64, block: Int) {

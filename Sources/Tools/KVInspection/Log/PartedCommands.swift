@@ -13,7 +13,9 @@ struct PartedCommands {
     /// Whether a `runParts` command referred to parts that are no longer in the log.
     private(set) var isIncomplete = false
 
-    /// The entry's commands; if the entry completes a write logged in parts, that write's commands follow.
+    /// Returns the commands in an entry.
+    ///
+    /// If the entry completes a large write that was logged in several parts, the commands of that write are appended.
     mutating func commands(of entry: Entry, group: GroupID) -> [LoggedCommand] {
         let own = LoggedCommand.commands(of: entry, group: group)
         return own.isEmpty ? [] : own + commands(runBy: entry)

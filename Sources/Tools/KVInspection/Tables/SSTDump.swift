@@ -22,7 +22,7 @@ package struct SSTDump {
 
     var paths: Paths { Paths(fileSystem: fileSystem) }
 
-    /// Writes the verdict over everything that was found, and returns its exit code.
+    /// Prints an overall verdict for the findings of all targets, and returns the matching exit code.
     func conclude(_ targets: [SSTableTarget], _ message: String) -> ToolExit {
         conclude(targets.flatMap(\.findings), targets, message)
     }

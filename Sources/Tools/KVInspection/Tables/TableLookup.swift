@@ -1,8 +1,8 @@
 import KVStorage
 
-/// Looks up single rows in the tables of one tablet, and keeps recently decoded blocks.
+/// Looks up single rows in the tables of one tablet, and caches recently decoded blocks.
 ///
-/// Blocks that cannot be read are skipped, and become findings of their table.
+/// An unreadable block is skipped, and is recorded as an inspection finding for its table.
 final class TableLookup {
     private struct Table {
         let inspector: SSTableInspector

@@ -39,7 +39,7 @@ final class Caller: ReplySink, @unchecked Sendable {
 
     func count(_ event: ApplicationCount) { counts[event, default: 0] += 1 }
 
-    /// A number that is appended or pushed only once in a run.
+    /// Returns a new number to append or push, which is unique within the run.
     func newElement() -> Int {
         lastElement += 1
         return lastElement
@@ -80,7 +80,7 @@ final class Caller: ReplySink, @unchecked Sendable {
     func clear(_ database: Database, then next: @escaping (Outcome) -> Void) {
         let (tag, host) = begin(next)
         host?.node?.submit(.clearDatabases(DatabaseSet(database))) { [self] result in
-            // After a failure, some shards may be cleared.
+            // A failure counts as an unknown outcome, because some shards may already have been cleared.
             end(tag, (try? result.get()) == nil ? .unknown : .reply(OwnedReply(.done)))
         }
     }

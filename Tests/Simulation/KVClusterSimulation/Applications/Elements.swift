@@ -3,12 +3,14 @@ package import KVRequests
 // Clients store numbers as collection elements, formatted so that they are easy to find in any command's reply.
 
 extension Int {
-    /// The number as an element.
+    /// This number, formatted as an element such as `e-7,`.
     var element: String { "e-\(self)," }
 }
 
 extension OwnedReply {
-    /// The numbers of all elements in the reply; `[-1]`, which no client stores, if the reply cannot be decoded.
+    /// The numbers of all elements in the reply.
+    ///
+    /// If the reply cannot be decoded, the result is `[-1]`. No client ever stores that number.
     package var elements: [Int] {
         guard let words else { return [-1] }
         return words.flatMap { $0.split(separator: ",") }.compactMap { $0.hasPrefix("e-") ? Int($0.dropFirst(2)) : nil }

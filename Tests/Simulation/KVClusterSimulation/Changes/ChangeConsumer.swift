@@ -3,9 +3,10 @@ import KVNode
 import KVRequests
 import KVSimulation
 
-/// Keeps a copy of some keys: it lists them, follows their changes, and lists again after `compacted`.
+/// A client that keeps a copy of some keys by listing them and then following their changes.
 ///
-/// Every request goes to a random node. The consumer also randomly drops pages, cancels waits and pauses.
+/// After a `compacted` error, the consumer lists the keys again. Every request goes to a random node. At random, the
+/// consumer also drops a page, cancels a wait, or takes a pause.
 // SENDABLE: the simulator runs in one thread.
 final class ChangeConsumer: @unchecked Sendable {
     let filter: ChangeFilter

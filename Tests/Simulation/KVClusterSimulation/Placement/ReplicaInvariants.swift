@@ -140,9 +140,9 @@ struct ReplicaInvariants {
         report("every majority holds a settled shard", "nodes \(nodes) of group \(group) lack shard \(shard)")
     }
 
-    /// Returns the nodes whose replicas fail `property`, or nil if they are too few to form a quorum.
+    /// Returns the nodes for whose replicas `property` is false, or nil if those nodes are too few to form a quorum.
     ///
-    /// A host that is down cannot be inspected, so it is assumed to pass.
+    /// A host that is down cannot be inspected, so `property` is assumed to hold there.
     private func quorum(of group: GroupID, lacking property: (GroupReplica) -> Bool) -> [NodeID]? {
         guard let history = groups[group], history.index > 0 else { return nil }
         func lacks(_ id: ReplicaID) -> Bool {
@@ -161,7 +161,9 @@ struct ReplicaInvariants {
 }
 
 extension Configuration {
-    /// Whether the replicas that match the predicate form a quorum; avoids `JointQuorum`, which is under test.
+    /// Whether the replicas that match the predicate form a quorum.
+    ///
+    /// This deliberately does not use `JointQuorum`, because that type is part of the code under test.
     fileprivate func hasQuorum(of counts: (ReplicaID) -> Bool) -> Bool {
         voters.count(where: counts) * 2 > voters.count
             && (!isJoint || outgoing.count(where: counts) * 2 > outgoing.count)

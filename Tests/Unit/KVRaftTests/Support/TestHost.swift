@@ -73,7 +73,9 @@ struct TestDisk {
     }
 }
 
-/// A single-threaded host for one core; writes finish when the test allows, and all else is immediate.
+/// A single-threaded host for one Raft core.
+///
+/// The test decides when disk writes finish. All other effects happen immediately.
 final class TestHost {
     struct Write {
         let entries: [Entry]
@@ -142,7 +144,7 @@ final class TestHost {
         )
     }
 
-    /// Takes effects until there are none.
+    /// Carries out the Raft core's effects until none are left.
     func run() throws {
         guard !isDown else { return }
         while core.hasEffects {

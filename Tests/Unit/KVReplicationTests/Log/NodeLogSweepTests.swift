@@ -6,7 +6,7 @@ import KVReplication
 import KVSimulation
 import Testing
 
-/// Crashes at every operation of a node's log: what was acknowledged is never lost.
+/// Crashes at every disk operation of a node's log, and checks that no acknowledged write is lost.
 struct NodeLogSweepTests {
     /// Runs three groups through overwrites, truncations and dropped segments; the node records all acknowledgements.
     private func work(_ node: LogNode) throws(LogError) {

@@ -83,7 +83,7 @@ final class LogNode {
         home.execute { job.body(log) }
     }
 
-    /// Appends entries `range` in `term`; acknowledged ones are remembered.
+    /// Appends entries with the given indexes and term, and records each entry once the log acknowledges it.
     func append(
         _ group: UInt32,
         _ range: ClosedRange<LogIndex>,

@@ -134,7 +134,7 @@ struct GroupStoreTests {
         }
     }
 
-    /// A file truncated between two edits would otherwise parse, and yield an outdated state.
+    /// Without this check, a manifest that was truncated between two edits would parse, and yield an outdated state.
     @Test(arguments: [false, true])
     func `a manifest that was cut short is refused, and its inspection names it`(isClosed: Bool) throws {
         let group = GroupFixture(seed: 6)

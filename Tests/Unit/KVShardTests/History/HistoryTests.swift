@@ -243,7 +243,7 @@ import Testing
                 try replica.trim(milliseconds: 600, bytes: 1_500)
             }
             #expect(store.mark.history.keptBytes == store.historySizes.reduce(0, +))
-            // The consumer pauses for long stretches, so that trims overtake it.
+            // The consumer pauses for long stretches, so that the history is trimmed past the consumer's position.
             guard entry.index % 100 < 50 else { continue }
             try consumer.follow(numbers.below(2) == 0 ? bench : cold, limit: 1 + numbers.below(12))
         }

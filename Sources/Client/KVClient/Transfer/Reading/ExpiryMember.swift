@@ -2,7 +2,9 @@
 enum ExpiryMember {
     typealias Failure = JSONLineScanner.Failure
 
-    /// These values are probably seconds (1973 to 5138), because as milliseconds they would be before 1974.
+    /// The range of timestamps that were probably given in seconds instead of milliseconds.
+    ///
+    /// Read as seconds, they cover the years 1973 to 5138. Read as milliseconds, they would all be before 1974.
     private static let likelySeconds: Range<UInt64> = 100_000_000..<100_000_000_000
 
     /// The time in milliseconds since 1970; 0 for never.
@@ -23,11 +25,12 @@ enum ExpiryMember {
         guard let time = date.milliseconds() else {
             throw refusal("is neither milliseconds since 1970 nor a time with its zone, such as 2030-01-31T12:00:00Z")
         }
-        // An expiry of 0 means "never", so a date at or before the epoch becomes 1, which has also passed.
+        // An expiry of 0 means "never", so dates at or before the Unix epoch are stored as 1, which is also in the
+        // past.
         return UInt64(max(1, time))
     }
 
-    /// Also finds spellings such as `ExpiresAt` and `expires_at`.
+    /// Finds the `expiresAt` member, accepting other spellings such as `ExpiresAt` and `expires_at`.
     private static func find(in members: [String: JSONLineScanner.Member]) throws(Failure) -> JSONLineScanner.Member? {
         if let member = members["expiresAt"] { return member }
         var found: JSONLineScanner.Member?

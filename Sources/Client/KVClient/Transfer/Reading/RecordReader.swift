@@ -428,7 +428,8 @@ public struct RecordReader {
 
     /// Returns the content of a string member, or the JSON text of any other member.
     ///
-    /// If no member has this name, it tries `<name>64`, where exports put base64, and then a case-insensitive match.
+    /// If no member has the column's name, the lookup tries `<name>64`, which is the name that exports use for base64
+    /// data. As a last resort, it matches names case-insensitively.
     private func bytes(
         _ column: Column,
         _ members: [String: JSONLineScanner.Member],

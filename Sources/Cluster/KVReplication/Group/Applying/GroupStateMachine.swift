@@ -16,7 +16,7 @@ package enum ApplyOutcome {
 
 /// The result of an attempt to serve a read from memory.
 package enum ReadOutcome {
-    /// The reply was handed over.
+    /// The read is complete, and its result was passed to the `reply` callback.
     case done
     /// The read must run on a worker, because it needs a block from disk or covers a lot of data.
     case onWorker(ShardReader<Tablet>, loggedTime: UInt64)

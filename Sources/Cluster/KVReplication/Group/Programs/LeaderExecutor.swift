@@ -87,9 +87,9 @@ struct LeaderExecutor {
     /// At most two entries are kept. Dropping the rest is safe, because a later search finds the same work again.
     mutating func postpone(_ payload: [UInt8]) { if postponed.count < 2 { postponed.append(payload) } }
 
-    /// Fails the queued programs whose deadline has passed; they have had no effect.
+    /// Fails the queued programs whose deadline has passed; those programs have had no effect.
     ///
-    /// Before that, it abandons the current round if logging its large write has timed out.
+    /// If the current round has timed out while logging a large write, the round is abandoned first.
     mutating func expire(at now: UInt64) {
         if let logging, logging.deadline <= now { stopLogging() }
         guard let first = waiting.first, first.origin.deadline <= now else { return }
@@ -104,7 +104,7 @@ struct LeaderExecutor {
 }
 
 extension RequestBatch.Item {
-    /// The bytes that a write counts toward the leader's queue limits.
+    /// The size of this write, as counted against the leader's queue limits.
     ///
     /// The value is capped, so that one large write cannot fill a queue.
     var queuedBytes: Int { min(Int(length), Limits.batchBytesMax) }

@@ -1,9 +1,10 @@
 import KVBase
 import KVShard
 
-/// Reads of keys that have expired by the leader's clock, but not yet by the log's time.
+/// Holds reads of keys that have expired according to the leader's clock, but not according to the logged time.
 ///
-/// They wait for an entry that logs the time. Otherwise a later leader could return a key that was reported absent.
+/// The reads wait until a log entry records the current time. Otherwise, a later leader could return a key that was
+/// already reported as absent.
 struct ExpiryReads {
     private var reads: [HeldRequest] = []
     /// The index of the entry that logs the time, once it is proposed.

@@ -25,9 +25,10 @@ struct LogRetention {
         memoryBytes += bytes
     }
 
-    /// The index through which entries should be evicted from memory now; nil for none.
+    /// The index through which entries should be evicted from memory now; nil if there is nothing to evict.
     ///
-    /// Applied entries are evicted above `memoryBytesMax`, and unapplied ones only above twice that size.
+    /// Applied entries are evicted once memory use exceeds `memoryBytesMax`. Unapplied entries are evicted only once it
+    /// exceeds twice that limit.
     mutating func takeEvictable(applied: LogIndex) -> LogIndex? {
         var last: LogIndex?
         while memoryBytes > memoryBytesMax, let first = inMemory.first,
@@ -48,7 +49,9 @@ struct LogRetention {
 
     mutating func manifestRecorded(_ truncation: TruncationPoint) { durableTruncation = truncation }
 
-    /// The point through which the log may be truncated, keeping the entries from `needed` on for a snapshot transfer.
+    /// The point through which the log may be truncated.
+    ///
+    /// Entries at or after the index `needed` are kept, because a snapshot transfer depends on them.
     func allowedTruncation(keepingFrom needed: LogIndex?, termAt: (LogIndex) -> Term?) -> TruncationPoint? {
         guard durableTruncation.index > 0 else { return nil }
         guard let needed, needed <= durableTruncation.index else { return durableTruncation }

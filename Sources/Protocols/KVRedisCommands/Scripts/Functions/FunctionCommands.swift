@@ -21,13 +21,13 @@ struct FunctionCommands: CommandHandlers {
         }
     }
 
-    /// FCALL at EXEC; the catalog was refreshed when the command was queued.
+    /// Runs a queued FCALL during EXEC; the function catalog was already refreshed when the command was queued.
     func callInTransaction(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
         let find = try parseCall(arguments, isReadOnly: isReadOnly)
         try session.scripts.addToTransaction(try find(shared.functions.withLock { $0 }))
     }
 
-    /// FCALL: function, count, keys, arguments.
+    /// Handles `FCALL function numkeys [key ...] [arg ...]`.
     func callFunction(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
         let find = try parseCall(arguments, isReadOnly: isReadOnly)
         let sequence = session.dispatcher.beginExclusive()
@@ -64,7 +64,9 @@ struct FunctionCommands: CommandHandlers {
     /// Redis Cluster clients send each change to every master, so a repeated change must not fail.
     private var acceptsRepeatedChanges: Bool { shared.settings.isRedirecting }
 
-    /// Authorizes and audits a change; it needs an administrator, because all users share the libraries.
+    /// Authorizes and audits a change to the function libraries.
+    ///
+    /// Only administrators may change the libraries, because all users share them.
     private func permitChange(_ subcommand: String, _ subject: String = "") throws(RESPError) {
         guard service.isAdministrator else { throw .line("NOPERM only administrators may change libraries") }
         if session.admission.lacksReplicas { throw ReplicaMinimum.refusal }

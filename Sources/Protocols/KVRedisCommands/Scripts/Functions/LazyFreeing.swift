@@ -9,14 +9,14 @@ final class LazyFreeing: Sendable {
     private let objects = Mutex<[any Sendable]>([])
     private let freed = Atomic(0)
 
-    /// Since the start, or since CONFIG RESETSTAT.
+    /// The number of objects freed since startup or the last CONFIG RESETSTAT.
     var freedCount: Int { freed.load(ordering: .relaxed) }
 
     func resetCount() { freed.store(0, ordering: .relaxed) }
 
-    /// Frees the objects that `take` returns on a background queue.
+    /// Calls `take`, and frees the returned objects on a background queue.
     ///
-    /// They come from a closure, so that the caller cannot end up holding the last reference.
+    /// The objects are passed through a closure so that the caller cannot end up holding the last reference to them.
     func free(_ take: () -> [any Sendable]) {
         keep(take())
         queue.async { [self] in

@@ -62,7 +62,7 @@ struct CommandReader: SessionPart {
         }
     }
 
-    /// Runs all complete commands until one has to wait.
+    /// Runs the fully received commands in order, and stops at the first command that has to wait.
     private func process() {
         guard !session.isClosed, !state.isProcessing else { return }
         state.isProcessing = true

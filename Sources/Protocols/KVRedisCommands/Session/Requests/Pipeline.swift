@@ -7,7 +7,7 @@ import KVService
 /// A command that starts when all earlier commands are answered; later commands wait for its answer.
 struct LoneCommand {
     let sequence: UInt64
-    /// Nil once it has started.
+    /// The closure that starts the command; nil once the command has started.
     var start: (() -> Void)?
 }
 
@@ -140,17 +140,19 @@ struct Pipeline: SessionPart {
     /// When a command may run.
     enum Turn {
         case now
-        /// After earlier commands are answered, because the service does not order concurrent reads and writes.
+        /// The command must wait until earlier commands are answered, because the service does not order concurrent
+        /// reads and writes.
         case later
-        /// Now, but through the log, which orders it after the earlier write.
+        /// The read can run now, but must go through the log so that it is ordered after an earlier write.
         case behindWrite
     }
 
-    /// When a command may run, so that it does not overtake an earlier one.
+    /// Decides when a command may run, so that the command does not overtake an earlier one.
     func turn(of entry: CommandTable.Entry, _ arguments: Arguments) -> Turn {
         if entry.flags.contains(.waitsForWatch), session.transaction.isAskingVersions { return .later }
         if entry.flags.contains(.mayBeLong), !session.replies.hasRoomForLongReply { return .later }
-        // A read-only EXEC need not wait. If writes precede it, it goes through the log, which orders it after them.
+        // A read-only EXEC does not have to wait. If writes precede the EXEC, it is sent through the log, which
+        // guarantees that it runs after those writes.
         if entry.flags.isSuperset(of: [.write, .transaction]), session.transaction.queue?.onlyReads == true {
             return .now
         }
@@ -171,7 +173,8 @@ struct Pipeline: SessionPart {
             ? .later : .now
     }
 
-    /// Whether the batched writes (or reads) share a slot with the command's keys.
+    /// Whether any of the command's keys is in the same slot as a batched write (or a batched read, if `writes` is
+    /// false).
     ///
     /// Also true if the command has no keys, or if the check would take too long.
     private func meets(writes: Bool, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
@@ -213,9 +216,10 @@ struct Pipeline: SessionPart {
 
     // MARK: Requests outside the batch
 
-    /// Takes a slot for a reply that `finish` will write.
+    /// Reserves a slot for a reply that `finish` will write.
     ///
-    /// For a write, the batch is submitted first: the caller uses the service directly and would overtake the batch.
+    /// If `access` is `.write`, the pending batch is submitted first. Otherwise the caller's write, which goes directly
+    /// to the service, would overtake the batch.
     func expectCustom(_ access: PendingReply.Access = .none) -> UInt64 {
         if access == .write { submitBatch() }
         state.requestsInFlight += 1
@@ -249,7 +253,7 @@ struct Pipeline: SessionPart {
                 try results.map { one throws(ServiceError) in try one.get() }
             }
             let charge = shared.settings.replies?.charge(for: (try? replies.get()) ?? [])
-            // Deferred, because retries would recurse if the service answers synchronously.
+            // Call `next` in a later task, because retries would recurse if the service answers synchronously.
             eventLoop.executeFairly { withExtendedLifetime(charge) { next(replies) } }
         }
         service.submit(batch, to: sink)
