@@ -48,7 +48,9 @@ final class HostWatch: Sendable {
     /// The latest sample.
     var readings: HostReadings { state.withLock { $0.readings } }
 
-    /// Takes a sample on a worker, because the disk may be slow; does nothing if one is in progress.
+    /// Samples the host's resources on a worker, because the disk may be slow.
+    ///
+    /// Does nothing if a sample is already being taken.
     func look() {
         let isFree = state.withLock { state in
             defer { state.isLooking = true }

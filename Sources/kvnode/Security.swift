@@ -56,7 +56,7 @@ struct Security: Service {
         self.node = node
         self.log = log
         self.clock = clock
-        // Hashes one password at a time, because each takes 16 MiB and a processor.
+        // Hash one password at a time, because each hash needs 16 MiB of memory and a whole CPU core.
         let pool = ThreadWorkerPool(name: "auth", count: 1, niceness: 5)
         self.pool = pool
         var random = SystemRandomNumberGenerator()
@@ -96,7 +96,9 @@ struct Security: Service {
         }
     }
 
-    /// Creates the administrator from the recovery file, or else from the bootstrap file, once there is a leader.
+    /// Creates the administrator account once the cluster has a leader.
+    ///
+    /// The credentials come from the recovery file if one is configured, and otherwise from the bootstrap file.
     func start() {
         let settings = configuration.authentication
         if let path = settings.recoveryFile {

@@ -1,8 +1,8 @@
-// Sorting that is quick to compile.
+// Sorting functions that compile quickly.
 //
-// The optimizer copies the standard library's sort for each call of `sorted`, and these copies can be a quarter of a
-// module. All calls of `ordered` share one copy, and pay an indirect call for each comparison. Use `sorted` only on a
-// hot path that sorts many elements.
+// The optimizer makes a copy of the standard library's sort for each call of `sorted()`, and these copies can make up a
+// quarter of a module's code. All calls of `ordered()` share one copy, at the cost of an indirect call for each
+// comparison. Use `sorted()` only on a hot path that sorts many elements.
 
 extension Sequence {
     /// Returns the same elements as `sorted(by:)`: equal elements keep their order.
@@ -22,9 +22,9 @@ extension Sequence {
     package func ordered() -> [Element] where Element: Comparable { ordered(by: <) }
 }
 
-/// Sorts the positions of the elements, and then moves each element to its place.
+/// Sorts the positions of the elements, and then moves each element to its sorted position.
 ///
-/// The attributes keep other modules from making their own copies.
+/// The attributes below prevent the optimizer from copying this function into other modules.
 @usableFromInline @inline(never) @_semantics("optimize.no.crossmodule")
 func sortPositions(count: Int, by precedes: (Int, Int) -> Bool, swap: (Int, Int) -> Void) {
     withUnsafeTemporaryAllocation(of: Int.self, capacity: count) { buffer in

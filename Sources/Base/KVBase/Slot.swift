@@ -38,7 +38,9 @@ package struct Slot: Hashable, Comparable, Sendable, RawRepresentable, CustomStr
         return UnsafeRawBufferPointer(rebasing: key[(open + 1)..<close])
     }
 
-    /// Looks for an opening brace, eight bytes at a time; always true for keys shorter than eight bytes.
+    /// Whether the key may contain a hash tag, found by searching for `{` eight bytes at a time.
+    ///
+    /// The result is always true for keys shorter than eight bytes.
     private static func mayHoldTag(_ key: UnsafeRawBufferPointer) -> Bool {
         guard key.count >= 8 else { return true }
         let ones: UInt64 = 0x0101_0101_0101_0101

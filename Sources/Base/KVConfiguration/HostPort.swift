@@ -32,9 +32,9 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
             && host.utf8.allSatisfy { $0 == UInt8(ascii: ":") || $0 == UInt8(ascii: "0") }
     }
 
-    /// Whether only this machine can reach it.
+    /// Whether the address is reachable only from this machine.
     ///
-    /// A name other than `localhost` is taken as reachable from outside.
+    /// Any host name other than `localhost` is assumed to be reachable from other machines.
     package var isLoopback: Bool {
         plainHost == "localhost" || host == "::1" || (host.hasPrefix("127.") && isIPv4(Substring(host)))
     }

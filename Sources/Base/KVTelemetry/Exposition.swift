@@ -137,7 +137,7 @@ struct ExpositionText {
 
     mutating func append(_ text: String) { bytes.append(contentsOf: text.utf8) }
 
-    /// A sample's name and labels, and the space before its number.
+    /// Appends a sample's name and labels, followed by the space that precedes the value.
     mutating func append(_ name: [UInt8], _ labels: [UInt8], and last: [UInt8] = []) {
         bytes.append(contentsOf: name)
         if !labels.isEmpty || !last.isEmpty {

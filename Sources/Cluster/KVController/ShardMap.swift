@@ -7,7 +7,7 @@ package import KVBase
 /// shard another group and a higher epoch.
 package struct ShardMap: Sendable, Equatable {
     package struct Owner: Sendable, Equatable {
-        /// The group; never the controller.
+        /// The group that owns the shard; this is never group 0, the controller.
         package var group: GroupID
         /// Starts at 1 and increases with every attempted move.
         package var epoch: Epoch

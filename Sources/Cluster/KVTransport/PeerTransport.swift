@@ -81,7 +81,7 @@ package struct PeerHello: Sendable, Equatable {
     ///
     /// Peers use it to detect two running processes with the same node identity.
     package var process: UInt64 = 0
-    /// The remote address as the receiver sees it; never sent.
+    /// The peer's network address as the receiver sees it; this field is not part of the wire format.
     package var source = ""
 
     package init(
@@ -106,7 +106,7 @@ package struct PeerHello: Sendable, Equatable {
 /// Whether a peer may talk to us.
 package enum PeerVerdict: Sendable, Equatable {
     case admitted
-    /// The text gives the reason and the remedy.
+    /// The peer is refused; the string gives the reason and the remedy.
     case refused(String)
     /// The peer was removed from the cluster.
     case removed(String)

@@ -4,7 +4,7 @@ public struct ChangeStatus: Sendable, Equatable, Codable {
     public struct Retention: Sendable, Equatable, Codable {
         /// How long a change is kept.
         public var milliseconds: UInt64
-        /// The size limit for the whole cluster's history, not counting replicas.
+        /// The size limit for the whole cluster's history, counting only one replica of each shard.
         public var bytes: UInt64
 
         package init(milliseconds: UInt64, bytes: UInt64) {
@@ -17,13 +17,13 @@ public struct ChangeStatus: Sendable, Equatable, Codable {
     public var enabled: Bool
     /// The limits; nil while the stream is off.
     public var retention: Retention?
-    /// The size of the changes that are kept, not counting replicas.
+    /// The total size of the retained changes, counting only one replica of each shard.
     public var keptBytes: UInt64 = 0
     /// The time of the oldest change that is kept, in milliseconds since 1970; nil if there is none.
     public var oldestTime: UInt64?
-    /// The text of the oldest position; nil while the stream is off.
+    /// The oldest position of the change stream in text form, or nil while the stream is off.
     public var oldest: String?
-    /// The text of the newest position; nil while the stream is off.
+    /// The newest position of the change stream in text form, or nil while the stream is off.
     public var newest: String?
     /// How many consumers are waiting at the node that answered.
     public var watches: Int = 0

@@ -2,9 +2,9 @@ package import KVBase
 
 /// An entry in a node's log of slow requests.
 public struct SlowRequest: Codable, Sendable {
-    /// An id that is unique on the node until it restarts.
+    /// The request's id, which is unique within one run of one node.
     public let id: String
-    /// When it was answered, in milliseconds since 1970.
+    /// The time at which the request was answered, in milliseconds since 1970.
     public let finishedAtMs: UInt64
     /// The name of the operation.
     public let operation: String
@@ -22,7 +22,7 @@ public struct SlowRequest: Codable, Sendable {
     public let shard: String
     /// How many requests were batched into the same log entry or read round.
     public let requests: UInt64
-    /// How long it took, in microseconds.
+    /// The total duration of the request, in microseconds.
     public let totalUs: UInt64
     /// Where the time went, in microseconds: queue, propose, sync, replicate, apply; empty if unknown.
     public let stagesUs: [String: UInt64]

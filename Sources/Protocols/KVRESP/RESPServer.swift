@@ -22,7 +22,7 @@ package final class RESPServer: Sendable {
     private let secure: Securing?
     private let listeners = Mutex<[any Channel]>([])
 
-    /// A server that is not listening yet.
+    /// Creates a server that is not listening yet.
     package init(
         service: any KeyValueService,
         authenticator: Authenticator? = nil,

@@ -14,7 +14,7 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
         package var first: UInt64
         /// The index of the file's last entry.
         package var last: UInt64
-        /// The latest time of its entries, in milliseconds since 1970.
+        /// The latest timestamp among the file's entries, in milliseconds since 1970.
         package var timeMs: UInt64
         /// In bytes.
         package var size: UInt64
@@ -37,7 +37,9 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     package var manifest: UInt32
     /// Each group's files are in log order.
     package var files: [File] = []
-    /// The time up to which each group's saved log is complete; if nil, the time of its last entry applies.
+    /// The time up to which each group's saved log is complete.
+    ///
+    /// If this is nil, each log counts as complete up to the time of its last entry.
     package var reached: [Reach]?
 
     init(manifest: UInt32) { self.manifest = manifest }

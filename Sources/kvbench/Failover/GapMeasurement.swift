@@ -4,7 +4,7 @@ struct ProbeEvent: Equatable {
     var succeeded: Bool
 }
 
-/// How long a cluster did not serve.
+/// Measures how long a cluster was unavailable.
 enum GapMeasurement {
     /// This many consecutive successes mean that the cluster is available.
     static let rowLength = 10

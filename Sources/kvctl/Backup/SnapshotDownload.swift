@@ -8,7 +8,7 @@ final class SnapshotDownload: Sendable {
     private struct Progress {
         var line: ProgressLine
         var doneBytes: UInt64 = 0
-        /// Reused tables do not count toward the rate limit.
+        /// The number of bytes that count toward the rate limit, which excludes reused tables.
         var fetchedBytes: UInt64 = 0
     }
 
@@ -32,7 +32,9 @@ final class SnapshotDownload: Sendable {
         progress = Mutex(Progress(line: ProgressLine(unit: "bytes", total: total)))
     }
 
-    /// Returns the groups for the manifest; the first failure cancels the other downloads.
+    /// Downloads all parts, and returns the groups to list in the backup's manifest.
+    ///
+    /// The first failure cancels the other downloads.
     func run() async throws -> [BackupManifest.Group] {
         defer { progress.withLock { $0.line.end() } }
         return try await withThrowingTaskGroup(of: [BackupManifest.Group].self) { tasks in

@@ -30,8 +30,8 @@ struct MirrorPlan: Equatable {
     }
 
     private static func action(for event: ChangeEvent, hasMore: Bool) -> Action? {
-        // The key has changed again, so a later event will cover it. Skip it only while there is a backlog. Otherwise a
-        // constantly changing key would never be copied.
+        // A superseded event's key has changed again, so a later event will copy the key. Skip the event only while
+        // there is a backlog, or a constantly changing key would never be copied.
         if event.isSuperseded { return hasMore ? nil : .copy }
         if event.isRemoval { return .delete }
         return event.value.map { .put($0, expiresAt: event.expiresAt) } ?? .copy

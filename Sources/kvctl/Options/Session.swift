@@ -6,9 +6,9 @@ import SystemPackage
 
 /// Whether a command changes keys or cluster settings, which determines the endpoints that it uses.
 enum ClusterPart {
-    /// Over the Redis protocol.
+    /// The keys and values, which are reached over the Redis protocol.
     case keys
-    /// Over HTTP.
+    /// The administration API, which is reached over HTTP.
     case administration
 }
 
@@ -20,7 +20,7 @@ struct Session {
     @TaskLocal static var isNamed = false
 
     let client: KVClient
-    /// The context that supplied the addresses; nil if flags or the environment did.
+    /// The name of the kvctl context that supplied the addresses; nil if they came from flags or environment variables.
     let contextName: String?
     let output: OutputChoice
     let endpoints: [Endpoint]

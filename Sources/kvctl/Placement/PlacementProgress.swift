@@ -64,14 +64,14 @@ struct PlacementProgress {
     private var workBefore = 0.0
     private var idlePolls = 0
     private var told: Set<String> = []
-    /// The part of the work that is done, from 0 to 1.
+    /// The fraction of the work that is done, from 0 to 1.
     private(set) var share = 0.0
     /// The remaining work in a few words.
     private(set) var text = "no leader of group 0 answers"
 
     init(_ target: PlacementTarget) { self.target = target }
 
-    /// Updates the estimate; a planned step that is already under way counts once.
+    /// Updates the progress estimate; a step that is both running and planned is counted only once.
     mutating func update(running: [ClusterPlacement.Step], planned: [ClusterPlacement.Step]) {
         let begun = Set(running.map(Self.identity))
         let steps = (running + planned.filter { !begun.contains(Self.identity($0)) }).filter(target.needs)

@@ -9,14 +9,14 @@ import KVRedisFormat
 final class RedisReplica {
     /// The length of the random text that ends a snapshot of unknown size.
     static let endMarkBytes = 40
-    /// The most bytes of the replication stream to process in one round, which bounds the size of `changedKeys`.
+    /// The maximum number of replication stream bytes to process in one round; this bounds the size of `changedKeys`.
     private static let roundBytesMax: UInt64 = 1 << 20
     private static let heartbeat = Duration.seconds(1)
 
     private let job: RedisImport
     private let connect: () throws -> RedisLink
     private let stream: RedisLink
-    /// The server's replication offset, up to which all changes are in the cluster.
+    /// The Redis server's replication offset up to which all changes have been copied to the kv cluster.
     private var carriedOffset: UInt64 = 0
     private var database: UInt64 = 0
     /// The names of the changed keys, by database.

@@ -31,7 +31,7 @@ final class StopSignals: Sendable {
         }
     }
 
-    /// Starts counting, and returns the function that restores the previous handlers.
+    /// Starts counting SIGINT and SIGTERM signals, and returns a function that restores the previous handlers.
     private func install() -> () -> Void {
         let numbers = [SIGINT, SIGTERM]
         let handlers = numbers.map { signal($0, SIG_IGN) }

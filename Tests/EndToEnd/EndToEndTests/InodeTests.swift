@@ -56,7 +56,7 @@ extension EndToEnd {
             for _ in 0..<count { #expect(try acknowledged.write(connection) == .ok) }
         }
 
-        /// Takes all free inodes, as another program would, and expects the node to name the cause.
+        /// Uses up all free inodes, as another program might, and expects the node's error message to name that cause.
         private func exhaustInodes(_ node: TestCluster.Node) throws -> [URL] {
             let files = try SmallDisk.takeInodes(node.data)
             let connection = try RESPConnection(port: node.resp, within: 30)

@@ -260,7 +260,7 @@ extension EndToEnd {
     }
 }
 
-/// Returns the connection, or a new one if it has timed out.
+/// Returns the given connection if it still works, or a new connection if the server has timed it out.
 private func reconnected(_ friend: RESPConnection, port: Int) throws -> RESPConnection {
     if (try? friend.ask("PING")) == .simple("PONG") { return friend }
     return try RESPConnection(port: port, within: 20)

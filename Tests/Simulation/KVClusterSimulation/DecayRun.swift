@@ -2,7 +2,7 @@ import KVBase
 import KVNode
 import KVSimulation
 
-/// Flips a bit in a follower's table that no client reads.
+/// A simulation that flips a bit in one of a follower's SSTables, where no client read would detect the damage.
 package enum DecayRun {
     package struct Outcome: Sendable {
         /// How often the follower was rebuilt from a peer.

@@ -5,9 +5,10 @@ import KVSimulation
 /// Restores a follower's disk to an earlier state, as a machine backup would.
 package enum OldCopyRun {
     package struct Outcome: Sendable {
-        /// The follower's stopped groups and their reasons, after each of two starts on the old files.
+        /// The groups that stopped on the follower and why, recorded after each of the follower's two starts from
+        /// outdated files.
         package var stops: [[GroupID: String]] = []
-        /// How many requests the others served meanwhile.
+        /// The number of requests that the other nodes served in the meantime.
         package var served = 0
     }
 

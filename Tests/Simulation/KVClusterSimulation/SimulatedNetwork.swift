@@ -34,8 +34,9 @@ final class SimulatedNetwork: @unchecked Sendable {
     private final class Connection {
         var isOpen = true
         var lastArrival: UInt64 = 0
-        /// Blocked clients' messages that were sent during a partition; as on TCP, they arrive if the connection
-        /// survives.
+        /// Messages about blocked clients that were sent during a partition.
+        ///
+        /// As with TCP, these messages arrive later if the connection survives the partition.
         var held: [PeerMessage] = []
     }
 
@@ -75,7 +76,7 @@ final class SimulatedNetwork: @unchecked Sendable {
     /// Whether reconnecting waits until both nodes know that the old connection is lost; off for regression seeds.
     var reportsLossFirst = false
     private var unreportedLosses: Set<Set<NodeID>> = []
-    /// Called for every message that a replica sends, whatever becomes of it.
+    /// Called for every message that a replica sends, even if the message is never delivered.
     var onSend: (NodeID, GroupID, Message) -> Void = { _, _, _ in }
     /// Called for every chunk of a snapshot, with its sender and its receiver.
     var onChunk: (SnapshotChunk, NodeID, NodeID) -> Void = { _, _, _ in }
@@ -241,9 +242,10 @@ final class SimulatedNetwork: @unchecked Sendable {
         return true
     }
 
-    /// Keeps a blocked client's message until the link heals.
+    /// Holds back a message about a blocked client until the link is repaired.
     ///
-    /// Other calls may be dropped because they time out within seconds, but a wait stays open for a minute.
+    /// Other calls can simply be dropped, because they time out within seconds. A blocked client's call stays open for
+    /// a minute.
     private func hold(_ message: PeerMessage, on connection: Connection) {
         if case .call(let call) = message, Self.waitTopics.contains(call.topic) { connection.held.append(message) }
     }

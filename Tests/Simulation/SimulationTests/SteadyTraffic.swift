@@ -3,10 +3,10 @@ import KVClusterSimulation
 import KVNode
 import KVRequests
 
-/// Clients that never retry, and record every error and every wrong answer.
+/// Simulated clients that never retry, and that record every error and every wrong answer.
 ///
-/// Each node gets pipelined increments of one counter, so a reply shows any lost, repeated or reordered write. Stale
-/// reads, scans and counts run next to them.
+/// Each node gets pipelined increments of one counter, so the replies reveal any lost, repeated or reordered write.
+/// Stale reads, scans and counts run concurrently with the increments.
 // SENDABLE: the simulator runs in one thread.
 final class SteadyTraffic: @unchecked Sendable {
     private final class Client: ReplySink {

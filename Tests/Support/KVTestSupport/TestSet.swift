@@ -1,11 +1,11 @@
 import Foundation
 package import Testing
 
-/// The sets of tests, each of which contains the sets before it.
+/// The test sets, from smallest to largest; each set includes all smaller sets.
 package enum TestSet: Comparable, Sendable {
     /// `make test`: the unit tests, a short simulation of each kind, and an end-to-end test of each feature.
     case quick
-    /// `make test ALL=1` and CI.
+    /// The tests that `make test ALL=1` and CI run.
     case thorough
     /// `make test LONG=1`, which adds the tests that take about a minute or more.
     case long

@@ -81,7 +81,7 @@ import Testing
         #expect(GRPCFailure(ServiceError(ServiceError.Code(rawValue: "new"), "why")).code == .internalError)
     }
 
-    /// Clients retry automatically on `UNAVAILABLE`.
+    /// This matters because clients automatically retry a call that fails with `UNAVAILABLE`.
     @Test func `what may have taken effect is never called unavailable`() {
         #expect(GRPCFailure(ServiceError(.unknownOutcome, "")).code != .unavailable)
         #expect(GRPCFailure.deadline(isWrite: true).code == .deadlineExceeded)

@@ -35,7 +35,8 @@ struct TicksUntilDueTests {
                     #expect(core.ticksUntilDue == due - passed)
                 }
                 core.tick()
-                // A follower is due one tick early, so that it can read its sockets before campaigning.
+                // A follower's deadline comes one tick early, so that the follower can read pending messages before it
+                // campaigns.
                 #expect(core.hasEffects == (number == 1))
                 #expect(core.ticksUntilDue >= 1)
                 if number == 2 {

@@ -51,7 +51,7 @@ public struct SortedSetKey: Sendable {
         return try await target.write("ZADD", elements: scores.flatMap { [$0.value.argument, $0.key.storedBytes] })
     }
 
-    /// Adds to the score of a member, which counts as 0 if the member is absent; returns the sum.
+    /// Adds `amount` to a member's score, and returns the new score; an absent member starts with a score of 0.
     @discardableResult
     public func increment(_ member: some BytesConvertible, by amount: Double = 1) async throws(ClientError) -> Double {
         guard !amount.isNaN else { throw .scoreIsNaN }

@@ -65,7 +65,7 @@ final class Administration: @unchecked Sendable {
 
     func members(completion: @escaping @Sendable (Result<ClusterMembers, ServiceError>) -> Void) {
         home.perform { [self] in
-            // A removed node's list is out of date.
+            // If this node was removed from the cluster, its member list is out of date, so return an error instead.
             if let retirement = lifecycle.retirement, lifecycle.isRemoved { return completion(.failure(retirement)) }
             var list = memberList.currentMembers
             if let noteOnDividing = placementRunner.noteOnDividing { list.notes.append(noteOnDividing) }
@@ -165,7 +165,7 @@ final class Administration: @unchecked Sendable {
                 return completion(ServiceError(.unavailable, "this process does not support remote stop requests"))
             }
             lifecycle.shutdown.stopRequested()
-            // No majority depends on a removed or superseded node.
+            // Skip the quorum check for a removed or superseded node, because such a node is not part of any majority.
             guard !force, !lifecycle.isRemoved, !lifecycle.participation.isSuperseded else {
                 completion(nil)
                 return onStopRequested()
@@ -214,7 +214,7 @@ final class Administration: @unchecked Sendable {
         }
     }
 
-    /// Why an existing member cannot be added; nil if the request only repeats an earlier one.
+    /// Returns the error for adding a node that is already a member, or nil if the request repeats an earlier request.
     private func refusalOfKnown(_ id: NodeID, _ known: ControllerState.Node, _ isSame: Bool) -> ServiceError? {
         if memberList.hasNewIncarnation(id), !cluster.isAwaited(id) {
             let text =
@@ -225,7 +225,9 @@ final class Administration: @unchecked Sendable {
         return isSame ? nil : ServiceError(.conflict, "node \(id) is already a member: see 'kvctl member list'")
     }
 
-    /// Why a change cannot be made now; `silent` peers do not count towards a majority.
+    /// Returns the reason why a change cannot be made now, or nil if the change is allowed.
+    ///
+    /// `silent` lists the peers that did not respond; they do not count towards a majority.
     private func refusal(of change: MemberChange, silent: Set<NodeID>) -> ServiceError? {
         let nodes = controller.state.nodes
         switch change {

@@ -63,8 +63,8 @@ final class ShardOrders: @unchecked Sendable {
                     slots: map.slots(of: shard),
                     group: owner.group,
                     epoch: owner.epoch,
-                    // Report a move until it is settled. Otherwise `--wait` would return early, and the next command
-                    // could be refused.
+                    // Keep reporting a move until it has settled. Otherwise kvctl's `--wait` would return early, and
+                    // the next command could be refused.
                     target: state.moves[shard]?.target ?? (state.unsettledShards.contains(shard) ? owner.group : nil)
                 )
             }
@@ -110,7 +110,8 @@ final class ShardOrders: @unchecked Sendable {
             if let reason = state.refusalOfGroup { throw ServiceError(.conflict, reason) }
             if state.placement == nil, let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }
             if state.featureLevel < Self.levelOfGroups {
-                // Raise the level first, so that older versions stop before they reach a command that they do not know.
+                // Raise the feature level first, so that older versions of kv stop before they reach an unknown
+                // command.
                 control.proposeControl(try cluster.rise(to: Self.levelOfGroups, for: "additional groups").encoded)
             }
             log.notice("adding a group", metadata: ["group": "\(id)"])
@@ -160,9 +161,10 @@ final class ShardOrders: @unchecked Sendable {
         }
     }
 
-    /// Refuses a move between groups whose logged times differ.
+    /// Refuses to move a shard between groups whose logged times differ.
     ///
-    /// The later time would apply to the keys of both groups, so some keys would expire early.
+    /// After such a move, the later of the two times would apply to keys from both groups, so some keys would expire
+    /// early.
     private func checkTimes(_ move: ShardReassignment) throws(ServiceError) {
         func logTime(_ id: GroupID) -> UInt64? { groups[id]?.logTime ?? reports.report(of: id)?.logTime }
         guard let source = logTime(move.source), let target = logTime(move.target) else { return }

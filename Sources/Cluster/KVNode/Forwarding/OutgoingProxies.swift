@@ -37,7 +37,7 @@ struct OutgoingProxies {
         let group: GroupID
     }
 
-    /// How many requests wait for an answer or to be sent.
+    /// The number of requests that are not yet sent or not yet answered.
     private(set) var count = 0
     private let countMax: Int
     /// The total size of the requests in all unsent and unanswered batches.
@@ -83,7 +83,7 @@ struct OutgoingProxies {
     /// Whether a client has unanswered writes at a former leader, which a new write could overtake.
     func isBehind(_ client: any ReplySink) -> Bool { outdatedWrites[ObjectIdentifier(client)] != nil }
 
-    /// Returns whether, since the previous call, a client has stopped waiting for writes sent to a former leader.
+    /// Returns true if any client has stopped waiting for its writes at a former leader since the previous call.
     mutating func takeCaughtUp() -> Bool {
         defer { hasCaughtUp = false }
         return hasCaughtUp
@@ -134,7 +134,10 @@ struct OutgoingProxies {
         count += 1
     }
 
-    /// Whether a request needs a new batch; a joined request always stays with its predecessor.
+    /// Whether the batch is too full for another request of this size.
+    ///
+    /// The result is always false if `joinsPrevious` is set, because the request must stay in the same batch as the
+    /// previous request.
     private func isFull(_ batch: Batch, adding bytes: Int, joinsPrevious: Bool) -> Bool {
         let overhead = (batch.origins.count + 1) * ProxyFormat.overheadBytesMax
         return !joinsPrevious && batch.requests.bytes.count + bytes + overhead > Self.messageBytesMax

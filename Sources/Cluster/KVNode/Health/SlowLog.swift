@@ -23,7 +23,8 @@ final class SlowLog: @unchecked Sendable {
 
     func noteSlow(_ request: ServedRequest) {
         guard settings.timesRequests else { return }
-        // The leader records a slow request only after replying. Defer this call so that it can add to that record.
+        // The leader records a slow request only after replying. Defer this call so that the leader's record exists by
+        // then and can be extended.
         home.execute { [self] in host.timings.slow.add(request, at: host.clock.wallMilliseconds) }
     }
 

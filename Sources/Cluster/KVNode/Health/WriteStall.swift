@@ -1,7 +1,7 @@
 /// Distinguishes a lasting write stall from the short waits that any burst of writes causes.
 ///
-/// Stalled time accumulates, and drains at half that rate between stalls. A series of stalls with short breaks
-/// therefore counts too.
+/// A counter grows while writes are stalled, and shrinks half as fast while they are not. A series of stalls with short
+/// breaks therefore also counts as a lasting stall.
 struct WriteStall {
     private static let alarmNanoseconds: UInt64 = 1_000_000_000
 

@@ -38,9 +38,10 @@ extension Node {
             + " backup, or from the output of the same tool's 'salvage' command"
     }
 
-    /// Reports the data that a recovery would keep; it changes the directory no more than a normal start does.
+    /// Reports which data a recovery would keep.
     ///
-    /// Blocks like `open`. The process must exit afterwards.
+    /// The data directory is changed only in the ways that a normal start would change it. The call blocks, as `open`
+    /// does, and the process must exit afterwards.
     ///
     /// - Throws: `NodeError`.
     package static func inspectForRecovery(

@@ -28,14 +28,14 @@ enum Admission: Equatable {
         case mustJoin
     }
 
-    /// This node's knowledge at the time a hello arrives.
+    /// The facts that this node knows when a peer's hello message arrives.
     struct Facts {
         var identity: NodeIdentity
         var participation: Participation
         var controller: ControllerState
         /// Whether the peer's id belongs to a member.
         var isMember: Bool
-        /// Whether a process is connected under the peer's id.
+        /// Whether another connection already uses the peer's node id.
         var isConnected: Bool
         /// The peer's incarnation according to a member with a newer view of group 0.
         var introduced: Incarnation?

@@ -4,7 +4,7 @@ import KVReplication
 import KVTransport
 import Logging
 
-/// Answers the nodes that want to connect or to join; `Admission` has the rules.
+/// Answers nodes that want to connect or to join, according to the rules in `Admission`.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Handshakes: @unchecked Sendable {
@@ -59,14 +59,14 @@ final class Handshakes: @unchecked Sendable {
 
     func admit(_ hello: PeerHello, completion: @escaping @Sendable (PeerVerdict) -> Void) {
         let verdict = verdict(on: hello)
-        // There is no need to store the incarnation of a node without a replica. It cannot vote, and group 0 records
-        // its incarnation before giving it a replica.
+        // If a node has no replica yet, its incarnation need not be stored here. Such a node cannot vote, and group 0
+        // records the incarnation before assigning the node a replica.
         guard verdict == .admitted, !cluster.isAwaited(hello.node) else { return completion(verdict) }
         if identityStore.identity.peers[hello.node] == hello.incarnation {
             completion(.admitted)
             return
         }
-        // The incarnation must be durable before a vote or an acknowledgement of this peer counts.
+        // Store the peer's incarnation durably before counting any vote or acknowledgement from that peer.
         identityStore.remember(hello.node, hello.incarnation) { error in
             if let error {
                 completion(
@@ -93,8 +93,9 @@ final class Handshakes: @unchecked Sendable {
 
     /// Handles a peer's refusal by transferring the leadership of group 0 to the longest-serving voter.
     ///
-    /// A member that was down when this node joined does not recognize it, and can catch up only from a leader that it
-    /// knows. With placement on, no transfer is needed, because other members send it an `Introduction`.
+    /// A member that was down when this node joined does not recognize this node. That member can catch up only from a
+    /// leader that it knows. If placement is on, no transfer is needed, because other members send that member an
+    /// `Introduction`.
     func peerRefuses(_ node: NodeID, reason: String) {
         peers.noteRefusal(by: node, reason: reason)
         guard !cluster.isPlaced, let control = groups[.controller], control.isLeader, !control.isTransferring,
@@ -103,11 +104,14 @@ final class Handshakes: @unchecked Sendable {
             peers.claimHandover(now: clock.monotonicNanoseconds)
         else { return }
         log.notice("handing over group 0, because a member does not know this node", metadata: ["peer": "\(node)"])
-        // This fails during a membership change; the peer's next refusal retries it.
+        // The transfer fails during a membership change. It is retried after the peer's next refusal.
         try? control.transferLeadership(to: elder)
     }
 
-    /// Answers a join request; the leader of group 0 also records the node's incarnation, which assigns its replicas.
+    /// Answers a join request.
+    ///
+    /// If this node leads group 0, it also records the joining node's incarnation, which causes replicas to be assigned
+    /// to that node.
     func join(_ hello: PeerHello, completion: @escaping @Sendable (JoinAnswer) -> Void) {
         completion(answer(to: hello))
     }

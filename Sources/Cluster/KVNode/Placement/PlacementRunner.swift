@@ -14,7 +14,7 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class PlacementRunner: @unchecked Sendable {
-    /// The leader may have to wait for two rounds of reports.
+    /// The timeout of a status request, which allows for the leader waiting for two rounds of reports.
     private static let statusTimeoutNanoseconds: UInt64 = 2_500_000_000
 
     private let settings: NodeSettings
@@ -71,7 +71,7 @@ final class PlacementRunner: @unchecked Sendable {
         }
     }
 
-    /// The driver's inputs, with the latest reports.
+    /// The inputs of the placement driver, including the latest reports from the nodes.
     private var situation: Situation {
         let now = clock.monotonicNanoseconds
         let observations = reports.observations(now: now)
@@ -88,7 +88,7 @@ final class PlacementRunner: @unchecked Sendable {
         return situation
     }
 
-    /// Runs the driver if it is due; called every few ticks.
+    /// Runs the placement driver if its next run is due; called every few ticks.
     func drivePlacement(now: UInt64) {
         reports.noteMultiSlotRequests(now: now)
         guard cluster.isPlaced, let control = groups[.controller] else { return }
@@ -113,7 +113,7 @@ final class PlacementRunner: @unchecked Sendable {
         }
     }
 
-    /// Takes the driver's next steps; returns whether it is at rest.
+    /// Runs the placement driver's next steps, and returns true if the driver is idle.
     private func runDriver() -> Bool {
         guard lifecycle.shutdown.phase == .running, let control = try? controllerClient.controllerForOrders(),
             !control.isTransferring
@@ -136,7 +136,9 @@ final class PlacementRunner: @unchecked Sendable {
     /// Suspends the driver, so that an operator's change can run first.
     func pauseDriver(until time: UInt64) { placing.pace.pause(until: time) }
 
-    /// Asks a group's leader, which may be this node, to hand the group to `target`; there is no answer.
+    /// Asks a group's leader, which may be this node, to transfer leadership to `target`.
+    ///
+    /// The leader does not reply to this request.
     private func requestLeadership(of group: GroupID, for target: NodeID, from leader: NodeID) {
         calls.tell(leader, .leadership, LeadershipRequest(group: group, target: target).encoded)
     }
@@ -146,7 +148,8 @@ final class PlacementRunner: @unchecked Sendable {
     /// The warning that `member add` shows if using more nodes would require splitting a group that must not be split.
     var noteOnDividing: String? { situation.noteOnDividing }
 
-    /// Why the other nodes cannot take the data of a node that is to be removed; nil if they can.
+    /// Returns the reason why the remaining nodes could not take over the data of `node` after its removal, or nil if
+    /// they could.
     func refusalOfEmptying(_ node: NodeID) -> String? { situation.refusalOfEmptying(node, isRemoval: true) }
 
     func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void) {
@@ -160,7 +163,7 @@ final class PlacementRunner: @unchecked Sendable {
         }
     }
 
-    /// As leader of group 0, tells another node the status of placement.
+    /// Answers another node's request for the placement status; fails unless this node leads group 0.
     func describePlacement(reply: @escaping CallCompletion) {
         reports.collectReports { [self] in
             guard groups[.controller]?.hasAppliedItsTerm == true, controller.state.cluster != nil else {

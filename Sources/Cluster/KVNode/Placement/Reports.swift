@@ -170,8 +170,9 @@ final class Reports: @unchecked Sendable {
         handedAt.filter { now - $0.value < Self.handedNanoseconds }.keys.ordered()
     }
 
-    /// Records the current time if new multi-slot requests were served, so that the request path need not read the
-    /// clock.
+    /// Records the current time if multi-slot requests were served since the last call.
+    ///
+    /// Doing this periodically saves each request from reading the clock.
     func noteMultiSlotRequests(now: UInt64) {
         let count = router.multiSlotRequests.values.reduce(0, +)
         if count > multiSlot?.count ?? 0 { multiSlot = (count, now) }

@@ -2,7 +2,7 @@ import KVBase
 import KVReplication
 import KVRequests
 
-// The question and the answer of the topics `shardQuery` and `census`. docs/formats/peer-call.md
+// Encodes the requests and replies of the peer calls `shardQuery` and `census`. See docs/formats/peer-call.md.
 
 extension ShardQuery {
     private struct Flags: OptionSet {
@@ -71,7 +71,9 @@ extension ShardFindings {
     /// This value in the `hasMore` byte means that per-database counts follow instead of rows.
     private static let censusMark: UInt8 = 2
 
-    /// The wire format; if the last row would exceed a call's size limit, it is left for the next page.
+    /// The answer in its wire format.
+    ///
+    /// If the last row would exceed the size limit of a peer call, that row is left for the next page.
     var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(shards: shards)

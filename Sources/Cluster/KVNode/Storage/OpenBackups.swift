@@ -10,11 +10,11 @@ struct OpenBackups {
         var lastUsed: UInt64
     }
 
-    /// The most snapshots that may be open, because each snapshot keeps its tables from being deleted.
+    /// The maximum number of open snapshots; it is limited because each snapshot prevents the deletion of its tables.
     static let countMax = 4
     /// A snapshot that is not read for this long is removed.
     static let idleNanoseconds: UInt64 = 600_000_000_000
-    /// The most bytes that one read returns.
+    /// The maximum number of bytes that one read returns.
     static let pieceBytesMax = 8 << 20
 
     /// With placement on, snapshots are kept in this folder of the data directory, so that they outlive their replica.

@@ -81,7 +81,7 @@ final class WaitServer: @unchecked Sendable {
         }
     }
 
-    /// Queues the waiting clients' pops directly behind a push, so that they are replicated together.
+    /// Queues the waiting clients' pops directly after a push, so that the push and the pops are replicated together.
     func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer) {
         guard let request = try? Request(bytes, from: .logged), case .collection(let write) = request.body,
             write.command == .lpush || write.command == .rpush || write.command == .zadd
@@ -154,9 +154,9 @@ final class WaitServer: @unchecked Sendable {
         }
     }
 
-    /// Checks the keys of the waiters in `gathered`.
+    /// Checks the keys of the waiters in the `gathered` list.
     ///
-    /// The oldest waiter goes first, because a check can lead directly to a pop.
+    /// The oldest waiter goes first, because a check can immediately pop an element for that waiter.
     private func lookForGathered() {
         let waiters = exchange(&gathered, with: []).compactMap { waiter in
             waitQueues.since(waiter.ticket).map { (since: $0, waiter: waiter) }

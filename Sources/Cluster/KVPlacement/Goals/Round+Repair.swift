@@ -2,7 +2,8 @@ import KVBase
 import KVController
 import KVService
 
-// The goals `replicas` and `drain`: replaces the replicas on lost nodes and on nodes that are being emptied.
+// Implements the placement goals `replicas` and `drain`, which replace the replicas on lost nodes and on nodes that are
+// being emptied.
 
 extension Round {
     /// How long a new replica may be down before its move is cancelled; long enough for a quick restart.

@@ -16,7 +16,8 @@ struct ShardSizes: Sendable {
     private struct Shard {
         var bytes: UInt64
         var weight: Double?
-        /// When the weight was estimated from the shard's first report; nil if the weight is 1 or has been confirmed.
+        /// The time at which the weight was estimated from the shard's first report; nil if the weight is 1 or has been
+        /// confirmed.
         var guessedAt: UInt64?
         var deviation: Deviation?
     }
@@ -37,7 +38,7 @@ struct ShardSizes: Sendable {
 
     mutating func note(_ bytes: UInt64, of shard: ShardID) { shards[shard, default: Shard(bytes: bytes)].bytes = bytes }
 
-    /// Compares the weights with the latest sizes.
+    /// Updates each shard's weight by comparing it with the shard's latest size.
     mutating func weigh(now: UInt64) {
         guard !shards.isEmpty else { return }
         let median = Double(shards.values.map(\.bytes).ordered()[(shards.count - 1) / 2])

@@ -8,9 +8,10 @@ extension RaftCore {
         startElection(isTransfer: false)
     }
 
-    /// Forgets the leader, so that this replica grants votes again; term, vote and election timer are kept.
+    /// Forgets the leader, so that this replica grants votes again.
     ///
-    /// The next heartbeat restores the leader. Returns whether a leader was forgotten, which never happens with leases.
+    /// The term, the vote and the election timer are unchanged, and the next heartbeat restores the leader. Returns
+    /// true if a leader was forgotten. If leader leases are enabled, the call does nothing and returns false.
     @discardableResult
     package mutating func forgetLeader() -> Bool {
         guard role == .follower, leader != nil, !settings.isLeaseEnabled else { return false }
@@ -20,7 +21,7 @@ extension RaftCore {
         return true
     }
 
-    /// Reports that a peer closed its connection; if the peer was the leader, it is forgotten.
+    /// Handles a connection that a peer closed; if that peer was the leader, this replica forgets the leader.
     ///
     /// Returns whether the host must call `campaignSoon` after a short random delay.
     @discardableResult
@@ -145,7 +146,8 @@ extension RaftCore {
         role = .leader
         leader = replica
         trace(.becameLeader(term: term))
-        // Assume that the uncommitted entries contain a configuration change, instead of searching them.
+        // Assume that the uncommitted entries contain a configuration change, which avoids having to search them for
+        // such a change.
         pendingConfigurationIndex = log.lastIndex
         if let own = tracker.position(of: replica) {
             tracker[own].match = log.durable
@@ -191,7 +193,7 @@ extension RaftCore {
 
     mutating func countVote(_ response: Message.VoteResponse, from voter: ReplicaID) {
         learnCommit(response.commit)
-        // Learning of the commit may have ended the campaign.
+        // Adopting the response's commit index may have ended the campaign.
         guard role != .follower else { return }
         tracker.recordVote(voter, granted: response.isGranted)
         concludeElection()
@@ -212,8 +214,8 @@ extension RaftCore {
             if role == .preCandidate {
                 askVotes(isTransfer: false)
             } else if isOwnVoteDurable {
-                // The candidate's own vote must be durable even if the other votes suffice. Otherwise it could crash,
-                // win the same term again, and write different entries at the same indexes.
+                // The candidate's own vote must be durable even if the other votes suffice. Otherwise the candidate
+                // could crash, win the same term again, and write different entries at the same indexes.
                 becomeLeader()
             }
         case .lost:

@@ -70,7 +70,7 @@ struct TermRuns: Sendable {
 /// Consecutive entries with the same term.
 package struct TermRun: Sendable, Equatable {
     package var first: LogIndex
-    /// The term from `first` up to the next run.
+    /// The term of all entries from index `first` up to the start of the next run.
     package var term: Term
 
     package init(first: LogIndex, term: Term) {

@@ -28,7 +28,7 @@ package final class GroupHost: @unchecked Sendable {
     package var wrongClocks: Set<NodeID> = []
     /// Randomizes election timeouts.
     package let randomness: any Randomness
-    /// The log of all groups.
+    /// The write-ahead log that all groups on this node share.
     package let log: NodeLog
     /// Collects the messages to send at the end of the turn.
     package let outbox: Outbox
@@ -112,7 +112,7 @@ package protocol GroupObserver: AnyObject {
     func groupChanged(_ group: GroupReplica)
     /// A configuration entry is being applied.
     func configurationChanged(_ group: GroupReplica)
-    /// Routes a request again; it had no effect because this replica is no longer the leader.
+    /// Routes a request again that this replica did not execute because it is no longer the leader.
     func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin)
     /// The replica stopped because its data or log is damaged; it no longer votes, acknowledges or applies.
     func groupStopped(_ group: GroupReplica, reason: String)
@@ -135,9 +135,11 @@ package protocol GroupObserver: AnyObject {
     func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource
     /// Whether the local replica of `group` is about to adopt this shard.
     func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking
-    /// Takes back a request that had no effect because its shard is moving or has moved.
+    /// Returns a request to the node without executing it, because the request's shard is moving or has moved.
     func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin)
-    /// Whether a large reply to a read may be delivered now; if not, the observer takes care of the read.
+    /// Returns true if a large reply to a read may be delivered now.
+    ///
+    /// Otherwise the observer becomes responsible for the read, and either repeats it later or refuses it.
     func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool
     /// The current shard map, for the leader executor; nil if there is none.
     var shardLocator: ShardLocator? { get }
@@ -152,11 +154,11 @@ package protocol GroupObserver: AnyObject {
     func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer)
     /// The kinds of key events that leaders must record.
     var eventDemand: EventDemand { get }
-    /// The leader has applied an entry with these events, and answered its writers.
+    /// Called after the leader has applied an entry that produced these events, and has answered the entry's requests.
     func keysChanged(_ group: GroupReplica, _ events: KeyEvents)
-    /// This replica, leader or not, has applied entries or a snapshot, so its `histories` may have changed.
+    /// Called when a leader or follower has applied entries or a snapshot, so that its `histories` may have changed.
     ///
-    /// It is called about once in a turn, and only while `GroupHost.reportsHistory` is set.
+    /// The call is made about once per turn, and only while `GroupHost.reportsHistory` is set.
     func historyChanged(_ group: GroupReplica)
 }
 

@@ -2,7 +2,7 @@ import KVBase
 import KVRaft
 import KVRequests
 
-// Carries out the core's effects.
+// Carries out the effects that the Raft core requests.
 
 extension GroupReplica {
     func carryOutEffects() {
@@ -24,7 +24,8 @@ extension GroupReplica {
             if let offer = effects.snapshotToInstall { observer?.installSnapshot(self, offer) }
             for request in effects.entriesNeeded { readEntries(request) }
             if effects.leaveJointWanted {
-                // If another change is in flight, this is refused and the core asks again.
+                // If another configuration change is in flight, this proposal is refused, and the Raft core requests it
+                // again later.
                 _ = try? propose(.configuration, ConfigurationChange.leaveJoint.encoded)
             }
         }
@@ -43,7 +44,9 @@ extension GroupReplica {
         )
     }
 
-    /// Holds the messages that depend on a log write until it is durable, or sends them if it already is.
+    /// Holds back messages that depend on a log write until that write is durable.
+    ///
+    /// If the write is already durable, the messages are sent immediately.
     private func hold() {
         guard !effects.messagesAfterPersist.isEmpty else { return }
         if durability.hold(effects.messagesAfterPersist, until: effects.ticket) { return }
@@ -80,7 +83,7 @@ extension GroupReplica {
     }
 
     private func supply(_ entries: [Entry], for need: EntryRequest) {
-        // If the log was overwritten meanwhile, this is refused and the core asks again.
+        // If the log was overwritten during the read, the Raft core rejects these entries and requests them again.
         try? core.supplyEntries(entries, for: need)
         host.turnEnd.ask()
     }

@@ -5,7 +5,7 @@ package import KVShard
 // Read-only access to a replica's state, for its node and for tests.
 
 extension GroupReplica {
-    /// Whether a caller waits here for a write.
+    /// Whether any caller is waiting for this replica to complete a write.
     package var hasWritesInFlight: Bool {
         !proposals.waiters.isEmpty || !proposals.filling.isEmpty || executor.holdsWrites
     }
@@ -30,7 +30,7 @@ extension GroupReplica {
     package var isOwnDiskFull: Bool { pressure.local.isDiskFull }
     /// Whether writes wait because memtables are not flushed fast enough.
     package var isStorageBehind: Bool { pressure.local.isBehind }
-    /// As leader: the last complete count of the group's keys, if it has one.
+    /// The last complete count of the group's keys; nil if there is no count yet or this replica is not the leader.
     package var keyCounts: KeyCounts? { core.role == .leader ? orphanSearch.census.counts : nil }
 
     // MARK: Counters since the node started

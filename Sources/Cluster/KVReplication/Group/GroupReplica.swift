@@ -32,7 +32,7 @@ package final class GroupReplica: @unchecked Sendable {
     var core: RaftCore
     var effects = Effects()
     var membership: GroupMembership
-    /// The nodes of replicas that sent a message but are not in the applied configuration yet.
+    /// Maps each replica that has sent a message, but is not yet in the applied configuration, to its node.
     var unknownSenders: [ReplicaID: NodeID] = [:]
     /// Messages from replica ids below this value are dropped, because a recovery has declared those replicas lost.
     var peerReplicaMin: UInt64
@@ -72,7 +72,7 @@ package final class GroupReplica: @unchecked Sendable {
     var entryClock = EntryClock()
     var counters = ReplicaCounters()
 
-    /// A replica that resumes from the contents of the log and the tablets.
+    /// Creates a replica that resumes from the contents of the log and the tablets.
     package init(
         _ id: GroupID,
         replica: ReplicaID,

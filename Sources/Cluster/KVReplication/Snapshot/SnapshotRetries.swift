@@ -8,13 +8,13 @@
 struct SnapshotRetries {
     /// The reason why a transfer failed or could not start.
     enum Setback: Equatable {
-        /// The receiver refused the snapshot, or it could not be created.
+        /// The snapshot could not be created, or the receiver refused it.
         case refused(String)
         /// The log retained for the transfer exceeded its limit, with `bytesLeft` still to send.
         case outgrown(bytesLeft: UInt64, String)
         /// The transfer cannot start yet.
         case postponed(String)
-        /// A table of this leader is damaged.
+        /// One of this leader's SSTables is damaged.
         case damaged(String)
     }
 

@@ -22,7 +22,8 @@ package struct LogClock: Sendable {
         guard time > logged else { return }
         logged = time
         let own = ownCourse(at: now)
-        // A leader's own entries must not restart the extrapolation, or rounding would cancel the slowdown.
+        // Do not restart the extrapolation for a leader's own entries. Each restart rounds the time, which would cancel
+        // the 1% slowdown that lets real time catch up.
         guard time > own || own - time > Self.leadMillisecondsMax else { return }
         start = time
         startedAt = now

@@ -25,7 +25,9 @@ package struct SteadyTime: Sendable {
         }
     }
 
-    /// The largest error that is corrected gradually; for larger errors that would take too long, so the time jumps.
+    /// The largest clock error that is corrected gradually.
+    ///
+    /// Larger errors are corrected in one jump, because a gradual correction would take too long.
     package static let slewMillisecondsMax: UInt64 = 10_000
 
     /// Real time minus monotonic time, in milliseconds.
@@ -58,7 +60,7 @@ package struct SteadyTime: Sendable {
         loggedOffset = max(loggedOffset, logged)
     }
 
-    /// Adopts a peer's time if its confidence is higher.
+    /// Adopts a peer's time if the peer has a higher confidence than this node.
     package mutating func learn(from peer: Peer, now: UInt64) {
         guard peer.confidence > confidence else { return }
         confidence = peer.confidence
@@ -80,7 +82,8 @@ package struct SteadyTime: Sendable {
         } else if clocks.isUnanimous, Self.isFar(own, from: offset) {
             followOwnJump(own, now)
         } else if confidence == .unchecked || clocks.memberCount == 1 {
-            // Raise a single node's confidence, so that a joining node adopts its time.
+            // If this node is the only member, raise its confidence, so that a node that joins later adopts this node's
+            // time.
             if clocks.memberCount == 1 { confidence = .guessed }
             adjust(toward: own, now)
         } else {

@@ -10,10 +10,14 @@ enum Trigonometry {
     private static let cosineSeries = Series(count: 11) { (-1, 2 * $0 * (2 * $0 - 1)) }
     private static let arcsineSeries = Series(count: 30) { ((2 * $0 - 1) * (2 * $0 - 1), 2 * $0 * (2 * $0 + 1)) }
 
-    /// - Precondition: the angle is within a few turns of zero.
+    /// Returns the sine of an angle.
+    ///
+    /// - Precondition: the angle's magnitude is at most a few multiples of 2π.
     static func sine(_ radians: Double) -> Double { sine(radians, plusQuarterTurns: 0) }
 
-    /// - Precondition: the angle is within a few turns of zero.
+    /// Returns the cosine of an angle.
+    ///
+    /// - Precondition: the angle's magnitude is at most a few multiples of 2π.
     static func cosine(_ radians: Double) -> Double { sine(radians, plusQuarterTurns: 1) }
 
     /// - Precondition: the number is in `0...1`.

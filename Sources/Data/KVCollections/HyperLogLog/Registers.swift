@@ -1,6 +1,6 @@
 /// The registers of one HyperLogLog or of a union, unpacked to one byte per register.
 struct Registers {
-    /// Each is below 64.
+    /// The value of each register, which is always below 64.
     private(set) var values = [UInt8](repeating: 0, count: HyperLogLogFormat.registerCount)
 
     @inline(__always)

@@ -39,7 +39,7 @@ extension Bytes {
     var integer: Int64? { withUnsafeBytes(decimal) }
     var score: Double? { withUnsafeBytes(ScoreText.read) }
 
-    /// Whether this is `word`, in any letter case; `word` is in capitals.
+    /// Whether these bytes equal `word`, ignoring case; `word` must be in upper case.
     func matches(_ word: StaticString) -> Bool { withUnsafeBytes { isWord($0, word) } }
 
     /// Faster than `==`, which compares one byte at a time through a protocol.

@@ -1,7 +1,8 @@
 import KVBase
 import KVRequests
 
-// XREAD and XREADGROUP never wait here. A reply that would be too long ends early, and the next call continues.
+// These implementations of XREAD and XREADGROUP never block. If a reply would be too long, it is cut short, and the
+// next call returns the remaining entries.
 
 /// One stream of XREAD or XREADGROUP.
 private struct StreamSource {
@@ -47,7 +48,7 @@ extension Call {
         }
     }
 
-    /// Checks a key and its id; nil if XREAD finds no such key.
+    /// Validates one stream key and its id argument; returns nil if the command is XREAD and the key does not exist.
     private func source(at index: Int, _ options: StreamReadOptions) throws -> StreamSource? {
         let (key, text) = (arguments[index], arguments[index + options.keys.count])
         let stream = try stream(key)
@@ -81,7 +82,9 @@ extension Call {
         return try streamID(text)
     }
 
-    /// Replies with the entries of one stream, and returns their number; nil if the reply must leave the stream out.
+    /// Adds one stream's entries to the reply, and returns how many were added.
+    ///
+    /// Returns nil if the stream must be omitted from the reply.
     private func read(_ source: StreamSource, _ options: StreamReadOptions, after earlier: Int) throws -> Int? {
         let stream = source.stream
         guard let index = options.group else {
@@ -149,7 +152,7 @@ extension Call {
         }
     }
 
-    /// Replies with as many of a consumer's pending entries as fit, and returns their number.
+    /// Adds a consumer's pending entries to the reply until the reply is full, and returns the number of entries added.
     private func deliverAgain(_ ranks: Range<Int>, of stream: StoredStream, after earlier: Int) throws -> Int {
         var count = 0
         for owned in try stream.all(ranks, as: OwnedEntry.self) {

@@ -19,7 +19,7 @@ import KVBase
 enum StreamFormat {
     /// XREAD, XREADGROUP and XAUTOCLAIM stop before an entry that would make the reply larger than this.
     static let replyBytesMax = 8 << 20
-    /// The most entries that one XREADGROUP delivers, or that one XAUTOCLAIM examines.
+    /// The maximum number of entries that one XREADGROUP delivers, or that one XAUTOCLAIM examines.
     static let deliveriesMax = 50_000
     /// The approximate maximum size of a block.
     ///
@@ -27,7 +27,7 @@ enum StreamFormat {
     static let blockBytesMax = 4_096
     /// The entries per block if the request's `packedElementsMax` is 0.
     static let blockEntriesDefault = 100
-    /// The most blocks that approximate trimming removes without LIMIT.
+    /// The maximum number of blocks that approximate trimming removes if the command has no LIMIT option.
     static let blocksMax = 100
 }
 

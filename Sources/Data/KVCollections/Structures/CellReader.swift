@@ -62,14 +62,15 @@ struct CellReader {
         UnsafeRawBufferPointer(rebasing: bytes[try readField()])
     }
 
-    /// Skips short cells whose keys certainly come before a key with this `leadingWord`; it may stop early.
+    /// Skips short cells whose keys certainly sort before the search key, but may not skip all such cells.
     ///
-    /// For a key under eight bytes, the following bytes are compared too. That can only end the skipping early.
+    /// Only the first eight bytes are compared. If a cell's key is shorter, the comparison includes the bytes after
+    /// that key, which at worst stops the skipping early.
     ///
     /// - Parameters:
-    ///   - word: The leading word of the key that is sought.
-    ///   - last: Receives the start of the last cell that is skipped.
-    /// - Returns: how many cells it skipped.
+    ///   - word: The `leadingWord` of the search key.
+    ///   - last: Receives the offset of the last skipped cell.
+    /// - Returns: the number of skipped cells.
     @inline(__always)
     mutating func skipCells(below word: UInt64, last: inout Int) -> Int {
         guard let base = bytes.baseAddress else { return 0 }

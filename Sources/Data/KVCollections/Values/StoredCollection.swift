@@ -2,11 +2,11 @@ import KVBase
 import KVRequests
 
 struct Element {
-    /// The field, the member, or the element of a list.
+    /// The name of a hash field, a member of a set or sorted set, or an element of a list.
     var member: Bytes
     var value: Bytes = []
     var score: Double = 0
-    /// When a hash's field expires; 0 for never.
+    /// The expiry time of a hash field, or 0 if the field never expires.
     var expiresAt: UInt64 = 0
 }
 
@@ -144,7 +144,7 @@ final class StoredCollection {
         isChanged = true
     }
 
-    /// Notes a change, and spreads the collection if it has outgrown its key's row.
+    /// Records a change, and spreads the collection over pages if it no longer fits into its key's row.
     func changed() throws {
         isChanged = true
         let workspace = space.workspace

@@ -2,7 +2,7 @@ extension CollectionCommand {
     /// The description of one command; CollectionCommandTable.swift has all rows.
     package struct Row: Sendable {
         package let command: CollectionCommand
-        /// In lower case; `container|subcommand` for a subcommand.
+        /// The command's name in lower case; a subcommand's name has the form `container|subcommand`.
         package let name: String
         /// A subcommand's arguments, as HELP shows them.
         package let usage: String
@@ -98,17 +98,17 @@ extension CollectionCommand {
         case first
         case firstTwo
         case all
-        /// A count, then that many keys.
+        /// The arguments are a count, followed by that many keys.
         case counted
-        /// A destination, a count, then that many keys.
+        /// The arguments are a destination key, a count, and then that many source keys.
         case firstAndCounted
-        /// All arguments but the first.
+        /// All arguments except the first are keys.
         case allButFirst
-        /// The first argument, and the one after STORE.
+        /// The keys are the first argument and the argument after STORE.
         case sort
-        /// The first argument, and the one after STORE or STOREDIST.
+        /// The keys are the first argument and the argument after STORE or STOREDIST.
         case radius
-        /// The first half of the arguments after STREAMS.
+        /// The keys are the first half of the arguments after STREAMS.
         case streams
     }
 
@@ -116,15 +116,15 @@ extension CollectionCommand {
     enum Reach: Equatable {
         case nothing
         case one
-        /// One element for each argument after the key.
+        /// The command returns one element for each argument after the key.
         case named
-        /// A count after the key, which defaults to 1.
+        /// The limit is the count argument after the key, or 1 if that argument is absent.
         case countAfterKey
-        /// A final `COUNT n` option, with its default.
+        /// The limit is a trailing `COUNT n` option, or the given default if that option is absent.
         case countOption(default: Int)
-        /// Two ranks, or `LIMIT offset count`.
+        /// The limit is given by a start and an end rank, or by `LIMIT offset count`.
         case range
-        /// The options of XREAD.
+        /// The limit is given by the options of XREAD.
         case streams
         case all
     }

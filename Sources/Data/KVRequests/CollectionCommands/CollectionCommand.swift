@@ -111,20 +111,24 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case bitfieldRO = 150
     case lcs = 151
 
-    // Any type.
+    // Commands that are not specific to one collection type.
     case sort = 160
     case sortRO = 161
 
-    // These have no counterpart in Redis.
-    /// `key type mode expiry-kind milliseconds element…`: writes a value from its elements; see `CollectionLoad`.
+    // The following commands have no counterpart in Redis.
+    /// Writes a value from its elements; see `CollectionLoad`.
+    ///
+    /// The arguments are `key type mode expiry-kind milliseconds element…`.
     case load = 176
-    /// `key cursor count`: reads the next elements of a value; see `CollectionPage`.
+    /// Reads the next elements of a value; see `CollectionPage`.
+    ///
+    /// The arguments are `key cursor count`.
     case page = 177
-    /// `key`: the name that Redis would give the value's encoding.
+    /// Takes a key, and returns the name that Redis would use for the encoding of its value.
     case encoding = 178
-    /// `key`: an estimate of the bytes that the value takes.
+    /// Takes a key, and returns the estimated size of its value in bytes.
     case size = 179
-    /// `key`: removes some of the hash's expired fields.
+    /// Takes the key of a hash, and removes some of that hash's expired fields.
     case purge = 180
 
     // HyperLogLogs, which are strings.
@@ -144,7 +148,7 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case georadiusbymember = 195
     case georadiusbymemberRO = 196
 
-    // Streams. A subcommand takes the arguments after its own name.
+    // Stream commands. The arguments of a subcommand do not include the subcommand's name.
     case xadd = 200
     case xtrim = 201
     case xdel = 202
@@ -158,7 +162,7 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case xgroupDestroy = 210
     case xgroupCreateConsumer = 211
     case xgroupDelConsumer = 212
-    /// Like `load`, for streams, which need a higher feature level.
+    /// The variant of `load` for streams; it is separate because streams need a higher feature level.
     case xload = 213
     case xlen = 220
     case xrange = 221
@@ -168,10 +172,11 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case xinfoStream = 225
     case xinfoGroups = 226
     case xinfoConsumers = 227
-    /// `key id`: 1 if an entry follows the id, else 0.
+    /// Tells whether a stream has entries to read.
     ///
-    /// `key > group`: the number of entries not yet delivered to the group.
+    /// With the arguments `key id`, it returns 1 if any entry follows that id, and otherwise 0. With `key > group`, it
+    /// returns the number of entries not yet delivered to that consumer group.
     case xready = 228
-    /// `key`: the stream's last id; 0-0 if the key is absent.
+    /// Takes a key, and returns the stream's last id, or 0-0 if the key is absent.
     case xlast = 229
 }

@@ -2,12 +2,15 @@ package import KVBase
 
 /// Tracks an upper bound on the bytes that a log entry writes to each shard, regardless of the stored values.
 ///
-/// Each shard enforces its per-entry limit on its own, without telling other shards. Joined requests are therefore
-/// atomic only if all are guaranteed to fit. These bounds mirror the limits of `ShardStateMachine`.
+/// Each shard enforces its per-entry limit independently, so one shard could reject its request while another shard
+/// applies its own. Requests that are joined into one entry are therefore atomic only if all of them are guaranteed to
+/// fit. These bounds mirror the limits of `ShardStateMachine`.
 package struct EntryLoad {
     private struct Shard {
         var rowBytes = 0
-        /// Only the first collection write is guaranteed to fit, because it may use up most of the entry's limit.
+        /// Whether the entry already writes to a collection in this shard.
+        ///
+        /// Only the first such write is guaranteed to fit, because that write may use up most of the entry's limit.
         var hasChangedCollection = false
     }
 
@@ -20,7 +23,8 @@ package struct EntryLoad {
 
     package init() {}
 
-    /// Counts the entry's next request, and returns whether it is sure to fit.
+    /// Adds a request to the entry's load, and returns true if the request is guaranteed to fit within the entry's
+    /// limits.
     package mutating func add(_ request: Request, to shard: ShardID) -> Bool {
         Self.add(request, to: &shards[shard, default: Shard()])
     }

@@ -72,8 +72,8 @@ extension RequestBatch {
 
     /// Joins `items[first...]` into one transaction.
     ///
-    /// With `.allOrNothing`, a read-only transaction is a view: it is served as a read, without a log entry. Omit the
-    /// flag if it must be ordered after writes in flight.
+    /// With the `.allOrNothing` flag, a read-only transaction becomes a *view*, which is served as a read without a log
+    /// entry. Omit the flag if the transaction must be ordered after writes in flight.
     ///
     /// - Returns: false, without changing the batch, if the keys have different slots.
     /// - Precondition: `first` is a valid index.
@@ -118,10 +118,11 @@ extension RequestBatch {
         items.indices[first...].reduce(0) { $0 + ($1 == first || items[$1].slot != items[$1 - 1].slot ? 1 : 0) }
     }
 
-    /// Turns `items[first...]` into a chain of transactions, one for each run of requests with the same slot.
+    /// Turns `items[first...]` into a chain of transactions, one for each run of consecutive requests with the same
+    /// slot.
     ///
-    /// The transactions are joined, so they share a log entry if their shards are in one group. Their tags count up
-    /// from `tag`. Their concatenated replies are the replies to the requests.
+    /// The transactions are joined, which means that they share a log entry if their shards are in one group. They get
+    /// consecutive tags, starting at `tag`. Concatenating their replies gives the replies to the original requests.
     package mutating func joinAsChain(from first: Int, tag: UInt64) {
         var links: [(slot: Slot, body: [UInt8], needs: Needs)] = []
         var rest = items[first...]

@@ -37,7 +37,7 @@ package struct AccessGrant: Sendable, Equatable {
     }
 }
 
-/// A user as group 0 keeps it.
+/// A user account as it is stored in group 0.
 package struct AccessUser: Sendable, Equatable {
     /// An administrator may use all keys and all administration commands.
     package var isAdministrator: Bool

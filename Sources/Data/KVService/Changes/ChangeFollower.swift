@@ -18,7 +18,7 @@ package final class ChangeFollower: Sendable {
             (self.now, self.after) = (now, after)
         }
 
-        /// For protocol servers that run in tasks; code that the simulator runs must not use it.
+        /// The real-time timer, for protocol servers that run in Swift tasks; do not use it in simulated code.
         package static let system = Timer(
             now: { [start = ContinuousClock.now] in UInt64(start.duration(to: .now) / .milliseconds(1)) },
             after: { delay, body in
@@ -78,7 +78,8 @@ package final class ChangeFollower: Sendable {
         wait?.end()
     }
 
-    /// Reads a page, waiting up to `wait` for an event; nil waits without a limit.
+    /// Reads a page, waiting up to the given number of milliseconds for an event, or indefinitely if that number is
+    /// nil.
     package func poll(waitMilliseconds wait: UInt64?, completion: @escaping ChangeService.ChangeCompletion) {
         ask(Attempt(waitLeft: wait, patience: min(wait ?? .max, Self.patienceMilliseconds), completion: completion))
     }
@@ -93,7 +94,8 @@ package final class ChangeFollower: Sendable {
     /// `hasMore`, the call does not wait either, so the client learns when it has caught up.
     package func next() async throws(ChangeFailure) -> ChangePage {
         let hasMore = state.withLock { $0.hasMore }
-        // End the wait on a whole second, so that idle streams share one thread wake-up, which is their main cost.
+        // End the wait on a whole second, so that all idle streams wake the thread together. Wake-ups are the main cost
+        // of idle streams.
         let wait = hasMore == false ? ChangeLimits.progressMilliseconds - timer.now() % 1_000 : 0
         let patience = hasMore == nil ? 0 : Self.patienceMilliseconds
         return try await page { ask(Attempt(waitLeft: wait, patience: patience, completion: $0)) }
@@ -112,8 +114,8 @@ package final class ChangeFollower: Sendable {
     private func ask(_ attempt: Attempt) {
         let share = min(attempt.waitLeft ?? .max, ChangeLimits.waitMillisecondsMax)
         let (query, number, isAnchored) = state.withLock { state in
-            // Wait only if the query starts at a fixed position. Retrying a failed wait from `now` or `oldest` could
-            // skip the changes made in the meantime.
+            // Wait for changes only if the query starts at a fixed position. The starts `.now` and `.oldest` move over
+            // time, so retrying a failed wait from either of them could skip changes.
             let isAnchored = state.query.start != .now && state.query.start != .oldest
             // A retry does not wait for changes, so that recovery from the failure is noticed immediately.
             let waits = isAnchored && !state.isStopped && attempt.failingSince == nil

@@ -1,7 +1,7 @@
 import KVBase
 import Synchronization
 
-/// Callbacks to notify of a rare change.
+/// A set of callbacks that are called when some rarely changing state changes.
 ///
 /// Thread-safe. A callback runs on the thread that made the change, and may run once more after its removal.
 package final class Observers: Sendable {

@@ -7,9 +7,10 @@ import KVRequests
 package struct LongPages {
     static let countMax = 1_024
     static let hugeCountMax = 65_536
-    /// Pages longer than this are *huge*.
+    /// Pages longer than this many bytes are called *huge*.
     ///
-    /// A huge page raises the estimate only until it is deleted, because a high estimate slows down every pop.
+    /// A huge page stops counting towards the estimate once the page is deleted, because a high estimate slows down
+    /// every pop.
     static let lastingBytesMax = 128 << 10
 
     /// A shared estimate for all collections whose id is at most `id`.

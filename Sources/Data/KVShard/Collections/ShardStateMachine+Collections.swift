@@ -13,7 +13,7 @@ extension ShardStateMachine {
         }
     }
 
-    /// RENAME or COPY of a spread collection that exists.
+    /// Runs RENAME or COPY for an existing collection that is spread over pages.
     func moveCollection(
         from source: UnsafeRawBufferPointer,
         to destination: UnsafeRawBufferPointer,
@@ -75,9 +75,9 @@ extension ShardStateMachine {
         return context
     }
 
-    /// Runs `body`, and returns nil if it is interrupted.
+    /// Runs `body`, and returns nil if `body` throws an `Interruption`.
     ///
-    /// The staged changes are then discarded, and a worker prepares the entry.
+    /// After an interruption, the staged changes are discarded, and a worker prepares the entry instead.
     func unlessInterrupted<Value>(_ body: () throws -> Value) throws(ApplyError) -> Value? {
         do {
             return try body()
@@ -95,7 +95,7 @@ extension ShardStateMachine: CollectionRows {
         try storedRow(of: key).flatMap { $0.isExpired(at: staged.loggedTime) ? nil : $0 }
     }
 
-    /// A key's row including this entry's changes, even if it has expired.
+    /// Returns a key's row, even if the row has expired, with the changes of the current entry applied.
     @_specialize(where Store == Tablet)
     func storedRow(of key: Bytes) throws -> KeyRow? {
         try key.withUnsafeBytes { key in

@@ -7,7 +7,7 @@ import KVRequests
 //   varint bytes · varint read bytes
 
 extension Allowance {
-    /// Decodes the request; nil if it has another operation.
+    /// Decodes a logged `allowance` request; returns nil if the request is a different operation.
     @inline(__always)
     init?(logged request: UnsafeRawBufferPointer) throws(DecodingError) {
         guard request.first == Operation.allowance.rawValue,
@@ -18,7 +18,8 @@ extension Allowance {
 }
 
 extension EntryBuilder {
-    /// Raises the limits of all commands of the entry, whatever their shards are.
+    /// Appends a request that raises the size limits for every command in this entry, regardless of the command's
+    /// shard.
     package mutating func appendAllowance(_ limits: AtomicLimits) {
         var request: [UInt8] = []
         request.reserveCapacity(24)

@@ -5,7 +5,8 @@ import KVStorage
 
 /// A write that is too large for one entry: several entries store its parts, and a final entry runs them.
 package struct PartedWrite {
-    /// Limits the unapplied parts in the log, because heartbeats queue behind them.
+    /// The maximum number of parts that are logged but not yet applied; it is limited because heartbeats queue behind
+    /// the parts.
     private static let partsInFlightMax: LogIndex = 16
 
     private let term: Term

@@ -5,7 +5,7 @@ import KVRequests
 // A view is a read-only transaction, possibly with conditions (`Request.isView`). It gets the same reply as a logged
 // transaction, but needs no log entry.
 
-/// The limits of a view on the home scheduler; a larger view runs on a worker.
+/// The size limits for running a view (a read-only transaction) on the home scheduler; a larger view runs on a worker.
 private enum HomeBounds {
     static let requestBytesMax = 16 << 10
     static let replyBytesMax = 64 << 10

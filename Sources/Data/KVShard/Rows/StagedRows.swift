@@ -23,7 +23,7 @@ package struct FetchedRows: Sendable {
     var isEmpty: Bool { rows.isEmpty }
 }
 
-/// A reply that waits for `commit`; its value is in the arena.
+/// A reply that is held back until `commit` is called; its value is stored in the arena.
 struct StagedReply {
     var ordinal: UInt32 = 0
     var outcome: Reply.Outcome
@@ -96,9 +96,10 @@ struct KnownRow {
     var bytes: Range<Int>
     var kind = ValueKind.string
     var state = State.present
-    /// If not nil, the row is not in the batch yet, and this many bytes of the arena are reserved for it.
+    /// The number of arena bytes reserved for a row that is not in the write batch yet; otherwise nil.
     var deferredCapacity: Int?
-    /// For an unread row: whether its value is needed, and not only its version and expiry.
+    /// Whether the value must be loaded in addition to the version and expiry; applies only to a row that is not read
+    /// yet.
     var needsValue = true
 
     enum State {

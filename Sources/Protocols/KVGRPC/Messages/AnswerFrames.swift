@@ -13,7 +13,7 @@ extension HPACKHeaders {
 }
 
 extension HTTP2Frame.FramePayload {
-    /// One message, not compressed.
+    /// Creates a frame that holds one uncompressed gRPC message.
     init(message: [UInt8], _ allocator: ByteBufferAllocator) {
         var bytes = allocator.buffer(capacity: message.count + 5)
         bytes.writeInteger(UInt8(0))

@@ -8,7 +8,7 @@ import NIOCore
 /// The next page is read only after the previous one was sent, so a stalled client holds only one page.
 struct Listing: Sendable {
     private var scan: ScanRequest
-    /// How many keys are still wanted; nil for all.
+    /// The number of keys that the client still wants, or nil if there is no limit.
     private var left: UInt64?
     private let pageLimit: Int
     private let slowNanoseconds: UInt64
@@ -57,7 +57,8 @@ struct Listing: Sendable {
             scan.limit = left.map { Int(min($0, UInt64(pageLimit))) } ?? pageLimit
             let page: ScanPage
             do throws(ServiceError) {
-                // Each page is timed by itself, because the client sets the pace of the stream.
+                // Time each page separately, because the duration of the whole stream depends on how fast the client
+                // reads.
                 let started = NIODeadline.now()
                 defer {
                     SlowCalls(session: call.session, slowNanoseconds: slowNanoseconds).note("Scan", since: started)

@@ -30,7 +30,7 @@ struct CollectionOperation {
     /// The maximum number of elements in one request, pop or page.
     static let elementsMax = 10_000
     static let pageElementsDefault = 100
-    /// The latest expiry of a hash's field, in milliseconds since 1970.
+    /// The maximum allowed expiry time of a hash field, in milliseconds since 1970.
     static let fieldExpiryMax: Int64 = (1 << 46) - 1
 
     let command: CollectionCommand

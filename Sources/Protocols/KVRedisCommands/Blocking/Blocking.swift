@@ -36,7 +36,7 @@ struct Blocking: CommandHandlers {
 
     /// The reply slot of the command that waits.
     var blockedSequence: UInt64? { state.sequence }
-    /// The error that answers an interrupted wait; nil for a null reply.
+    /// The error to send when a wait is interrupted; if nil, the client gets a null reply instead.
     var interruptionLine: String? { state.errorLine }
 
     /// Registers a change stream reader, which is stopped if the wait is interrupted.
@@ -88,7 +88,7 @@ struct Blocking: CommandHandlers {
         }
     }
 
-    /// Shows in CLIENT LIST, INFO and the metrics whether the client is blocked.
+    /// Records whether the client is blocked, for display in CLIENT LIST, INFO and the metrics.
     func noteBlocked(_ isBlocked: Bool, keyHashes: [Int] = [], isGroupRead: Bool = false) {
         if isBlocked { session.statistics.excuseLastCommand() }
         info.names.withLock { $0.isBlocked = isBlocked }
@@ -109,8 +109,8 @@ struct Blocking: CommandHandlers {
         leave(sequence)
         switch result {
         case .failure(let error):
-            // Use a new claim id next time. The node may still be looking up this attempt's outcome, which a new
-            // attempt with the same id would overwrite.
+            // Use a new claim id next time. The node may still be looking up the outcome of this attempt, and a new
+            // attempt with the same id would overwrite that outcome.
             state.claim = nil
             // This limit is not configurable, because the shard must store the reply in a single row.
             let tooLong = "the reply of a blocking command may have at most 16 MiB, so nothing was done: lower COUNT"
@@ -133,7 +133,9 @@ struct Blocking: CommandHandlers {
         if error.isRetryable || error.code == .unknownOutcome { session.subscriber.closeIfCutOff() }
     }
 
-    /// Ends the wait with `errorLine`, or like a timeout if that is nil; returns whether the client was blocked.
+    /// Interrupts a blocked command, and returns false if the client was not blocked.
+    ///
+    /// The client gets `errorLine` as its reply, or the reply for a timeout if `errorLine` is nil.
     @discardableResult
     func interrupt(_ errorLine: String?) -> Bool {
         guard isBlocked else { return false }
@@ -157,7 +159,8 @@ struct Blocking: CommandHandlers {
         if spans { batch.makeLastSpanSlots() }
     }
 
-    /// Validates the keys at these positions, and returns them and whether they span several slots.
+    /// Validates and returns the keys at the given argument positions; `spans` is true if the keys are in several
+    /// slots.
     func blockingKeys(
         _ arguments: Arguments,
         _ indices: some Collection<Int>

@@ -58,7 +58,9 @@ struct InspectionCommands: CommandHandlers {
         if !isHelp(arguments) { reply { output, _ in output.writeArrayHead(0) } }
     }
 
-    /// LATEST and HISTORY answer as Redis does while its latency monitor is off.
+    /// Handles LATENCY.
+    ///
+    /// The subcommands LATEST and HISTORY return an empty array, as Redis does when its latency monitor is off.
     fileprivate func latency(_ arguments: Arguments) throws(RESPError) {
         if isHelp(arguments) { return }
         guard arguments.matches(1, "HISTOGRAM") else { return reply { output, _ in output.writeArrayHead(0) } }

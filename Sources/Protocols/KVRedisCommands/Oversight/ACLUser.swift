@@ -5,7 +5,7 @@ import NIOCore
 /// A user in the notation of Redis's ACL; hashes of passwords are never shown.
 struct ACLUser {
     let name: String
-    /// Nil for `default` on a node that requires no login.
+    /// The user's permissions; nil for the user named `default` on a node that requires no login.
     let principal: Principal?
 
     /// All users, sorted by name.

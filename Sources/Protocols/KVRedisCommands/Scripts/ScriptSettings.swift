@@ -1,19 +1,19 @@
 import KVScript
 
-/// The limits of scripts that an operator can set.
+/// The script limits that an operator can configure.
 package struct ScriptSettings: Sendable {
     package var stepsMax = ScriptLimits.full.stepsMax
     package var millisecondsMax = ScriptLimits.full.millisecondsMax
     package var memoryBytesMax = ScriptLimits.full.bytesMax
-    /// The longest reply of a script at the leader, and of each of its commands.
+    /// The maximum reply size for a script that runs on the leader, and for each command that the script calls.
     package var replyBytesMax = ScriptLimits.full.replyBytesMax
-    /// The memory limit of a run on an event loop; a script that needs more moves to the leader.
+    /// The memory limit for a script that runs on an event loop; a script that needs more runs on the leader instead.
     package var loopBytesMax = Int.max
     package var loadedBytesMax = 32 << 20
     /// How long a listener trusts its cached scripts; SCRIPT FLUSH waits this long before it answers.
     package var leaseMilliseconds: Int64 = 100
 
-    /// The limits of a run at the leader.
+    /// The limits for a script that runs on the leader.
     var full: ScriptLimits {
         var limits = ScriptLimits.full
         (limits.stepsMax, limits.millisecondsMax, limits.bytesMax) = (stepsMax, millisecondsMax, memoryBytesMax)
@@ -21,7 +21,7 @@ package struct ScriptSettings: Sendable {
         return limits
     }
 
-    /// The limits of a run on an event loop, which the settings can only lower.
+    /// The limits for a script that runs on an event loop; the settings can lower these limits but not raise them.
     var brief: ScriptLimits {
         var limits = ScriptLimits.brief
         limits.stepsMax = min(limits.stepsMax, stepsMax)

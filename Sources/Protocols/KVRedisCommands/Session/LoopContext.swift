@@ -17,7 +17,7 @@ final class LoopContext: @unchecked Sendable {
     }
 
     let eventLoop: any EventLoop
-    /// Made for the first subscriber or tracking client.
+    /// Created when the first client on this event loop subscribes or enables tracking.
     var subscribers: LoopSubscribers?
     let scripts: ScriptPace
     private let operations: [OperationMetrics]

@@ -1,7 +1,9 @@
 import NIOCore
 import Synchronization
 
-/// The calls of one command as Redis counts them; a rejected command has not run, so it is not a call.
+/// The call statistics of one command.
+///
+/// As in Redis, a rejected command does not count as a call, because it never ran.
 struct CallCounts: Sendable {
     var calls = 0
     var failed = 0
@@ -14,13 +16,15 @@ struct CallCounts: Sendable {
     }
 }
 
-/// The commands of one run of a script, for INFO commandstats and errorstats.
+/// Counts the commands that one script run calls, for the `commandstats` and `errorstats` sections of INFO.
 struct CallTally {
-    /// A script uses few different commands, so searching is cheaper than hashing.
+    /// The call counts for each command.
+    ///
+    /// This is an array because a script uses few distinct commands, so a linear search is cheaper than hashing.
     private(set) var commands: [(index: Int, counts: CallCounts)] = []
-    /// By the error's first word.
+    /// The number of errors, keyed by the first word of the error message.
     private(set) var errors: [[UInt8]: UInt64] = [:]
-    /// The start of the latest error, without its dash.
+    /// The beginning of the latest error reply, without RESP's leading `-`.
     private var lastError: [UInt8] = []
 
     mutating func add(_ index: Int, isAdmitted: Bool, reply: ByteBuffer) {
@@ -36,9 +40,9 @@ struct CallTally {
         errors[lastWord, default: 0] += 1
     }
 
-    /// Removes the latest error from the tally if the script returns it.
+    /// Removes the latest command error from the tally if a script returns that error as its own reply.
     ///
-    /// The script's own reply is also counted, so the error would otherwise count twice.
+    /// The script's reply is counted separately, so the error would otherwise be counted twice.
     mutating func passOnError(_ line: some Sequence<UInt8>) {
         guard !lastError.isEmpty, line.starts(with: lastError) else { return }
         errors[lastWord]? -= 1
@@ -48,9 +52,11 @@ struct CallTally {
     private var lastWord: [UInt8] { Array(lastError.prefix { $0 > 0x20 }) }
 }
 
-/// Corrections that INFO applies to the metrics, which omit commands called by scripts and count rejections as calls.
+/// Corrections that INFO applies to the call counts from the metrics.
+///
+/// The metrics omit commands that scripts call, and count rejected commands as calls.
 final class ExtraCalls: Sendable {
-    /// By the command's index in the table.
+    /// The correction for each command, indexed by the command's position in the command table.
     private let counts = Mutex(Array(repeating: CallCounts(), count: commandTable.commands.count))
 
     var all: [CallCounts] { counts.withLock { $0 } }

@@ -4,7 +4,9 @@
 /// events on that key are skipped. A write by another client adds an event, so it still causes an invalidation. This
 /// works only for successful commands that always cause their events.
 struct OwnWrites {
-    /// Further writes are not recorded, and their keys are invalidated like any others.
+    /// The maximum number of keys for which the client's own writes are recorded.
+    ///
+    /// Writes to further keys cause invalidations, as other clients' writes do.
     static let keysMax = 4_096
 
     private var expected: [[UInt8]: Int] = [:]
@@ -28,7 +30,9 @@ struct OwnWrites {
         if expected.count + skipped.count < Self.keysMax { expected[key, default: 0] += count }
     }
 
-    /// Returns whether to skip an event; `mayFail` says whether the connection has unanswered commands.
+    /// Returns true if the event for `key` should be skipped as one of the client's own writes.
+    ///
+    /// `mayFail` is true if the connection has unanswered commands, which could still fail.
     mutating func skips(_ key: [UInt8], mayFail: Bool) -> Bool {
         guard let count = expected[key] else { return false }
         expected[key] = count > 1 ? count - 1 : nil

@@ -167,8 +167,10 @@ struct Transaction: CommandHandlers {
             && Self.surveyNames.contains(shared.table.commands[index].name)
     }
 
-    /// Returns an error if this command would break the rules for surveys, such as DBSIZE, in a transaction; otherwise
-    /// nil.
+    /// Returns an error if queuing this command would break the rules for *surveys*, which are commands such as DBSIZE.
+    ///
+    /// A transaction with a survey may not watch keys. If it has several commands, they must all be read-only surveys,
+    /// and there may be at most `surveysMax` of them.
     private func refusalAmongSurveys(_ index: Int) -> String? {
         guard let queue = state.queue, isSurvey(index) || isSurveying else { return nil }
         let onlyReads = queue.onlyReads && !shared.table.entries[index].flags.contains(.write)

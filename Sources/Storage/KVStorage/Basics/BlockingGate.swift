@@ -41,7 +41,7 @@ package final class BlockingGate: @unchecked Sendable {
     package static func yield() { sched_yield() }
 }
 
-/// A pthread condition at one fixed place in memory.
+/// A pthread condition variable, allocated at a fixed address as pthread requires.
 // SENDABLE: as `BlockingGate`.
 package final class BlockingCondition: @unchecked Sendable {
     fileprivate let pointer: UnsafeMutablePointer<pthread_cond_t>

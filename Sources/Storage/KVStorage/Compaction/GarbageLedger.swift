@@ -1,10 +1,10 @@
 import KVBase
 
-/// Tracks a tablet's garbage, and decides when it is worth a compaction.
+/// Tracks a tablet's garbage, and decides when the garbage justifies a compaction.
 ///
-/// Counting deletions misses two cases. A few deletions can free most of a table's bytes; a *survey* detects this by
-/// sampling the table's rows. Deletions that free little space can still slow down scans; a *purge* compacts them at a
-/// lower threshold.
+/// Simply counting deletions would miss two cases. First, a few deletions can free most of a table's bytes; a *survey*
+/// detects this by sampling the table's rows. Second, deletions that free little space can still slow down scans; a
+/// *purge* compacts these deletions at a lower threshold.
 struct GarbageLedger: Sendable {
     struct Table: Sendable {
         var samples: [RowSample]
@@ -18,22 +18,22 @@ struct GarbageLedger: Sendable {
     private static let tablesMax = 16
     /// The minimum number of deletions for a purge; fewer do not slow down scans noticeably.
     private static let deletionsMin: UInt64 = 512
-    /// Caps the number of deletions that scans must skip before a purge starts.
+    /// The upper bound on the number of tombstones that scans must skip before a purge starts.
     ///
-    /// Below this cap, the threshold is the tablet's entry count. A purge costs about as much as a few scans of the
-    /// entries it touches, and it rarely touches more than this many.
+    /// The threshold is the tablet's entry count or this bound, whichever is lower. A purge costs about as much as
+    /// scanning the affected entries a few times, and rarely affects more entries than this bound.
     private static let purgedEntriesMax: UInt64 = 4 << 20
 
     /// Keyed by table number.
     var tables: [UInt64: Table] = [:]
     var nextSurveyNanoseconds: UInt64 = 0
-    /// While a purge runs, it removes the deletions with sequence numbers up to this value.
+    /// The running purge removes tombstones up to this sequence number; nil if no purge is running.
     var purgeSequence: UInt64?
     private var nextCountNanoseconds: UInt64 = 0
     private var lastDeletions: UInt64 = 0
     private var skipped: UInt64 = 0
 
-    /// The writes through this sequence must be flushed before the garbage can be dropped.
+    /// The sequence number up to which writes must be flushed before the garbage can be dropped.
     var neededSequence: UInt64 {
         tables.values.reduce(purgeSequence ?? 0) { $1.isWasteful ? max($0, $1.sequence) : $0 }
     }
@@ -66,7 +66,8 @@ struct GarbageLedger: Sendable {
         let live = zip(samples, sizesNow).filter { $1 > $0.size / 8 }.map(\.0)
         let garbage = tableBytes * UInt64(samples.count - live.count) / UInt64(RowSample.countPerTable)
         let isWasteful = garbage >= max(1, bytesMin, tableBytes / 4)
-        // Drop the samples of dead rows. If the rewrite is abandoned, they must not trigger it again.
+        // Drop the samples of dead rows, so that these samples cannot trigger another rewrite if this rewrite is
+        // abandoned.
         return Table(samples: isWasteful ? live : samples, sequence: sequence, isWasteful: isWasteful)
     }
 
@@ -84,7 +85,7 @@ struct GarbageLedger: Sendable {
 
     // MARK: Deletions
 
-    /// Returns true if `count` is due to be called, and then restarts the interval.
+    /// Returns true if it is time to call the `count` method again, and in that case starts a new interval.
     mutating func beginCount(now: UInt64, interval: UInt64) -> Bool {
         guard now >= nextCountNanoseconds else { return false }
         nextCountNanoseconds = now + interval

@@ -5,14 +5,14 @@ import Synchronization
 /// It reads at most one data block per expiring row, regardless of the tablet's size. Replaced and deleted rows are
 /// skipped. The scan keeps its unread memtables and tables alive, so finish or drop it soon. Run it on a worker thread.
 package struct ExpiryScan: Sendable {
-    /// Rows with later sequences are left to the next scan.
+    /// The highest sequence number that this scan covers; newer rows are left to the next scan.
     package let sequence: UInt64
     /// Whether rows may be missing, because a table has no index yet or could not be read.
     package private(set) var hasGaps = false
 
-    /// One unit of work is one row lookup.
+    /// The number of bytes read that count as one unit of work.
     ///
-    /// Reading this many bytes takes about as long, so it also counts as one unit.
+    /// A unit is one row lookup, which takes about as long as reading this many bytes.
     private static let bytesPerWork = 512
 
     private let tablet: Tablet
@@ -27,7 +27,7 @@ package struct ExpiryScan: Sendable {
     package init(_ tablet: Tablet, _ query: ExpiryQuery) {
         self.tablet = tablet
         self.query = query
-        // Read the sequence before the view, so that the view has every row through that sequence.
+        // Read the sequence number before taking the view, so that the view contains every row up to that number.
         sequence = tablet.lastSequence
         guard tablet.options.expiry != nil else { return }
         let view = tablet.currentView
@@ -63,7 +63,7 @@ package struct ExpiryScan: Sendable {
         _ expiry: RowExpiry,
         _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
     ) throws(StorageError) -> Int {
-        // The search runs on a copy, so that the writer does not wait for it.
+        // Search a copy of the expiry index, so that the search does not block the writer.
         if nodes == nil { nodes = memtable.expiries.withLock { $0 }.nodes(for: query)[...] }
         let list = memtable.list
         while let node = nodes?.popFirst() {

@@ -10,9 +10,9 @@ package struct RememberedKey: Hashable, Sendable {
     }
 }
 
-// A writer that reads its own rows again and again can keep copies in the block cache. That spares it the search
-// through memtables and tables, and the disk read after a flush. The tablet does not connect the copies with its rows:
-// the writer must replace a copy whenever it changes the row.
+// A writer that repeatedly reads its own rows can keep copies of them in the block cache. This avoids searching
+// memtables and tables, and avoids a disk read after a flush. The tablet does not keep these copies up to date, so the
+// writer must replace a copy whenever it changes the row.
 
 extension Tablet {
     /// Stores `value` in the block cache, which may evict it at any time; nil removes the stored value.
@@ -25,7 +25,7 @@ extension Tablet {
     /// Thread-safe.
     package func recall(_ key: RememberedKey) -> [UInt8]? {
         guard case .remembered(let value) = options.shared.blockCache.value(of: blockKey(key)) else { return nil }
-        // Prefetch, or the caller would take one cache miss after another.
+        // Prefetch the value into the CPU cache, so that the caller does not suffer a series of cache misses.
         value.withUnsafeBytes { if let base = $0.baseAddress { prefetchMemory(base, count: $0.count + 63) } }
         return value
     }

@@ -9,7 +9,7 @@ struct TableExpiries: Sendable {
     var built: (index: ExpiryIndex, bytes: [UInt8])?
     /// A time range in which no row expires; a search within this range need not open the table.
     var gap: Range<UInt64> = 0..<0
-    /// Whether `steps` have been written to the manifest.
+    /// Whether the `steps` range has been written to the manifest.
     var isRecorded = false
 }
 
@@ -58,7 +58,7 @@ extension SSTableFile {
         }
     }
 
-    /// Whether a row may expire in `steps`; it reads nothing.
+    /// Whether any row might expire within the given range of time steps; this check does not read from disk.
     func mayExpire(in steps: Range<UInt64>) -> Bool {
         expirySteps?.overlaps(steps) == true && expiries.withLock { steps.clamped(to: $0.gap) != steps }
     }

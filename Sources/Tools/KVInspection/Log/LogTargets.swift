@@ -56,7 +56,7 @@ extension Paths {
             try check(path)
             if isDirectory(path) {
                 guard let directory = logDirectory(path) else {
-                    // Reports an unreadable log as unreadable, not as missing.
+                    // If the log directory exists but cannot be read, report that error instead of "not found".
                     if fileSystem.exists(path + "/log") { try check(path + "/log") }
                     throw ToolFailure(
                         .inputOutput,

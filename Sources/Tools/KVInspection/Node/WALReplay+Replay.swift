@@ -10,11 +10,11 @@ import KVStorage
 extension WALReplay {
     /// How far a replay goes.
     package enum ReplayEnd: Equatable, Sendable {
-        /// Through the commit index in the log.
+        /// Replays up to and including the commit index that the log records.
         case committed
-        /// Through this index.
+        /// Replays up to and including this log index.
         case index(UInt64)
-        /// Through the last entry logged at or before this time, in milliseconds since 1970.
+        /// Replays up to and including the last entry logged at or before this time, in milliseconds since 1970.
         case time(UInt64)
     }
 
@@ -29,10 +29,10 @@ extension WALReplay {
         package init() {}
     }
 
-    /// Copies a node's tablets, and applies the newer log entries with the node's own state machine.
+    /// Copies a node's tablets, and applies the newer log entries with the same state machine that a node uses.
     ///
-    /// If a shard is selected, `directory` becomes its tablet. Otherwise it gets one tablet per shard, named as in the
-    /// node.
+    /// If a shard is selected, that shard's tablet is written directly into `directory`. Otherwise each shard's tablet
+    /// gets a subdirectory, named as in the node's data directory.
     package func replay(
         _ name: String,
         into directory: String,
@@ -48,8 +48,8 @@ extension WALReplay {
             let target = options.shard == nil ? directory + "/" + tablet.name.directory : directory
             let result: ReplaySource.Replayed
             do throws(ToolFailure) { result = try source.replay(tablet, into: target, through: index, host) } catch {
-                // Delete the partial output. It would look complete, and the next attempt would refuse the non-empty
-                // directory.
+                // Delete the partial output. Otherwise it would look complete, and the next attempt would fail because
+                // the directory is not empty.
                 try? fileSystem.removeTree(directory)
                 throw error
             }
@@ -231,7 +231,8 @@ private struct ReplaySource {
         return (index, notes)
     }
 
-    /// Fails if a damaged log is too short to bring all tablets up to the most advanced one.
+    /// Throws if the log is damaged and too short to replay every tablet up to the highest applied index among the
+    /// tablets.
     private func checkReach(_ tablets: [Tablet], _ held: LogIndex, _ logEnd: LogIndex) throws(ToolFailure) {
         let truncatedIndex = manifest.state?.truncatedIndex ?? 0
         let older = tablets.filter { max($0.report.mark.appliedIndex, truncatedIndex) < held }

@@ -7,7 +7,7 @@ final class EventSource {
     private let socket: Socket
     private(set) var lastID: String?
 
-    /// Uses HTTP/1.0, whose body has no chunks.
+    /// Subscribes to the change stream over HTTP/1.0, so that the response body is not chunked.
     init(_ query: String, port: Int, lastID: String? = nil) throws {
         socket = try Socket(port: port, within: 60)
         let header = lastID.map { "Last-Event-ID: \($0)\r\n" } ?? ""

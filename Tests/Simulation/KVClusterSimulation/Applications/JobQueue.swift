@@ -23,7 +23,7 @@ package struct JobQueue: Hashable, Sendable {
         return BlockingRequest.Source(key: Array(name.utf8), batch)
     }
 
-    /// One request that adds elements, with the tag 0.
+    /// Builds a batch with a single request that adds the elements; the request's tag is 0.
     package func push(_ elements: [Int]) -> RequestBatch {
         var batch = RequestBatch()
         for command in commands(pushing: elements) { command.append(to: &batch) }

@@ -3,19 +3,19 @@ import KVLinearizability
 import KVRequests
 import KVSimulation
 
-/// Clients that append to and read lists, strings and streams in several shards, for the `SerializabilityChecker`.
+/// Simulated clients whose transactions are checked by `SerializabilityChecker`.
 ///
-/// Each transaction is sent in one of four forms: a plain request, a multi-slot transaction, a transaction with a
-/// watched key, or a program. Some steps pass data through a temporary key, to check that RENAME, COPY and LMOVE lose
-/// nothing across slots.
+/// The clients read and append to lists, strings and streams in several shards. Each transaction is sent in one of four
+/// forms: a plain request, a multi-slot transaction, a transaction with a watched key, or a program. Some steps pass
+/// data through a temporary key, to check that RENAME, COPY and LMOVE lose nothing across slots.
 final class TransactionWorkload {
-    /// A key that only grows.
+    /// A key whose value is only ever appended to.
     private struct Log {
         let number: Int
 
         var name: String { "{log-\(number)}" }
         var type: ValueType { [.list, .string, .list, .stream][number % 4] }
-        /// Database 0 or 3, because `SpanningClient` clears databases 1 and 2.
+        /// The key's database, which is 0 or 3 because `SpanningClient` clears databases 1 and 2.
         var database: Database { Database(number % 3 == 0 ? 3 : 0) ?? .first }
 
         func command(appending element: Int?, at key: String) -> KeyCommand {
@@ -36,7 +36,9 @@ final class TransactionWorkload {
         var steps: [SerializabilityChecker.Step] = []
         /// The indexes of the read requests in `batch`.
         var reads: [Int] = []
-        /// The watched key's elements; if the transaction commits, the history records that it read them.
+        /// The elements that were read from the watched key.
+        ///
+        /// If the transaction commits, the history records this read as part of the transaction.
         var watched: [[Int]] = []
     }
 
@@ -83,7 +85,7 @@ final class TransactionWorkload {
         }
     }
 
-    /// Reads a log with its version, and begins a transaction that depends on that version.
+    /// Reads an append-only key and its version, and begins a transaction that depends on that version.
     private func watch(_ log: Log, then next: @escaping (Draft) -> Void) {
         var batch = RequestBatch()
         let key = log.database.stored(log.name.utf8)

@@ -6,7 +6,7 @@ import KVSimulation
 struct ModelledCall<Call> {
     let call: Call
     let key: String
-    /// The key in the history.
+    /// The name under which the key appears in the recorded history of operations.
     let name: String
     let command: KeyCommand
     /// A program with the same effect and the same reply.

@@ -3,7 +3,7 @@ import KVRequests
 
 /// A test script that imitates a command by reading an element and then writing it.
 ///
-/// It behaves exactly like that command only if no other write runs between the two steps.
+/// The script matches the real command only if no other write runs between the read and the write.
 struct TestProgram {
     enum Kind: String {
         case hincrby
@@ -15,7 +15,7 @@ struct TestProgram {
     let key: String
     let member: String
     var amount: Int64 = 0
-    /// Whether its writes take effect.
+    /// Whether the program's writes take effect.
     var isCommitted = true
 
     var bytes: [UInt8] { Array("\(kind) \(key) \(member) \(amount) \(isCommitted)".utf8) }
@@ -51,8 +51,8 @@ struct TestProgram {
 extension RequestBatch {
     /// Wraps these requests in a program that runs them in order and replies like a transaction.
     ///
-    /// The first byte is 1 to commit or 0 to abort. That also distinguishes it from a `TestProgram`, which starts with
-    /// a letter.
+    /// The program's first byte is 1 to commit or 0 to abort. This byte also distinguishes the program from a
+    /// `TestProgram`, whose encoding starts with a letter.
     func asProgram(isCommitted: Bool) -> RequestBatch {
         var (code, batch) = ([UInt8(isCommitted ? 1 : 0)], RequestBatch())
         for item in items { code.append(lengthPrefixed: Array(bytes[Int(item.offset)...].prefix(Int(item.length)))) }

@@ -123,7 +123,7 @@ package final class PlacedCluster: @unchecked Sendable {
     /// Cuts a node's power.
     package func crash(_ id: NodeID, _ survival: CrashSurvival = .random) { cluster.crash(cluster.host(id), survival) }
 
-    /// Starts a node that is down; a spare host asks to join.
+    /// Starts a node that is down; if the node is a spare host, it then asks to join the cluster.
     package func start(_ id: NodeID) {
         cluster.host(id).isWanted = true
         cluster.start(cluster.host(id))
@@ -178,7 +178,7 @@ package final class PlacedCluster: @unchecked Sendable {
         cluster.network.deafUntil[id, default: [:]][group] = world.now + UInt64(duration / .nanoseconds(1))
     }
 
-    /// Makes each snapshot chunk of 1 KiB take this long on its way to a node; nil restores full speed.
+    /// Sets how long each 1 KiB snapshot chunk takes to reach a node; nil restores full speed.
     package func slowTransfers(to id: NodeID, _ duration: Duration?) {
         cluster.network.pieceNanoseconds[id] = duration.map { UInt64($0 / .nanoseconds(1)) }
     }

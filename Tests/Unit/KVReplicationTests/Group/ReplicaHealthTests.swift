@@ -10,7 +10,7 @@ struct ReplicaHealthTests {
         ReplicaHealth.Sample(index: index, digest: digest)
     }
 
-    /// Whether the leader differs from the majority after another replica's report.
+    /// Records another replica's report, and returns whether the leader's state now differs from the majority's state.
     private func isWrong(
         _ health: inout ReplicaHealth,
         _ sample: ReplicaHealth.Sample,

@@ -4,9 +4,10 @@ import Synchronization
 
 @testable import KVStorage
 
-/// A tablet in a dictionary.
+/// An in-memory stand-in for a tablet, backed by a dictionary.
 ///
-/// The test controls cache misses: `coldKeys` need the disk, and stay cold after a read unless `warmsOnRead`.
+/// The test controls cache misses: reading a key in `coldKeys` counts as a disk read. The key stays cold afterwards
+/// unless `warmsOnRead` is set.
 final class MemoryRowStore: RowStore {
     struct State {
         var rows: [[UInt8]: [UInt8]] = [:]

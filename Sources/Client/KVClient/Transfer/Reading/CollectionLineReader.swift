@@ -18,7 +18,7 @@ struct CollectionLineReader {
 
     /// Parses a line's JSON members as a part of a collection; returns nil if the line holds a string value.
     mutating func part(_ members: Members, of record: Record) throws(Failure) -> CollectionPart? {
-        // A line with a value is a string, whatever other fields it has.
+        // A line that has a `value` or `value64` field describes a string, regardless of its other fields.
         guard let elements = members["elements"], let name = members["type"],
             !members.keys.contains(where: { $0 == "value64" || foldedName(Array($0.utf8)[...]) == "value" })
         else { return nil }

@@ -8,7 +8,7 @@ public enum InputEncoding: String, Sendable, CaseIterable {
     case utf16BigEndian = "utf-16be"
     /// The "ANSI" encoding of Western European Windows, which differs from Latin-1 in 27 characters.
     case windows1252 = "windows-1252"
-    /// Not text: keys and values are the bytes of the file.
+    /// Treats the file as binary, so that keys and values keep their bytes unchanged.
     case bytes
 
     /// The encoding that a file's first bytes indicate.
@@ -70,11 +70,12 @@ public enum InputEncoding: String, Sendable, CaseIterable {
         var all = 0
         /// Occurrences of U+0000, which real text does not contain.
         var zeros = 0
-        /// Characters up to U+00FF.
+        /// The number of code units from U+0001 to U+00FF.
         var narrow = 0
-        /// Separators, quotes, digits and line ends.
+        /// The number of code units that are separators, quotes, digits or line endings.
         var marks = 0
-        /// Units whose two bytes are both printable ASCII, which suggests a single-byte encoding.
+        /// The number of code units whose two bytes are both printable ASCII; many of these suggest a single-byte
+        /// encoding.
         var printablePairs = 0
 
         init(_ sample: ArraySlice<UInt8>, highByte: Int) {

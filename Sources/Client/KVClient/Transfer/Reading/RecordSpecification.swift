@@ -13,14 +13,14 @@ public enum RecordFormat: String, Sendable, CaseIterable {
 
 /// A column of a record.
 public enum Column: Hashable, Sendable, CustomStringConvertible {
-    /// By position, starting at 1.
+    /// Selects a column by its position, starting at 1.
     case number(Int)
-    /// By its name in the header line or the JSON object.
+    /// Selects a column by its name in the header line or the JSON object.
     case name(String)
     /// The whole record: the line of JSON, or the columns with the delimiter between them.
     case whole
 
-    /// Reads a number, `*` for the whole record, or a name.
+    /// Parses a column given as a number, as a name, or as `*` for the whole record.
     public init(_ text: String) {
         if text == "*" {
             self = .whole

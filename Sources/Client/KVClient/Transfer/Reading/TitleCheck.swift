@@ -3,7 +3,7 @@
 /// Spreadsheets pad a title to the width of the table, so it parses as a record with just one non-empty cell. To tell a
 /// title from a key, the check compares that cell with the cell below it.
 struct TitleCheck {
-    /// How many rows a title, its subtitles and empty rows may take.
+    /// The maximum number of rows that a title may occupy, including subtitles and empty rows.
     private static let titleRowsMax = 8
 
     let rows: [InputSample.Row]

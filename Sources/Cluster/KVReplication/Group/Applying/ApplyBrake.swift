@@ -1,7 +1,7 @@
-/// Decides when applying pauses for lack of memory.
+/// Decides when a replica must pause applying entries because memory is low.
 ///
-/// Applying even a short entry can take much memory. A follower cannot slow the arrival of entries, and a restarted
-/// node replays them in one burst.
+/// Even a short entry can need a lot of memory when it is applied. A follower cannot slow the arrival of entries, and a
+/// restarted node replays its entries in one burst.
 struct ApplyBrake {
     static let stepNanoseconds: UInt64 = 5_000_000
     /// The longest pause for clients to read their replies, in steps of `stepNanoseconds`.
@@ -14,9 +14,9 @@ struct ApplyBrake {
     private var replyBytesLow = 0
     private var stepsLeft = 0
 
-    /// Whether applying should pause for one more step, so that clients can read their replies.
+    /// Whether the replica should pause applying entries for one more step, so that clients can read their replies.
     ///
-    /// A new pause begins only if the unread bytes have grown by `growthBytesMin`.
+    /// A new pause begins only if the size of the unread replies has grown by `growthBytesMin`.
     mutating func waitsForReaders(replyBytes: Int, isOverrun: Bool) -> Bool {
         guard isOverrun else {
             self = ApplyBrake()

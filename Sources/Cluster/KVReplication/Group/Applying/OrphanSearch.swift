@@ -1,7 +1,8 @@
 import KVBase
 import KVShard
 
-/// Chooses the shard in which a leader looks for orphaned collections next, and remembers its position in each shard.
+/// Chooses the next shard that a leader searches for orphaned collections, and stores the search position for each
+/// shard.
 struct OrphanSearch {
     private(set) var isRunning = false
     /// Whether the last round found many orphans; if so, the next round searches the same shard.

@@ -73,7 +73,9 @@ extension GroupReplica {
         }
     }
 
-    /// Whether this replica may propose history commands; a leader that cannot commit would fill its log with them.
+    /// Whether this replica may propose commands that manage the change history.
+    ///
+    /// A leader that cannot commit must not propose them, or they would pile up in its log.
     private var mayOrderHistory: Bool {
         hasAppliedItsTerm && stopReason == nil && !isQuarantined && commitStalledSeconds == nil
     }

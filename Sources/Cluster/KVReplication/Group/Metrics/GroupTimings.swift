@@ -5,15 +5,15 @@ import KVRequests
 ///
 /// Home scheduler only.
 package struct GroupTimings: Sendable {
-    /// From the arrival of an entry's oldest request until the proposal.
+    /// The time from the arrival of an entry's oldest request until the entry is proposed.
     package var queue = Distribution.latency
-    /// From the proposal until the log thread began to write the entry.
+    /// The time from the proposal until the log thread begins to write the entry.
     package var propose = Distribution.latency
-    /// From the start of the log write until the entry was durable on this node.
+    /// The time from the start of the log write until the entry is durable on this node.
     package var sync = Distribution.latency
-    /// From the local sync until a majority had the entry.
+    /// The time from the local log sync until a majority has stored the entry.
     package var replicate = Distribution.latency
-    /// From the commit until the entry was applied and answered.
+    /// The time from the commit until the entry is applied and its requests are answered.
     package var apply = Distribution.latency
     /// Write latency, from arrival to reply.
     ///

@@ -24,7 +24,10 @@ struct LongReplies {
     var views = OpenViews<GroupView>()
     private var open: [Int64: (rest: Rest, until: UInt64)] = [:]
 
-    /// If too many replies are open, the one that has waited longest is dropped: its client has most likely gone.
+    /// Stores the remaining part of a long reply.
+    ///
+    /// If too many replies are open, the reply that has been idle longest is dropped, because its client has probably
+    /// disconnected.
     mutating func keep(_ rest: Rest, as number: Int64, now: UInt64) {
         if open.count >= Self.countMax, let oldest = open.min(by: { $0.value.until < $1.value.until }) {
             open[oldest.key] = nil

@@ -1,8 +1,8 @@
 /// A single flipped bit that explains a checksum mismatch.
 package struct FlippedBit: Equatable, Sendable {
-    /// The byte in the file.
+    /// The offset of the byte within the file.
     package var byte: UInt64
-    /// The bit of that byte, 0 the lowest.
+    /// The position of the bit within `byte`, where 0 is the least significant bit.
     package var bit: Int
 
     package init(byte: UInt64, bit: Int) {
