@@ -241,7 +241,7 @@ private func awaitDirectory(_ directory: String, _ fileSystem: any FileSystem) a
         } catch {
             guard error.reason == .locked else { return }
         }
-        // On cancellation, the node still opens, and then stops.
+        // If the task is cancelled, only the wait ends. The node is still opened, and then shuts down.
         do { try await Task.sleep(for: .milliseconds(100)) } catch { return }
     }
 }

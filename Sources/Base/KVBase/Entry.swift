@@ -13,10 +13,12 @@ package enum EntryKind: UInt8, Sendable {
 /// One entry of a group's log.
 package struct Entry: Sendable, Equatable {
     package var index: LogIndex
-    /// The term of the leader that made it.
+    /// The term of the leader that created the entry.
     package var term: Term
     package var kind: EntryKind
-    /// The leader's wall time when it was proposed, in milliseconds since 1970; never decreases along a log.
+    /// The leader's wall time when the entry was proposed, in milliseconds since 1970.
+    ///
+    /// It never decreases from one entry to the next.
     package var time: UInt64
     /// The CRC32C of kind, time and payload, seeded with the group.
     ///

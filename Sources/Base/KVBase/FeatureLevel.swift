@@ -1,11 +1,12 @@
-/// The feature levels on which requests depend. docs/formats/versions.md
+/// The feature levels that requests can require; see docs/formats/versions.md.
 package enum FeatureLevel {
-    /// Hashes, lists, sets, sorted sets and bit commands.
+    /// The feature level that introduces hashes, lists, sets, sorted sets and bit commands.
     package static let collections: UInt8 = 4
-    /// Multi-slot requests, programs, blocking commands, streams, numbered databases and Pub/Sub messages.
+    /// The feature level that introduces multi-slot requests, programs, blocking commands, streams, numbered databases
+    /// and Pub/Sub messages.
     package static let applications: UInt8 = 5
-    /// The history of changes.
+    /// The feature level that introduces the change history.
     package static let changes: UInt8 = 6
-    /// Atomic writes that are logged in parts.
+    /// The feature level that introduces large atomic writes, which are logged in several parts.
     package static let largeWrites: UInt8 = 7
 }

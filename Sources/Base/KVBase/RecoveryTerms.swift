@@ -8,6 +8,6 @@ package enum RecoveryTerms {
     /// How many recoveries came before a term.
     package static func recoveries(before term: UInt64) -> UInt64 { term / span }
 
-    /// The term from which a replica resumes if it is recovered in `term`.
+    /// Returns the term in which a replica resumes after a recovery, given its `term` before the recovery.
     package static func first(after term: UInt64) -> UInt64 { (recoveries(before: term) + 1) * span }
 }

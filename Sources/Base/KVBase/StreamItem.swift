@@ -32,12 +32,12 @@ package struct StreamID: Hashable, Comparable, Sendable, CustomStringConvertible
 
     package var description: String { "\(milliseconds)-\(sequence)" }
 
-    /// Nil for the largest id.
+    /// The id immediately after this one; nil if this is the largest id.
     package var next: StreamID? {
         self == .max ? nil : StreamID(sequence == .max ? milliseconds + 1 : milliseconds, sequence &+ 1)
     }
 
-    /// Nil for 0-0.
+    /// The id immediately before this one; nil if this is the smallest id, `0-0`.
     package var previous: StreamID? {
         self == .zero ? nil : StreamID(sequence == 0 ? milliseconds - 1 : milliseconds, sequence &- 1)
     }
@@ -47,12 +47,12 @@ package struct StreamID: Hashable, Comparable, Sendable, CustomStringConvertible
 
 /// One part of a stream; times are in milliseconds since 1970.
 package enum StreamItem: Equatable, Sendable {
-    /// `fields` alternates names and values, and has at least one pair.
+    /// A stream entry; its `fields` array alternates between names and values, and has at least one pair.
     case entry(StreamID, fields: [ArraySlice<UInt8>])
     case state(lastID: StreamID, lastDeletedID: StreamID, addedCount: Int64)
-    /// `readCount` is nil if it is unknown.
+    /// A consumer group; `readCount` is the number of entries that it has read, or nil if unknown.
     case group(ArraySlice<UInt8>, lastID: StreamID, readCount: Int64?)
-    /// `activeAt` is 0 if the consumer never got an entry.
+    /// A consumer in a consumer group; `activeAt` is 0 if no entry was ever delivered to the consumer.
     case consumer(ArraySlice<UInt8>, group: ArraySlice<UInt8>, seenAt: Int64, activeAt: Int64)
     case pending(StreamID, group: ArraySlice<UInt8>, consumer: ArraySlice<UInt8>, deliveredAt: Int64, deliveries: Int64)
 

@@ -55,7 +55,8 @@ struct SettingGatherer {
     }
 
     private mutating func reportUnknown(_ pair: YAMLNode.Pair, _ full: String, under path: String, file: String) {
-        // YAML treats a non-ASCII space as a letter, which makes the value part of the key.
+        // YAML does not treat a non-ASCII space as whitespace. If such a space follows the colon, the value is parsed
+        // as part of the key.
         if let cause = YAMLMistake.cause(in: pair.key) {
             report(.file(file, pair.position), "not valid YAML: \(cause)")
             return

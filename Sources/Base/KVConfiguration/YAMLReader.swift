@@ -9,7 +9,7 @@ import KVBase
 /// 2. libyaml turns them into events; each event becomes a node or a problem.
 /// 3. A syntax error stops parsing. After any other problem, parsing continues.
 struct YAMLReader {
-    /// The longest file that is read.
+    /// The maximum size of a YAML file, in bytes.
     static let fileBytesMax = 1024 * 1024
     /// The maximum nesting depth of mappings and lists; the schema needs only four levels.
     static let depthMax = 16
@@ -188,7 +188,9 @@ struct YAMLReader {
         var hasDirective = false
     }
 
-    /// The next event, or nil after a syntax error, which is reported.
+    /// Returns the parser's next event.
+    ///
+    /// On a syntax error, the method reports the error and returns nil.
     private mutating func nextEvent(_ parser: YAMLParserHandle) -> Event? {
         guard !hasFailed else { return nil }
         var raw = yaml_event_t()

@@ -19,7 +19,8 @@ package final class UnexpectedTLS: ChannelInboundHandler, RemovableChannelHandle
         private let setting: String
         private let saidAt = Mutex<NIODeadline?>(nil)
 
-        /// `setting` names the setting that enables TLS for this listener.
+        /// Creates the reporter for one listener; `setting` is the name of the option that would enable TLS on that
+        /// listener.
         package init(_ logger: Logger, _ setting: String) {
             self.logger = logger
             self.setting = setting

@@ -140,8 +140,8 @@ extension ControllerState {
             if let old = node.replaces {
                 let before = groups[group]?.first { $0.value.node == old && !$0.value.isLeaving }
                 if let before {
-                    // If the lost replica was still replacing an older replica, the new replica replaces that older
-                    // replica.
+                    // The lost replica may itself have been an unfinished replacement. In that case, the new replica
+                    // takes over the job of replacing the original.
                     placement.replaces = before.value.replaces ?? before.key
                     groups[group]?[before.key]?.replaces = nil
                     groups[group]?[before.key]?.isLeaving = true

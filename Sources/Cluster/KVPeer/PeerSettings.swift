@@ -3,9 +3,9 @@ package import NIOCore
 
 /// A host name or IP address (without brackets), and a port.
 package struct PeerAddress: Hashable, Sendable, CustomStringConvertible {
-    /// Resolved again for every connection.
+    /// The host name or IP address; a name is resolved again for every connection.
     package let host: String
-    /// A listener may pass 0 to let the system choose.
+    /// The TCP port; for a listener, 0 lets the operating system choose a free port.
     package let port: Int
 
     package init(host: String, port: Int) {

@@ -6,7 +6,7 @@ public struct NodeSetting: Codable, Sendable, Equatable {
     public let value: String?
     /// Where the value comes from.
     public let origin: String
-    /// Whether it can change while the node runs.
+    /// Whether the setting can be changed while the node is running.
     public let live: Bool
 
     package init(name: String, value: String?, origin: String, live: Bool) {

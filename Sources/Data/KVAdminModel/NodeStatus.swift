@@ -6,7 +6,7 @@ package import KVBase
 public struct NodeStatus: Sendable, Equatable, Codable {
     /// One group's replica on the node.
     public struct Group: Sendable, Equatable, Codable {
-        /// The group.
+        /// The group's id.
         public var id: String
         /// The replica's id within the group.
         public var replica: String
@@ -28,7 +28,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         public var logBytes: UInt64
         /// On the leader: how many entries each other node is behind.
         public var lag: [String: UInt64]
-        /// The shards it holds.
+        /// The ids of the shards that the group holds.
         public var shards: [String]
 
         private enum CodingKeys: String, LenientKey {
@@ -67,9 +67,9 @@ public struct NodeStatus: Sendable, Equatable, Codable {
 
     /// Where a group runs, whether or not the node has a replica of it.
     public struct GroupLocation: Sendable, Equatable, Codable {
-        /// The group.
+        /// The group's id.
         public var id: String
-        /// The node that leads it, if known.
+        /// The id of the node that leads the group, if known.
         public var leader: String?
         /// The leader's term; 0 if unknown.
         public var term: UInt64
@@ -93,7 +93,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
 
     /// Another node as this one sees it.
     public struct Peer: Sendable, Equatable, Codable {
-        /// The node.
+        /// The node's id.
         public var id: String
         /// Whether the reporting node is connected to this peer.
         public var isConnected: Bool
@@ -162,7 +162,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
 
     /// A snapshot transfer from this node to another, in progress or blocked.
     public struct Snapshot: Sendable, Equatable, Codable {
-        /// The group.
+        /// The group's id.
         public var group: String
         /// The receiving node.
         public var node: String
@@ -205,7 +205,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         case follower, candidate, leader
     }
 
-    /// Consecutive slots that one group serves, including `last`.
+    /// A range of slots that one group serves; both `first` and `last` are inclusive.
     package struct SlotRange: Sendable, Equatable {
         package var first: Int
         package var last: Int
@@ -218,7 +218,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         }
     }
 
-    /// The node.
+    /// The node's id.
     public var node: String
     /// The node's cluster.
     public var cluster: String

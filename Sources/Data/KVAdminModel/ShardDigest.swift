@@ -2,13 +2,13 @@ package import KVBase
 
 /// The key count and content hash of one shard on one node, for comparing replicas.
 public struct ShardDigest: Sendable, Equatable, Codable {
-    /// The group.
+    /// The id of the shard's group.
     public var group: String
-    /// The shard.
+    /// The shard's id.
     public var shard: String
     /// The replica's applied index when the digest was computed.
     public var appliedIndex: UInt64
-    /// How many keys it holds.
+    /// The number of keys in the shard.
     public var keys: UInt64
     /// A hash over keys, versions, expiries and values, 16 hexadecimal digits.
     public var hash: String

@@ -5,7 +5,7 @@ package enum RetrySafety: Equatable, Sendable {
     case none
     /// `Kv-Session: 42` with `Kv-Sequence: 7` or `7/5`; the 5 is the lowest sequence number that is still unanswered.
     case session(SessionStamp)
-    /// `Idempotency-Key: …`, which is remembered for a day.
+    /// The value of an `Idempotency-Key` header; the cluster remembers it for a day.
     case token([UInt8])
 
     /// - Throws: `badRequest` if a field is malformed, or if both a session and a token are given.

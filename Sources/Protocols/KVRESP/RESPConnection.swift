@@ -24,7 +24,7 @@ final class RESPConnection: ChannelDuplexHandler, SessionTransport {
 
     let session: RedisSession
     private var context: ChannelHandlerContext?
-    /// Nil if the channel has TLS or no socket.
+    /// Writes directly to the socket; nil if the channel uses TLS or is not backed by a socket.
     private var socketWriter: SocketWriter?
     private var phase = Phase.open
     private var isReadHeld = false
@@ -50,7 +50,8 @@ final class RESPConnection: ChannelDuplexHandler, SessionTransport {
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
         socketWriter = nil
-        // A channel that never became active does not report that it is inactive.
+        // Report the close here as well, because NIO does not call `channelInactive` for a channel that never became
+        // active.
         session.transportClosed()
     }
 
@@ -105,7 +106,9 @@ final class RESPConnection: ChannelDuplexHandler, SessionTransport {
         session.resumeOutput()
     }
 
-    /// A full socket alone is not congestion, because many clients send a whole pipeline before they read.
+    /// Whether the connection would be congested with `bytes` more bytes of replies.
+    ///
+    /// A full socket alone does not count, because many clients send a whole pipeline before they read any reply.
     func isCongested(adding bytes: Int) -> Bool {
         let backlog = session.backlog
         // A channel stays writable until it holds 1 MiB. With many stalled clients that adds up, so pause earlier if

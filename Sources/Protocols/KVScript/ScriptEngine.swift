@@ -4,7 +4,9 @@ import Synchronization
 ///
 /// A run leaves nothing in a state that a later script could see. See docs/design/scripts.md.
 package final class ScriptEngine: Sendable {
-    /// The pool size; states beyond it are closed after their run.
+    /// The maximum number of idle Lua states in the pool.
+    ///
+    /// If the pool is full, a state is closed after its run.
     static let idleStatesMax = 8
     /// A Lua state is closed if it uses more memory than this after a run.
     ///
@@ -31,10 +33,10 @@ package final class ScriptEngine: Sendable {
         return result
     }
 
-    /// The memory of the states that are not in use.
+    /// The memory used by idle Lua states, in bytes.
     package var idleByteCount: Int { idle.withLock { $0.reduce(0) { $0 + $1.byteCount } } }
 
-    /// Closes the states that are not in use.
+    /// Closes all idle Lua states.
     package func removeAll() { _ = takeIdleStates() }
 
     /// Removes and returns the idle Lua states.

@@ -23,7 +23,9 @@ final class LoadConnection {
     private var first = 0
     private(set) var pendingCount = 0
 
-    /// Starts closed; it will try `endpoint` first, and keep at most `depth` requests in flight.
+    /// Creates a connection in the closed state.
+    ///
+    /// The connection tries `endpoint` first, and keeps at most `depth` requests in flight.
     init(_ endpoints: [LoadEndpoint], startingAt endpoint: Int, depth: Int) {
         self.endpoints = endpoints
         self.endpoint = endpoint % endpoints.count

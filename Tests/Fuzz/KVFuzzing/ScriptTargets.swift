@@ -3,7 +3,8 @@ import KVScript
 
 @testable import KVRedisCommands
 
-/// Untrusted scripts, which are compiled and run within limits, and the data that scripts decode.
+/// Fuzz targets that compile and run untrusted scripts within limits, and that exercise the decoding of data in
+/// scripts.
 enum ScriptTargets {
     static let all = [
         FuzzTarget(name: "script", seeds: { scripts }, run: runScript),

@@ -9,7 +9,7 @@ import KVSimulation
 package final class AtomicityRun: @unchecked Sendable {
     /// The seed selects one of these scenarios.
     package enum Scenario: Int, CaseIterable, Sendable {
-        /// The replies to one slot of a transaction are too long.
+        /// In a transaction, the replies to the commands on one slot exceed the size limit.
         case longReplies
         /// Earlier writes to one shard have reached the size limit for a single log entry.
         case fullEntry

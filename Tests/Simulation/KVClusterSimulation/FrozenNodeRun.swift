@@ -20,7 +20,7 @@ package enum FrozenNodeRun {
     }
 
     package struct Outcome: Sendable {
-        /// Nil if the request was accepted.
+        /// The error with which the request was refused; nil if it was accepted.
         package let refusal: ServiceError?
         /// The id of the follower that suffered the fault.
         package let troubled: UInt64

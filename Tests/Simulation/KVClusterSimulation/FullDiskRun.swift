@@ -26,7 +26,7 @@ package enum FullDiskRun {
         package var deleted = 0
         /// The error codes of failed deletions.
         package var problems: [ServiceError.Code] = []
-        /// Whether writes were taken again within half a minute.
+        /// Whether the cluster accepted writes again within 30 seconds.
         package var hasResumed = false
         /// The number of keys whose value differs from the acknowledged write.
         package var wrong = 0
@@ -38,7 +38,7 @@ package enum FullDiskRun {
         }
     }
 
-    /// Sends one request at a time.
+    /// A simulated client that sends one request at a time.
     // SENDABLE: the simulator runs in one thread.
     private final class Client: ReplySink, @unchecked Sendable {
         let calm: CalmCluster
@@ -84,7 +84,7 @@ package enum FullDiskRun {
         func clear(_ slot: Slot) -> ServiceError.Code? { ask { $0.clear(slot, tag: $1) }.code }
     }
 
-    /// How large each value is, in bytes; they cannot be compressed.
+    /// The size of each value in bytes; the values are random, so they cannot be compressed.
     private static let valueBytes = 1_500
 
     /// - Throws: `SimulationViolation` if the cluster does not come up.
@@ -103,8 +103,8 @@ package enum FullDiskRun {
             var round = Round()
             fill(client, number, &kept, &round)
             if trouble.contains(.otherProgram) {
-                // Wait for the disk reserve to refill after flushes. On such a small disk, that changes the usage
-                // noticeably.
+                // Wait for the disk reserve to refill after the flushes. On such a small disk, the refill noticeably
+                // changes the used space.
                 calm.world.run(for: .seconds(3))
                 for host in calm.cluster.hosts { host.disk.faults.capacityBytes = host.disk.usedBytes }
             }

@@ -8,7 +8,7 @@ package enum RestRun {
         package var elections: UInt64 = 0
         /// The total number of timer wake-ups on all nodes while the cluster was idle.
         package var ticks: UInt64 = 0
-        /// The number of wake-ups if nodes woke for every tick.
+        /// The number of wake-ups that would have occurred if the nodes had woken for every tick.
         package var ticksWithoutRest: UInt64 = 0
     }
 

@@ -39,7 +39,9 @@ package final class SimulatedWorld: @unchecked Sendable {
         SimulatedWorkerPool(name: name, world: self, domain: domain)
     }
 
-    /// Runs `body` after `nanoseconds` of virtual time, outside any scheduler: for the network and for the test itself.
+    /// Runs `body` after `nanoseconds` of virtual time, outside any scheduler.
+    ///
+    /// The simulated network and the tests themselves use this method.
     package func after(_ nanoseconds: UInt64, _ body: @escaping () -> Void) {
         push(at: now &+ nanoseconds, body)
     }
@@ -62,7 +64,7 @@ package final class SimulatedWorld: @unchecked Sendable {
         run(until: now + UInt64(duration / .nanoseconds(1)))
     }
 
-    /// Runs every event up to and including the virtual time `end`, then sets the time to it.
+    /// Runs every event that is due at or before the virtual time `end`, and then advances the clock to that time.
     package func run(until end: UInt64) {
         while let time = nextEventTime, time <= end { step() }
         now = max(now, end)
@@ -78,9 +80,9 @@ package final class SimulatedWorld: @unchecked Sendable {
         return condition()
     }
 
-    /// Runs until no event is left, at most `stepsMax` events.
+    /// Runs events until the queue is empty or `stepsMax` events have run.
     ///
-    /// Returns whether none is left.
+    /// Returns whether the queue is empty.
     @discardableResult
     package func runUntilIdle(stepsMax: Int = 1_000_000) -> Bool {
         run(stepsMax: stepsMax) { heap.isEmpty }
@@ -168,7 +170,7 @@ package final class SimulatedDomain: @unchecked Sendable {
 
     func add(_ scheduler: SimulatedScheduler) { schedulers.append(scheduler) }
 
-    /// Holds every job back from now on.
+    /// Suspends the process; none of its jobs run until `resume()` is called.
     package func pause() {
         isPaused = true
     }
@@ -181,7 +183,10 @@ package final class SimulatedDomain: @unchecked Sendable {
         for body in held { body() }
     }
 
-    /// Whether an event may run now; if the domain is paused, `again` is called when it resumes.
+    /// Whether an event may run now.
+    ///
+    /// If the domain is paused, the method returns false and saves the closure `again`, which runs when the domain
+    /// resumes.
     func admits(again: @escaping () -> Void) -> Bool {
         guard isAlive else { return false }
         guard isPaused else { return true }

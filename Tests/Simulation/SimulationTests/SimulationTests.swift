@@ -292,7 +292,8 @@ struct SimulationTests {
 
     @Test(.thorough)
     func `a follower whose power goes while it takes a snapshot in has it whole afterwards, or as it was`() throws {
-        // Tests every fourth operation. The start changes with the seed, which grows by 1,000 each day.
+        // Crash in every fourth operation. The first operation depends on the seed, which grows by 1,000 each day, so
+        // the selection changes daily.
         let first = 1 + Int((Seeds.firstNew + Seeds.firstNew / 1_000) % 4)
         let outcome = try SnapshotCrashRun.run(
             seed: Seeds.firstNew,

@@ -7,8 +7,8 @@ import Synchronization
 
 /// A `KeyValueService` backed by a dictionary, which executes requests immediately under a lock.
 ///
-/// Replies are delivered inside `submit` or, after `hold`, by `release`. An injected error replaces the request's
-/// effect.
+/// Replies are normally delivered before `submit` returns. After a call to `hold()`, they are queued until the test
+/// releases them. If an error is injected, requests fail with that error and have no effect.
 package final class FakeService: KeyValueService {
     struct Stored {
         var value: [UInt8]
@@ -58,7 +58,9 @@ package final class FakeService: KeyValueService {
     package var messageHub: MessageHub? { hub }
     let state = Mutex(State())
     private let scanPositions: ScanPositions
-    /// The cursors of another node, which `scanPosition` also finds.
+    /// Simulates another node's scan cursors.
+    ///
+    /// The method `scanPosition` searches these as well as this node's own cursors.
     package let peerScanPositions = ScanPositions(node: NodeID(2), capacity: 16, random: 0)
 
     package init(limits: RequestLimits = RequestLimits(), scanPositionsMax: Int = 4_096) {
@@ -105,7 +107,9 @@ package final class FakeService: KeyValueService {
         state.withLock { $0.error = error }
     }
 
-    /// Redirects to `leader` the requests that allow it; nil stops redirecting.
+    /// Makes the fake act as a follower that redirects requests to `leader`, if they allow redirection.
+    ///
+    /// Pass nil to stop redirecting.
     package func follow(_ leader: NodeID?) {
         state.withLock { $0.leader = leader }
     }
@@ -127,7 +131,7 @@ package final class FakeService: KeyValueService {
         state.withLock { $0.isReady = isReady }
     }
 
-    /// From now on replies wait for `release`.
+    /// Holds back all further replies until the test calls `release(reversed:keepHolding:)`.
     package func hold() {
         state.withLock { $0.isHolding = true }
     }

@@ -15,7 +15,9 @@ struct SavedBackup {
     static let path = "/backups/first"
     static let cluster = ClusterID(high: 1, low: 2)
     static let shards: UInt32 = 2
-    /// The backup covers the entries through `index`, and its log continues through `last`.
+    /// The index of the last entry that the backup covers.
+    ///
+    /// The saved log continues from here to the index in `last`.
     static let index: LogIndex = 10
     static let last: LogIndex = 16
 
@@ -38,9 +40,10 @@ struct SavedBackup {
     /// The second group's log indexes exceed the first group's by this amount.
     private static let ahead: LogIndex = 7
 
-    /// An entry that sets `k<number>` in shard `number` modulo the shard count.
+    /// Creates an entry that sets the key `k<number>` in shard `number % shards`.
     ///
-    /// Its time is `number` × 1,000. Its index is `number`, plus `ahead` in the second group.
+    /// The entry's time is `number * 1_000`. Its index is `number` in the first group, and `number + ahead` in the
+    /// second.
     static func entry(_ number: LogIndex, epoch: Epoch = Epoch(1), group: UInt32 = 1) -> Entry {
         let shard = ShardID(UInt32(number) % shards)
         var batch = RequestBatch()
@@ -162,7 +165,9 @@ struct SavedBackup {
         return manifest
     }
 
-    /// Appends these entries to a group's log; the entry at `freeze` freezes a shard for a move.
+    /// Appends the entries numbered by `range` to a group's log.
+    ///
+    /// If the argument `freeze` is given, the entry with that number is a command that freezes a shard for a move.
     func addLog(_ range: ClosedRange<LogIndex>, freeze: LogIndex? = nil, group: UInt32 = 1) throws {
         let entries = range.map { number in
             let epoch = Epoch((hasReturned || group == 2) && number % 2 == 1 ? 4 : 1)

@@ -281,9 +281,9 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
     }
 }
 
-/// Calls on the key `k`, with their other fields in protobuf's text format.
+/// Makes gRPC calls on the key `k`; the other request fields are given in protobuf's text format.
 ///
-/// The types are 1 hash, 2 list, 3 set and 4 sorted set.
+/// The type numbers are 1 for a hash, 2 for a list, 3 for a set and 4 for a sorted set.
 private struct ElementCalls {
     let grpc: GRPCHarness
     let metadata: Metadata

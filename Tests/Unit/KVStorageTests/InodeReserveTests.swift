@@ -3,7 +3,7 @@ import KVSimulation
 import KVStorage
 import Testing
 
-/// The reserve on a disk that has plenty of bytes and few inodes.
+/// Tests `DiskReserve` on a disk that has plenty of free space but few free inodes.
 struct InodeReserveTests {
     private let disk = SimulatedFileSystem(seed: 62)
     private let reserve: DiskReserve

@@ -18,7 +18,7 @@ public struct ChangeEvent: Sendable, Equatable {
     public var value: [UInt8]?
     /// When the key expires, in milliseconds since 1970; 0 if it never expires or the event is superseded.
     public var expiresAt: UInt64 = 0
-    /// Whether the key has changed again, so that a later event follows.
+    /// Whether the key changed again after this event; if it did, a later event reports that change.
     public var isSuperseded = false
     /// The shard's revision after the change; for a write, it is the key's new version.
     public var revision: UInt64 = 0
@@ -37,7 +37,9 @@ public struct ChangeEvent: Sendable, Equatable {
         self.value = value
     }
 
-    /// Whether the key is gone after the change, whatever the `kind` is; it is also true for a flush.
+    /// Whether the key no longer exists after the change.
+    ///
+    /// This works for every kind of event, and is also true for a flush.
     public var isRemoval: Bool { type == nil }
 }
 

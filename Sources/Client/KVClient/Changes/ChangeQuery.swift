@@ -44,7 +44,7 @@ public struct ChangeQuery: Sendable, Equatable {
         }
     }
 
-    /// The request for the page after a position.
+    /// Returns the URL path and query that request the page of changes after `position`.
     func path(after position: ChangePosition, waits: Bool) -> String {
         var path = "/v1/changes/page?from=\(HTTPAccess.percentEncoded(Array(position.description.utf8)))"
         path += "&limit=\(pageSize)&database=\(database.map(String.init) ?? "all")"

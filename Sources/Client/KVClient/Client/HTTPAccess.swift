@@ -23,7 +23,9 @@ final class HTTPAccess: Sendable {
     private let health = Mutex(EndpointHealth())
     private let members = Mutex(MemberRoutes())
 
-    /// If `connectionsMax` connections to a node are busy, further requests wait for one.
+    /// Creates the HTTP client, which opens up to `connectionsMax` connections to each node.
+    ///
+    /// If all of them are busy, further requests wait for a free connection.
     init(_ configuration: KVClient.Configuration, connectionsMax: Int = 8) {
         endpoints = configuration.httpEndpoints
         timeout = configuration.requestTimeout
@@ -40,9 +42,9 @@ final class HTTPAccess: Sendable {
         client = HTTPClient(eventLoopGroupProvider: .singleton, configuration: options)
     }
 
-    /// `HTTPClient` traps if it is released without a shutdown.
+    /// Shuts the client down, because `HTTPClient` traps if it is released without a shutdown.
     ///
-    /// The error from a second shutdown is ignored.
+    /// If the client was already shut down, the resulting error is ignored.
     deinit {
         client.shutdown { _ in }
     }

@@ -33,7 +33,7 @@ public final class KVClient: Sendable {
         public var attemptTimeout: Duration?
         /// How long one connection may take to come up.
         public var connectTimeout: Duration
-        /// The most requests in flight on one connection.
+        /// The maximum number of requests in flight on one connection.
         public var inFlightMax: Int
         /// The delay after all endpoints have failed once; it doubles up to `backOffMax`.
         public var backOffMin: Duration

@@ -61,7 +61,9 @@ final class LeaderCache: Sendable {
         }
     }
 
-    /// Whether the caller should refresh the cache now, by sending `questions` to this endpoint.
+    /// Whether the caller should refresh the cache now.
+    ///
+    /// To do so, the caller sends the commands in `LeaderCache.questions` to the endpoint at `index`.
     func shouldAsk(_ index: Int, now: ContinuousClock.Instant = .now) -> Bool {
         guard isUseful else { return false }
         return state.withLock { state in
@@ -118,7 +120,7 @@ final class LeaderCache: Sendable {
         return commands
     }()
 
-    /// Receives an endpoint's replies to `questions`.
+    /// Receives an endpoint's replies to the cache refresh commands in `LeaderCache.questions`.
     final class Answers: RESPReplySink {
         private let cache: LeaderCache
         private let index: Int

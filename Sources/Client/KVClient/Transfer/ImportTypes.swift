@@ -1,6 +1,8 @@
 /// Where an import's bytes come from.
 public protocol ByteSource: Sendable {
-    /// The next piece; empty at the end. Called on one thread, and may block it.
+    /// Reads the next chunk of input; returns an empty array at the end.
+    ///
+    /// This method is always called on the same thread, and may block.
     func read() throws -> [UInt8]
 }
 
@@ -8,7 +10,7 @@ public protocol ByteSource: Sendable {
 public struct ImportOptions: Sendable {
     /// How to parse the file into records.
     public var specification: RecordSpecification
-    /// The most records sent and not yet acknowledged, over all connections.
+    /// The maximum number of records that may be sent but not yet acknowledged, across all connections.
     public var inFlightMax: Int
     /// How long a request may wait for its answer before its connection is given up.
     public var requestTimeout: Duration
@@ -48,11 +50,11 @@ public struct ImportOptions: Sendable {
 public struct ImportProgress: Sendable, Equatable {
     /// The number of acknowledged records, including those of earlier runs.
     public var acknowledged: UInt64
-    /// Bytes of the file read.
+    /// The number of bytes read from the file.
     public var bytesRead: UInt64
     /// The time since the import started.
     public var elapsed: Duration
-    /// How often a record was sent again.
+    /// The total number of times that records were resent.
     public var retried: UInt64
 }
 
@@ -68,7 +70,7 @@ public struct ImportSummary: Sendable, Equatable, Codable {
     public var refused: UInt64
     /// The number of records that were read but not acknowledged, including refused ones.
     public var unacknowledged: UInt64
-    /// How often a record was sent again.
+    /// The total number of times that records were resent.
     public var retried: UInt64
     /// The duration of this run.
     public var seconds: Double
@@ -91,7 +93,7 @@ public struct ImportSummary: Sendable, Equatable, Codable {
         public var line: UInt64
         /// The key, with bytes outside printable ASCII escaped as `\xNN`.
         public var key: String
-        /// `refused: …`, `sent, outcome unknown` or `not sent`.
+        /// Why the record was not acknowledged: `refused: …`, `sent, outcome unknown` or `not sent`.
         public var reason: String
     }
 

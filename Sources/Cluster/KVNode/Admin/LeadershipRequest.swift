@@ -1,13 +1,13 @@
 package import KVBase
 
-/// Asks a group's leader to hand the group to another node. docs/formats/peer-call.md
+/// Asks a group's leader to transfer leadership to another node; see docs/formats/peer-call.md.
 package struct LeadershipRequest: Equatable {
     let group: GroupID
     let target: NodeID
-    /// A log index of group 0, or 0 for none.
+    /// A log index of group 0 that makes the request conditional, or 0 for no condition.
     ///
-    /// If it is set, the leader hands over only if its own view may be outdated, for example because it has not applied
-    /// this index or cannot reach group 0.
+    /// If an index is given, the leader transfers leadership only if its view of the cluster may be outdated. That is
+    /// the case, for example, if it has not applied this index or cannot reach group 0.
     let viewIndex: LogIndex
 
     package init(group: GroupID, target: NodeID, viewIndex: LogIndex = 0) {

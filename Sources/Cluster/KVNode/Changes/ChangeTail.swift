@@ -23,7 +23,9 @@ struct ChangeTail {
         (start, head, self.confirmedAt) = (revision, revision, confirmedAt)
     }
 
-    /// Appends events and advances `head` to `through`, then drops the oldest events until the rest fit in `bytesMax`.
+    /// Appends events that cover the revisions up to the one given in `through`, and advances `head` to that revision.
+    ///
+    /// The oldest events are then dropped until the tail fits in `bytesMax`.
     mutating func append(_ events: [ChangeEvent], through: UInt64, bytesMax: Int) {
         head = max(head, through)
         guard !events.isEmpty else { return }

@@ -17,7 +17,7 @@ final class OpenChangeQuery: @unchecked Sendable {
     ///
     /// An empty page tells the client that nothing has changed, so it must not rely on stale data.
     private static let staleNanosecondsMax: UInt64 = 3_000_000_000
-    /// Limits the reads that are made to fill up a page that already has some events.
+    /// The maximum number of additional reads to fill a page that already has some events.
     private static let fillingReadsMax = 3
 
     private(set) var id: UInt64 = 0
@@ -38,7 +38,7 @@ final class OpenChangeQuery: @unchecked Sendable {
     private var isTimeUp: Bool
     /// Whether the caller has ended the wait.
     private var isEnded = false
-    /// Whether all shards were read linearizably after the time was up.
+    /// Whether the query has read all its shards linearizably since its wait timed out.
     private var isConfirmed = false
 
     var filter: ChangeFilter { query.filter }
@@ -65,7 +65,8 @@ final class OpenChangeQuery: @unchecked Sendable {
         if mayWait {
             let wait = min(query.waitMilliseconds, ChangeLimits.waitMillisecondsMax)
             timer = changeServer.home.schedule(afterNanoseconds: wait * 1_000_000) { [weak self] in
-                // Cancelling a timer that has fired would search all timers of the scheduler in vain.
+                // Drop the timer now that it has fired, so that it is not cancelled later. Cancelling would needlessly
+                // search all of the scheduler's timers.
                 self?.timer = nil
                 self?.endWait(byCaller: false)
             }
@@ -212,7 +213,10 @@ final class OpenChangeQuery: @unchecked Sendable {
 
     // MARK: Answering
 
-    /// Delivers the events that were already read, or else the error; the next query will hit the error again.
+    /// Ends the query after an error.
+    ///
+    /// If some events were already read, they are delivered instead of the error, which the client's next query will
+    /// then encounter.
     private func stop(for error: ServiceError) {
         if draft.events.isEmpty { fail(ChangeFailure(error)) } else { answer(hasMore: true) }
     }

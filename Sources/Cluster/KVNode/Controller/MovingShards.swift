@@ -46,7 +46,8 @@ struct MovingShards {
     private(set) var givenUpCount: UInt64 = 0
     private let frozenNanosecondsMax: UInt64
     private var watches: [ShardID: Watch] = [:]
-    /// When each shard was first seen on a majority of its target group.
+    /// For each moving shard, the time at which a majority of the target group's replicas was first seen to have stored
+    /// it.
     private var majorities: [ShardID: (epoch: Epoch, at: UInt64)] = [:]
     private var flushes: [ShardID: (epoch: Epoch, index: LogIndex, at: UInt64)] = [:]
     private var aborts: [ShardID: (text: String, at: UInt64)] = [:]
@@ -75,7 +76,7 @@ struct MovingShards {
 
     /// Decides whether a move finishes, aborts or continues.
     ///
-    /// Its timeout starts at the first call for this shard and epoch.
+    /// The move's timeout starts when this method is first called for the shard and epoch.
     mutating func judge(_ shard: ShardID, _ epoch: Epoch, _ progress: Progress, now: UInt64) -> Verdict {
         let known = watches[shard].flatMap { $0.epoch == epoch ? $0 : nil }
         var current = known ?? Watch(epoch: epoch, beganAt: now)
@@ -97,7 +98,9 @@ struct MovingShards {
     /// Stores the text of the alarm that is raised once group 0 has logged the abort.
     mutating func noteAbort(of shard: ShardID, text: String) { watches[shard]?.abortText = text }
 
-    /// Counts and returns the watched moves that group 0 has ended; `abortText` is nil if the move succeeded.
+    /// Returns the tracked moves that group 0 has ended, and adds them to the counters.
+    ///
+    /// For a move that succeeded, `abortText` is nil.
     mutating func conclude(by state: ControllerState, now: UInt64) -> [(shard: ShardID, abortText: String?)] {
         var ended: [(shard: ShardID, abortText: String?)] = []
         for (shard, watch) in watches.ordered(by: { $0.key < $1.key }) where state.moves[shard]?.epoch != watch.epoch {

@@ -4,17 +4,20 @@ import KVReplication
 import KVRequests
 import KVService
 
-/// Forwards a request or a reply that is too long for one message: the sender keeps it, and the receiver fetches its
-/// parts.
+/// Forwards a request or a reply that is too long for one peer message.
 ///
-/// Home scheduler only. docs/formats/peer-call.md
+/// The sender stores the data, and the receiver fetches it in parts; see docs/formats/peer-call.md.
+///
+/// Use this type only on the home scheduler.
 struct LongForwarding: Sendable {
     /// Replies up to this size are sent in one message, as earlier versions expect.
     ///
     /// The limit allows for the largest value plus the keys that a script has read.
     static let wholeReplyBytesMax = Limits.valueBytesMax + 512 << 10
     private static let keptNanosecondsMax: UInt64 = 60_000_000_000
-    /// Marks a reply that must be fetched; an older node cannot fetch it, and shows this error to its client.
+    /// The placeholder error that tells the forwarding node to fetch a long reply separately.
+    ///
+    /// A node that runs an older version cannot fetch replies, so it shows this error to its client.
     private static let announcement = ServiceError(
         .tooLarge,
         "the request took effect, but its reply is too long for this node; upgrade the node"
@@ -58,9 +61,10 @@ struct LongForwarding: Sendable {
         }
     }
 
-    /// Fetches and runs a long request that a peer has announced with `send`.
+    /// Fetches and runs a long request that a peer has announced through its `send` method.
     ///
-    /// A refusal is sent as a normal answer, because a failed call would leave the outcome unknown.
+    /// If the request is refused, the error is returned in a successful response. Failing the peer call instead would
+    /// leave the sender unsure whether the request ran.
     func serve(_ payload: [UInt8], from sender: NodeID, reply: @escaping CallCompletion) throws {
         let (number, byteCount) = try LongMessages.Handle.decode(payload)
         let sink = GatheringSink(count: 1) { results in

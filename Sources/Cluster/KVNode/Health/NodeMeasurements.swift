@@ -101,7 +101,7 @@ package struct NodeMeasurements: Sendable {
         package var proxied = 0
         /// Reads that wait for their read index to be confirmed or applied.
         package var reads = 0
-        /// Scans and counts that wait for their read index.
+        /// The number of scan and key-count requests that are waiting for their read index.
         package var barriers = 0
         /// Committed entries that are not applied.
         package var apply = 0
@@ -128,7 +128,7 @@ package struct NodeMeasurements: Sendable {
     package var status: NodeStatus
     /// The feature level that the cluster uses; 0 before the node knows a cluster.
     package var featureLevel: UInt32 = 0
-    /// The numbers of shard moves that are in progress, that this node finished, and that it aborted.
+    /// Counts of shard moves: those in progress, those that this node finished, and those that it aborted.
     package var moves: (underWay: Int, finished: UInt64, givenUp: UInt64) = (0, 0, 0)
     package var placement = Placement()
     /// The atomic requests over several slots that this node served as a leader.
@@ -148,8 +148,11 @@ package struct NodeMeasurements: Sendable {
     /// The durations and sizes of log writes and syncs.
     package var log: LogTimings
     package var logSegments: Int
-    /// The numbers of snapshots that were sent, have failed, and are in transfer.
+    /// Counts of outgoing snapshots: those sent, those that failed, and those currently being transferred.
     package var snapshots: (sent: UInt64, failed: UInt64, transfers: Int)
-    /// Snapshot traffic; `reused` bytes were already at the receiver, and `kept` bytes wait here to be installed.
+    /// Byte counts for snapshot transfers.
+    ///
+    /// The field `reused` counts bytes that the receiver already had, and `kept` counts bytes that this node has
+    /// received but not yet installed.
     package var snapshotBytes: (sent: UInt64, received: UInt64, reused: UInt64, kept: UInt64) = (0, 0, 0, 0)
 }

@@ -15,7 +15,9 @@ final class ForwardedReplies {
     private let budget: ReplyBudget
     /// The size of the replies accepted for each peer since the outbox was last flushed.
     private var admitted: [NodeID: Int] = [:]
-    /// Replies that did not fit into a link's queue; they are kept because a write cannot be repeated.
+    /// Replies that did not fit into a peer's send queue.
+    ///
+    /// They are kept instead of dropped, because a write cannot be run again to reproduce its reply.
     private var unsent: [NodeID: Deque<ProxiedReplies>] = [:]
 
     init(_ budget: ReplyBudget) { self.budget = budget }
@@ -35,16 +37,22 @@ final class ForwardedReplies {
         return true
     }
 
-    /// Keeps replies for `resend` if there is memory; otherwise their requests time out.
+    /// Queues replies so that `resend` can send them later.
+    ///
+    /// If the memory budget is exhausted, the replies are dropped and their requests time out.
     func keep(_ replies: ProxiedReplies, for node: NodeID) {
         guard budget.unread.add(replies.payload.count) else { return budget.unread.remove(replies.payload.count) }
         unsent[node, default: []].append(replies)
     }
 
-    /// Whether replies to this node are waiting; if so, pass new replies to `keep` to preserve their order.
+    /// Whether there are unsent replies for `node`.
+    ///
+    /// If there are, the caller must queue new replies with `keep(_:for:)`, so that they stay in order.
     func hasUnsent(for node: NodeID) -> Bool { !unsent.isEmpty && unsent[node] != nil }
 
-    /// Call this before the outbox is flushed.
+    /// Retries sending the queued replies.
+    ///
+    /// Call this method before the outbox is flushed.
     func resend(through outbox: Outbox) {
         if !admitted.isEmpty { admitted.removeAll(keepingCapacity: true) }
         guard !unsent.isEmpty else { return }

@@ -3,7 +3,9 @@ import KVBase
 import KVRaft
 import KVReplication
 
-/// Keeps the newest entries of a recovered log up to a size limit, and only the terms of older entries.
+/// Holds the newest entries of a recovered log, up to a size limit.
+///
+/// For older entries, only the terms are kept.
 struct RecoveredTail {
     private(set) var entries: Deque<Entry> = []
     private(set) var terms: [TermRun] = []

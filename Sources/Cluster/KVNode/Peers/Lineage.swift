@@ -5,14 +5,16 @@ import KVTransport
 
 /// How recoveries relate a peer's cluster to this node's cluster.
 enum Lineage: Equatable {
-    /// This cluster was recovered from the peer's.
+    /// This node's cluster was recovered from the peer's cluster.
     case predecessor
     /// The peer's cluster was recovered from this one.
     case successor
-    /// Both were recovered from the same cluster.
+    /// This node's cluster and the peer's cluster were both recovered from a common ancestor.
     case sibling
 
-    /// Returns nil if the peer is in the same cluster, or in an unrelated one.
+    /// Determines how recoveries relate the peer's cluster to this node's cluster.
+    ///
+    /// Returns nil if the two clusters are the same or unrelated.
     static func of(_ hello: PeerHello, _ own: NodeIdentity, _ state: ControllerState) -> Lineage? {
         let other = hello.cluster
         guard other != own.cluster else { return nil }

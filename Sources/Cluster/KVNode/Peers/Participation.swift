@@ -1,6 +1,6 @@
 import KVReplication
 
-/// Whether this process may vote, acknowledge and serve as its node.
+/// Tracks whether this process may act under its node's identity: vote, acknowledge entries and serve requests.
 struct Participation {
     /// Whether the members know this node's incarnation; until they do, it may not vote or acknowledge entries.
     private(set) var isFormed: Bool
@@ -8,22 +8,24 @@ struct Participation {
     private(set) var isForming = false
     /// Whether the cluster removed this node.
     private(set) var isRemoved = false
-    /// Whether another process runs as this node, and the cluster continues with that process.
+    /// Whether this process is a duplicate: another process has the same node identity, and the cluster uses that other
+    /// process.
     private(set) var isCopy = false
     /// Whether a recovered cluster has replaced this node's cluster.
     private(set) var isSuperseded = false
     /// Whether the file that records `isSuperseded` is written, or being written.
     private var hasMarker = false
 
-    /// A restored node counts as formed once it has seen an election.
+    /// Derives the initial state from the node's stored identity.
     ///
-    /// `isNewlyRestored` alone cannot tell, because the first release never clears that flag.
+    /// A node that was restored from a backup has `isFormed` set once it has seen an election. The flag
+    /// `isNewlyRestored` is not enough to decide this, because the first release of kv never clears it.
     init(_ identity: NodeIdentity, hasSeenElection: Bool) {
         // A joined node counts as formed, because group 0 recorded its incarnation before giving it a replica.
         isFormed = identity.isNewlyRestored ? hasSeenElection : identity.isFormed || identity.isJoined
     }
 
-    /// Whether the node is neither formed nor about to be.
+    /// Whether the node is not an established member (`isFormed`), and is not about to become one (`isForming`).
     var isBlank: Bool { !isFormed && !isForming }
 
     /// Whether the node has stopped serving for the rest of this process's life.
@@ -42,7 +44,9 @@ struct Participation {
 
     mutating func markSuperseded() { isSuperseded = true }
 
-    /// Returns whether the caller must write the file that records `isSuperseded`.
+    /// Returns true if the caller must write the marker file that persists `isSuperseded`.
+    ///
+    /// Returns false if the file is already written or being written.
     mutating func claimMarker() -> Bool {
         defer { hasMarker = true }
         return !hasMarker

@@ -2,10 +2,10 @@ import KVAdminModel
 package import KVBase
 import KVService
 
-// The answer to a call of the topic `placement`. docs/formats/peer-call.md
+// The encoding of the response to a peer call with the topic `placement`; see docs/formats/peer-call.md.
 
 extension ClusterPlacement {
-    /// The status as the leader of group 0 sends it.
+    /// The placement status, encoded in the format in which the leader of group 0 sends it.
     package var encoded: [UInt8] {
         // The conversion cannot fail, because a node only puts numeric ids into a status.
         func number(_ id: String) -> UInt64 { UInt64(id) ?? 0 }

@@ -7,7 +7,8 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Takeovers: @unchecked Sendable {
-    /// The extra second covers clocks that run at different rates.
+    /// How long a takeover waits: the duration of a view lease, plus one second to allow for clocks that run at
+    /// different rates.
     private static let takeoverNanoseconds = ViewLease.nanoseconds + 1_000_000_000
 
     private let settings: NodeSettings
@@ -79,7 +80,8 @@ final class Takeovers: @unchecked Sendable {
         }
     }
 
-    /// This node's replica of a group, if a recovery chose it and it has not taken over yet.
+    /// Returns this node's replica of group `id` if a recovery chose that replica as the survivor, and the replica has
+    /// not yet taken over the group.
     private func survivor(of id: GroupID, _ firstNewReplica: UInt64) -> GroupReplica? {
         guard let group = groups[id], controller.state.groups[id]?[group.replica] != nil,
             group.replica.rawValue < firstNewReplica, !group.hasRecovered(firstNewReplica: firstNewReplica)

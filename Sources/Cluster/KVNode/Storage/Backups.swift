@@ -69,7 +69,7 @@ final class Backups: @unchecked Sendable {
             }
             let replicas = replicasToBackUp(wanted)
             guard consistency == .current else { return capture(replicas, consistency, finish) }
-            // A follower may be far behind and not know it.
+            // Wait for a read barrier first, because a follower may be far behind without knowing it.
             groups.barrier(replicas) { [self] error in
                 if let error = error ?? backupRefusal(consistency, wanted) { return finish(.failure(error)) }
                 // Fail if the set of replicas has changed, because a new replica missed the barrier and may be behind.
@@ -85,7 +85,9 @@ final class Backups: @unchecked Sendable {
         groups.data.filter { cluster.isServing($0.id) && wanted?.contains($0.id) != false }
     }
 
-    /// Why these groups cannot be captured now; `wanted` is nil for all groups.
+    /// Returns the reason why the groups in `wanted` cannot be backed up now, or nil if they can.
+    ///
+    /// Passing nil for `wanted` selects all groups.
     private func backupRefusal(_ consistency: BackupConsistency, _ wanted: [GroupID]?) -> ServiceError? {
         if let retirement = lifecycle.retirement { return retirement }
         for id in wanted ?? Set(cluster.shardMap.owners.map(\.group)).ordered() {
@@ -333,7 +335,7 @@ final class Backups: @unchecked Sendable {
 
 private typealias CapturedGroup = (folder: String, description: HeldSnapshot.Group)
 
-/// Waits for the parts of all groups.
+/// Collects each group's part of a backup, and calls `completion` once all parts have arrived.
 ///
 /// SENDABLE: touched on the home scheduler only.
 private final class BackupGathering: @unchecked Sendable {

@@ -61,7 +61,7 @@ final class NodeStorage: @unchecked Sendable {
         tablets.max { $0.activeMemtableBytes < $1.activeMemtableBytes }?.sealIfFull()
     }
 
-    /// Returns false if another manual compaction is running.
+    /// Marks a manual compaction as running; returns false if another one is already running.
     func beginManualCompaction() -> Bool {
         defer { isCompactingOnRequest = true }
         return !isCompactingOnRequest

@@ -13,7 +13,7 @@ extension RequestBatch {
         else { return nil }
         var words = [source.key]
         if command == .zadd {
-            // A member that was added again keeps its newer score.
+            // Use NX, so that a member that was added again since the pop keeps its newer score.
             words.append(Array("NX".utf8))
             for element in elements {
                 guard let member = element.values?.first?.bytes, let score = element.values?.last?.score else {

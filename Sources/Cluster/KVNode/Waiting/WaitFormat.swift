@@ -1,9 +1,9 @@
 import KVBase
 import KVRequests
 
-// The questions and answers of the topics `wait` and `withdraw`. docs/formats/peer-call.md
+// The requests and responses of the peer calls with the topics `wait` and `withdraw`; see docs/formats/peer-call.md.
 
-/// A client's wait at one group.
+/// Identifies a blocked client together with one of the groups at which it waits.
 struct WaiterID: Hashable, Comparable, Sendable {
     let client: UInt64
     let group: GroupID
@@ -20,14 +20,17 @@ struct WaitOrder: Sendable, Equatable {
         /// groups.
         static let signals = Flags(rawValue: 1)
         static let endsWithProbeError = Flags(rawValue: 2)
-        /// The client will send a new order if this order times out, so the leader briefly keeps its queue position.
+        /// The client will send a new `WaitOrder` if this one times out, so the leader briefly keeps the client's
+        /// position in the queue.
         static let isRenewed = Flags(rawValue: 4)
-        /// The client has not waited before, so it goes to the back of its queues regardless of `since`.
+        /// The client is waiting for the first time.
+        ///
+        /// It goes to the back of each wait queue, whatever the timestamp in `since` says.
         static let isFirst = Flags(rawValue: 8)
         static let known: Flags = [.signals, .endsWithProbeError, .isRenewed, .isFirst]
     }
 
-    /// The longest time for which a leader holds an order.
+    /// The maximum time for which a leader keeps a `WaitOrder` pending.
     static let holdMillisecondsMax: UInt64 = 60_000
 
     var group: GroupID
@@ -41,7 +44,9 @@ struct WaitOrder: Sendable, Equatable {
     var id: WaiterID { WaiterID(client: claim.client, group: group) }
 }
 
-/// A leader's answer to a `WaitOrder`; after a failed call, an element may have been taken.
+/// A leader's answer to a `WaitOrder`.
+///
+/// If the call to the leader fails and no answer arrives, the leader may still have popped an element.
 enum WaitAnswer: Sendable, Equatable {
     /// No element was taken.
     case nothing

@@ -68,7 +68,8 @@ final class Waits: @unchecked Sendable {
                 client.dismiss(because: error)
             }
         }
-        // If the client is not registered yet, its command may still be queued from another thread, so run after it.
+        // If the client is not registered yet, its command may have come from another thread and still be in the
+        // scheduler's queue. In that case, queue this job behind the command.
         if home.isCurrent, clients[claim.client] != nil { job() } else { home.execute(job) }
     }
 

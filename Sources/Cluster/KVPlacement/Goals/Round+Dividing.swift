@@ -13,7 +13,7 @@ extension Round {
         case awaitsAgreement
     }
 
-    /// The largest allowed group, measured in shards or in weight.
+    /// The upper limit on a group's size, measured as the number of its shards or as their total weight.
     private struct Bound {
         let sizeMax: Double
         let size: (ShardID) -> Double
@@ -21,7 +21,9 @@ extension Round {
 
         func size(of shards: [ShardID]) -> Double { shards.reduce(0) { $0 + size($1) } }
 
-        /// Whether the shard fits into a group whose current size is `present`; any shard fits into an empty group.
+        /// Whether the shard fits into a group; the argument `present` is the group's current size.
+        ///
+        /// Any shard fits into an empty group.
         func admits(_ shard: ShardID, to present: Double) -> Bool { present == 0 || present + size(shard) <= sizeMax }
     }
 

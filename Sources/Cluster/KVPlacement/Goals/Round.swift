@@ -45,9 +45,9 @@ struct Round {
     var groups: [Layout.Group] { layout.groups }
     var isPaused: Bool { state.placement?.isPaused == true }
 
-    /// Stores each node's zone and the time of the last multi-slot request in group 0.
+    /// Records two facts in the state of group 0: each node's zone, and the time of the last multi-slot request.
     ///
-    /// Both must stay known even if the node that reported them goes down.
+    /// These facts must stay known even if the node that reported them goes down.
     mutating func recordFacts() {
         for host in hosts where host.zoneName != state.nodes[host.id]?.zone {
             _ = propose(.zoneSet(host.id, host.zoneName))
@@ -66,7 +66,7 @@ struct Round {
         explain(goal, isBlocked: false, text)
     }
 
-    /// Notes a step that needs an operator or a change of the cluster.
+    /// Records that a step is blocked until an operator intervenes or the cluster changes.
     mutating func block(_ goal: PlacementGoal, _ text: String) { explain(goal, isBlocked: true, text) }
 
     mutating func explain(_ goal: PlacementGoal, isBlocked: Bool, _ text: String) {
@@ -89,7 +89,9 @@ struct Round {
         return nil
     }
 
-    /// Returns false if placement is paused, and then reports the step as blocked.
+    /// Returns whether the step may start.
+    ///
+    /// If placement is paused, this method reports the step as blocked and returns false.
     mutating func mayBegin(_ step: PlacementStep, for goal: PlacementGoal) -> Bool {
         pendingGoals.insert(goal)
         if isPaused { block(goal, "\(step.action): placement is paused. Run 'kvctl placement resume'") }
@@ -148,7 +150,8 @@ struct Round {
 
     /// Moves or adds a replica.
     ///
-    /// A step that has to wait is counted as done too, so that the next group chooses another target.
+    /// If the step has to wait, the rest of the round still treats it as done, so that the next group chooses a
+    /// different target.
     mutating func send(_ index: Int, from source: Int?, to target: Int, _ goal: PlacementGoal, _ reason: String) {
         let (step, node) = (step(sending: index, from: source, to: target), hosts[target].id)
         let command: ControllerCommand =

@@ -14,7 +14,8 @@ struct Assignment {
         let candidates: [Int]
     }
 
-    /// Whether an item on the `chosen` nodes may go from one node to another.
+    /// Decides whether an item may move from node `source` to node `target`; `chosen` lists the nodes that the item is
+    /// currently assigned to.
     typealias Rule = (_ chosen: [Int], _ source: Int, _ target: Int) -> Bool
 
     private typealias Link = (item: Int, source: Int, target: Int)

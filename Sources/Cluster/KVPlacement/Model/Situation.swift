@@ -12,7 +12,7 @@ package struct Situation: Sendable {
     package var settings: PlacementSettings
     /// The monotonic time, in nanoseconds.
     package var now: UInt64 = 0
-    /// The time since 1970.
+    /// The wall-clock time, in milliseconds since 1970.
     package var wallMilliseconds: UInt64 = 0
     /// The nodes whose clock is wrong; they should not lead.
     package var wrongClocks: Set<NodeID> = []
@@ -39,10 +39,11 @@ package struct Situation: Sendable {
         }
     }
 
-    /// Milliseconds since the last multi-slot request; nil if that was over a week ago.
+    /// The milliseconds since the last multi-slot request, which matter because dividing the only data group could
+    /// break such requests.
     ///
-    /// Dividing the only data group could break such requests. Also nil with several groups, because the requests are
-    /// then already limited to one group.
+    /// The value is nil if there was no such request in the past week. It is also nil if there are several data groups,
+    /// because each request is then already limited to one group.
     var multiSlotAge: UInt64? {
         guard !state.hasFurtherGroups,
             let last = [reportedMultiSlotUse, state.lastMultiSlotUse.values.max()].compactMap(\.self).max()

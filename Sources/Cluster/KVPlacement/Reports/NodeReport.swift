@@ -54,7 +54,7 @@ package struct GroupReport: Sendable, Equatable {
         /// How many bytes of a snapshot the replica has received.
         package var arrivedBytes: UInt64 = 0
 
-        /// A replica that has caught up.
+        /// Creates the report for a replica that has caught up with the leader.
         package init(id: ReplicaID, node: NodeID, role: Role) {
             self.id = id
             self.node = node
@@ -70,7 +70,7 @@ package struct GroupReport: Sendable, Equatable {
     package var logTime: UInt64 = 0
     /// Whether the leader has led long enough to know which replicas have caught up.
     package var knowsStandings = true
-    /// The replicas, the leader's included.
+    /// The group's replicas, including the leader.
     package var replicas: [Replica] = []
     /// The size of each shard.
     package var shardBytes: [ShardID: UInt64] = [:]

@@ -37,7 +37,8 @@ package struct RaftCore: Sendable {
 
     /// The replica's log.
     ///
-    /// A host that stores the core in a class should read indexes here, since the core's getters copy the core.
+    /// If the host stores its `RaftCore` in a class, it should read log indexes through this property. Calling a getter
+    /// of `RaftCore` would copy the whole struct.
     package internal(set) var log: RaftLog
     var tracker: ProgressTracker
     var generator: SeededGenerator
@@ -204,7 +205,7 @@ package struct ReplicaProgress: Sendable, Equatable {
     package var replica: ReplicaID
     /// The highest index known to be durable on the replica.
     package var match: LogIndex
-    /// The first index to send next.
+    /// The index of the next entry to send to the replica.
     package var next: LogIndex
     package var state: ReplicationState
     /// In the `snapshot` state, the minimum index of the snapshot.

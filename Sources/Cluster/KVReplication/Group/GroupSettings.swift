@@ -5,7 +5,7 @@ package import KVShard
 package struct GroupSettings: Sendable {
     /// The length of one tick; an idle node delivers several ticks in one call.
     package var tickNanoseconds: UInt64 = 10_000_000
-    /// How many ticks lie between heartbeats.
+    /// The interval between heartbeats, in ticks.
     package var heartbeatTicks = 5
     /// The minimum election timeout, in ticks; the actual timeout is random, and less than twice as long.
     package var electionTicks = 25
@@ -28,7 +28,7 @@ package struct GroupSettings: Sendable {
     package var atomicLimits = AtomicLimits()
     /// How many reads may wait for a heartbeat round to confirm leadership.
     package var readsWaitingMax = 200_000
-    /// How many scans and counts may wait for their read index to be applied.
+    /// The maximum number of scan and key-count requests that may wait for their read index to be applied.
     package var barriersMax = 1_000
     /// How long a request may wait; a logged write then fails with "outcome unknown", and a read with "timeout".
     package var requestTimeoutNanoseconds: UInt64 = 5_000_000_000

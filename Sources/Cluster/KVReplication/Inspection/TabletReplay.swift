@@ -5,7 +5,8 @@ package import KVStorage
 
 /// Applies log entries to one shard's tablet offline, using the same state machine as a node.
 ///
-/// Single-threaded: `settle` runs the tablet's background work when an entry waits for it.
+/// The replay is single-threaded. When an entry must wait for the tablet's background work, the replay calls the
+/// `settle` closure to run that work.
 package final class TabletReplay {
     private let applier: EntryApplier<Tablet>
     private let shard: ShardID
@@ -13,7 +14,7 @@ package final class TabletReplay {
     /// How many times an entry is retried on full memtables before the replay gives up.
     private static let stallsMax = 1_000
 
-    /// A replay into `tablet`, which holds `shard` as of `epoch`.
+    /// Creates a replay that applies entries to `tablet`, which holds `shard` as of `epoch`.
     package init(_ tablet: Tablet, shard: ShardID, epoch: Epoch, settle: @escaping () -> Void) {
         self.shard = shard
         self.settle = settle

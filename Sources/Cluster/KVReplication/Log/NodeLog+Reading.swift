@@ -5,7 +5,7 @@ import KVRaft
 
 /// Why old entries could not be read.
 package enum LogReadError: Error, Equatable, Sendable {
-    /// The log does not have the index any more, or not yet.
+    /// The entry with this index was already removed from the log, or has not been appended yet.
     case unavailable(LogIndex)
     /// The stored bytes are corrupt.
     case damaged(LogLocation)
@@ -49,7 +49,9 @@ extension NodeLog {
         }
     }
 
-    /// Synchronously calls `body` with the durable entries from `low` on, until it returns false; for recovery.
+    /// Synchronously passes each durable entry to `body`, starting at index `low`, until `body` returns false.
+    ///
+    /// This method is used during recovery.
     package func forEachEntry(
         _ group: GroupID,
         from low: LogIndex,

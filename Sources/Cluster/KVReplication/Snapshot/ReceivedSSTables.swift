@@ -37,9 +37,10 @@ struct ReceivedSSTables: Sendable {
 
     private static func size(_ name: String) -> UInt64? { name.split(separator: "-").last.flatMap { UInt64($0) } }
 
-    /// Keeps only the named tables, and moves the others to the new folder `strays` for deletion.
+    /// Keeps the tables listed in `names`, and moves all other tables into a new folder at the path `strays`, to be
+    /// deleted.
     ///
-    /// Returns the names that are present and the size of the moved tables.
+    /// Returns the listed names for which a table exists, and the total size of the moved tables.
     func keep(
         only names: Set<String>,
         strays: String

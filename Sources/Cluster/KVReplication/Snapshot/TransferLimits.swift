@@ -13,7 +13,8 @@ struct TransferLimits {
         var countMax: Int { self == .incoming ? 1 : 2 }
     }
 
-    /// A transfer that was silent for this long no longer counts, because its other end may be dead.
+    /// A transfer that has been silent for this long no longer counts toward the limits, because the node at its other
+    /// end may be dead.
     static let silenceNanoseconds: UInt64 = 5_000_000_000
     /// Snapshots of up to this many chunks finish quickly, so they are exempt from the limits.
     private static let smallChunksMax: UInt64 = 32

@@ -48,7 +48,7 @@ private struct BitField {
 }
 
 extension Call {
-    /// BITFIELD and BITFIELD_RO.
+    /// Runs BITFIELD or BITFIELD_RO.
     func useBitFields() throws {
         let fields = try bitFields()
         let lastWritten = fields.filter(\.isWrite).map { $0.offset + $0.width - 1 }.max()

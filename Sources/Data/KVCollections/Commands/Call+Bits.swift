@@ -4,7 +4,7 @@ import KVRequests
 // Strings as arrays of bits; bit 0 is the highest bit of the first byte.
 
 extension [UInt8] {
-    /// Bits past the end are 0.
+    /// Returns the bit at `offset`; bits past the end of the bytes count as 0.
     func bit(_ offset: Int) -> Bool { offset / 8 < count && self[offset / 8] & (0x80 >> (offset % 8)) != 0 }
 
     mutating func setBit(_ offset: Int, to isSet: Bool) {
@@ -51,7 +51,7 @@ extension Call {
         try setString(arguments[0], to: bytes, expiresAt: row?.expiresAt ?? 0)
     }
 
-    /// BITCOUNT.
+    /// Runs the BITCOUNT command.
     func countBits() throws {
         guard [1, 3, 4].contains(arguments.count) else { throw ServiceError.syntax }
         let (start, stop) = arguments.count > 1 ? (try integer(1), try integer(2)) : (0, -1)
@@ -67,7 +67,7 @@ extension Call {
         reply(inBytes - outside)
     }
 
-    /// BITPOS.
+    /// Runs the BITPOS command.
     func findBit() throws {
         let wanted = try integer(1)
         guard wanted == 0 || wanted == 1 else { throw ServiceError.refused("The bit argument must be 1 or 0.") }
@@ -94,7 +94,7 @@ extension Call {
         return isInBits ? range : range.lowerBound * 8..<range.upperBound * 8
     }
 
-    /// BITOP.
+    /// Runs the BITOP command.
     func combineBits() throws {
         let name = arguments[0]
         guard ["AND", "OR", "XOR", "NOT"].contains(where: name.matches) else { throw ServiceError.syntax }

@@ -3,10 +3,10 @@ import KVRequests
 extension Call {
     /// The latest allowed expiry time of a field, in Unix milliseconds, as in Redis.
     static let fieldExpiryMax = (1 << 46) - 1
-    /// How many expired fields one `purge` removes.
+    /// The maximum number of expired fields that one call of `purge` removes.
     private static let purgedFieldsMax = 1_024
 
-    /// HSET and HMSET.
+    /// Runs HSET or HMSET.
     func setFields() throws {
         guard !arguments.count.isMultiple(of: 2) else { throw ServiceError.wrongArity(command) }
         let hash = try editOrCreate(arguments[0], .hash)

@@ -91,7 +91,7 @@ final class Call {
 
     /// Returns an empty collection that will overwrite the key when the command ends.
     ///
-    /// Until then, `read` still returns the old value.
+    /// Until then, reading the key with `read(_:_:or:)` still returns the old value.
     func replace(_ key: Bytes, _ type: ValueType) -> StoredCollection {
         let collection = StoredCollection(key, type, workspace)
         collection.isChanged = true

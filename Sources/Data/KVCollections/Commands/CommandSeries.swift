@@ -20,7 +20,9 @@ package struct CommandSeries {
     /// An upper bound on the size of the pending changes at any point in the series.
     package let changedBytesMax: Int
 
-    /// Runs requests on one key; nil if one is refused, or if the collection drops its pages.
+    /// Runs a series of requests on one key.
+    ///
+    /// Returns nil if a request is refused, or if the collection drops its pages.
     ///
     /// - Throws: the same errors as `CollectionEngine`.
     package init?(
@@ -53,7 +55,8 @@ package struct CommandSeries {
         }
         guard isWhole, case .success(let replies) = outcome.result else { return nil }
         (self.steps, self.replies, changes, workBytes) = (steps, replies, outcome.changes, outcome.workBytes)
-        // `workBytes` also bounds the key's row, because all its bytes were read or came from arguments.
+        // The key's own row is no larger than `workBytes`, because each of its bytes was either read or passed as an
+        // argument.
         changedBytesMax = workspace.changedBytesPeak + 2 * workBytes
     }
 

@@ -69,7 +69,7 @@ extension Call {
         rest = listing.position != 0 || !listing.ranks.isEmpty ? listing : nil
     }
 
-    /// HGETALL, HKEYS, HVALS and SMEMBERS.
+    /// Runs HGETALL, HKEYS, HVALS or SMEMBERS.
     func listAll(_ type: ValueType, _ columns: Listing.Columns) throws {
         let collection = try read(arguments[0], type)
         let count = collection?.count ?? 0
@@ -89,13 +89,13 @@ extension Call {
         try emit(Listing(key: collection.key, columns: columns, ranks: ranks, isReversed: isReversed), of: collection)
     }
 
-    /// HDEL, SREM and ZREM.
+    /// Runs HDEL, SREM or ZREM.
     func removeMembers(_ type: ValueType) throws {
         guard let collection = try edit(arguments[0], type) else { return reply(0) }
         reply(try arguments.dropFirst().count { try collection.remove($0) })
     }
 
-    /// HSCAN, SSCAN and ZSCAN.
+    /// Runs HSCAN, SSCAN or ZSCAN.
     func scan(_ type: ValueType) throws {
         guard var position = arguments[1].withUnsafeBytes(scanCursor) else {
             throw ServiceError.refused("invalid cursor")
@@ -221,7 +221,9 @@ extension Call {
 }
 
 extension StoredCollection {
-    /// The ranks of up to `wanted` elements at one end.
+    /// Returns the ranks of the first `wanted` elements if `isFront` is true, otherwise of the last.
+    ///
+    /// The range is shorter if the collection has fewer elements.
     func end(_ wanted: Int, isFront: Bool) -> Range<Int> {
         isFront ? 0..<min(wanted, count) : count - min(wanted, count)..<count
     }

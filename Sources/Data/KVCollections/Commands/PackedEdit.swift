@@ -10,7 +10,7 @@ package protocol PackedEdit {
     init?(_ request: CollectionRequest, on row: (kind: ValueKind, bytes: UnsafeRawBufferPointer)?)
 
     var type: ValueType { get }
-    /// May be a view into the old row.
+    /// The command's reply, which may point into the bytes of the old row.
     var reply: ResultToken { get }
     /// The size of the new row; 0 if the key is removed.
     var size: Int { get }
@@ -20,7 +20,9 @@ package protocol PackedEdit {
 }
 
 extension PackedEdit {
-    /// The content of a row; nil unless it is a packed collection of this type, without fields that expire.
+    /// Returns the cells of a row and their count.
+    ///
+    /// Returns nil if the row is not a packed collection of the given type, or if it has expiring fields.
     static func cells(
         of row: (kind: ValueKind, bytes: UnsafeRawBufferPointer),
         _ type: ValueType

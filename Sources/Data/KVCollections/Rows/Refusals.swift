@@ -28,6 +28,6 @@ extension ServiceError {
 }
 
 extension DecodingError {
-    /// The rows of a collection contradict each other.
+    /// Returns the error for a collection whose rows contradict each other.
     static func inconsistent(_ what: String) -> DecodingError { .invalid(offset: 0, what: "a collection with \(what)") }
 }

@@ -19,7 +19,7 @@ extension Call {
         return (stream, group)
     }
 
-    /// The group that the second argument names.
+    /// Returns the consumer group named by the command's second argument.
     func namedGroup(of stream: StoredStream) throws -> ConsumerGroup {
         guard let group = try stream.group(arguments[1]) else {
             let key = Database.name(of: arguments[0]).shown

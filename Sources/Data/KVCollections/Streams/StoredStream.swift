@@ -71,7 +71,9 @@ final class StoredStream {
     /// The ranks of the records under a prefix.
     func ranks(_ prefix: [UInt8]) throws -> Range<Int> { try range(rank(of: prefix), end(of: prefix)) }
 
-    /// The ranks of the records under a prefix with ids from `first` through `last`; empty if `first` is nil.
+    /// Returns the ranks of the records whose key starts with `prefix` and whose id is in `first...last`.
+    ///
+    /// The range is empty if `first` is nil.
     func ranks(_ prefix: [UInt8], from first: StreamID?, through last: StreamID = .max) throws -> Range<Int> {
         guard let first, first <= last else { return 0..<0 }
         return try range(
@@ -85,7 +87,7 @@ final class StoredStream {
         try records.visit(ranks) { try body(Record(record: $0.member)) }
     }
 
-    /// The records in a range, in memory.
+    /// Reads all records in a range of ranks into an array.
     func all<Record: StreamRecord>(_ ranks: Range<Int>, as type: Record.Type) throws -> [Record] {
         var found: [Record] = []
         try records.visit(ranks) { element in

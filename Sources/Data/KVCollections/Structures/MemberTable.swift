@@ -10,14 +10,14 @@ struct MemberTable {
     /// All cells in the order of insertion, while the collection is packed.
     var packed = Page()
     var seed: UInt64 = 0
-    /// 0 while the collection is packed.
+    /// The number of buckets; 0 while the collection is packed.
     var bucketCount = 0
     var count = 0
     /// The size of all cells.
     var byteCount = 0
 
     private static let positionEnd: UInt64 = 1 << 32
-    /// How many buckets one change splits or merges, at most.
+    /// The maximum number of buckets that a single change splits or merges.
     private static let stepsMax = 2
 
     // MARK: Members
@@ -47,7 +47,9 @@ struct MemberTable {
         return try set(member, at: &spot, to: value, space)
     }
 
-    /// Sets a member whose spot is known, which saves reading its bucket again.
+    /// Sets the value of a member that the caller has already located.
+    ///
+    /// Passing the location in `spot` avoids reading the member's bucket again.
     @discardableResult
     mutating func set(_ member: Bytes, at spot: inout Spot, to value: Bytes?, _ space: PageSpace) throws -> Bytes? {
         let old = spot.value

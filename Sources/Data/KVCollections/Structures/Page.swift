@@ -49,7 +49,7 @@ struct Page {
     /// The cell that starts at `offset`; nil at the end of the page.
     func cell(at offset: Int) throws -> Cell? { try first(from: offset) { _, _, _ in true } }
 
-    /// The cell with this index; nil if there are fewer.
+    /// Returns the cell at `index`; nil if the index is past the page's last cell.
     func cell(index: Int) throws -> Cell? {
         var rest = index
         return try first { _, _, _ in
@@ -58,7 +58,9 @@ struct Page {
         }
     }
 
-    /// The cell with this key, not counting the first `skipped` bytes of the stored keys.
+    /// Finds the cell whose key equals `wanted`.
+    ///
+    /// The comparison ignores a prefix of each stored key, whose length in bytes is `skipped`.
     func find(_ wanted: Bytes, skipped: Int = 0) throws -> Cell? {
         try wanted.withUnsafeBytes { wanted in
             try first { _, key, _ in

@@ -8,7 +8,8 @@ extension StoredCollection {
         var target = PageSpace(workspace: workspace, of: destination)
         target.id = workspace.makeID()
         try workspace.set(target.key(.head), to: Array(destination))
-        // Copy pages in ascending order of number. That is their key order, in which the tablet is fastest.
+        // Copy the pages in ascending order of page number. This is also the order of their keys, and the tablet is
+        // fastest when accessed in key order.
         var nodes = try treeNodes()
         for number in table.bucketNumbers {
             let bucket = try space.bucket(number)
@@ -22,7 +23,9 @@ extension StoredCollection {
         workspace.set(destination, to: copy)
     }
 
-    /// The numbers of the tree's pages; only its branches are read.
+    /// Returns the page numbers of the tree's nodes.
+    ///
+    /// Only branch pages are read, not leaves.
     private func treeNodes() throws -> [UInt64] {
         var numbers: [UInt64] = []
         func visit(_ branch: Page, height: Int) throws {

@@ -4,20 +4,22 @@ import KVBase
 ///
 /// Routing, permissions and the engine all use this parser, so they agree on which arguments are keys.
 package struct StreamReadOptions {
-    /// The positions of the keys; each key's id is `keys.count` positions later.
+    /// The indexes of the arguments that hold the keys.
+    ///
+    /// The stream id for the key at index `i` is the argument at `i + keys.count`.
     package private(set) var keys = 0..<0
-    /// The position of the group's name; the consumer's name comes next.
+    /// The index of the argument that holds the consumer group's name; the next argument holds the consumer's name.
     package private(set) var group: Int?
-    /// The most entries to read from each stream.
+    /// The maximum number of entries to read from each stream.
     package private(set) var countMax = Int.max
     /// The value of BLOCK; 0 means no limit.
     package private(set) var blockMilliseconds: Int64?
-    /// False with NOACK.
+    /// Whether delivered entries must be acknowledged; false if the command has the NOACK option.
     package private(set) var expectsAcknowledgement = true
 
-    /// - Throws: errors with the same messages as Redis.
+    /// Parses the arguments of XREAD or XREADGROUP.
     ///
-    /// Sessions store these messages, so do not reword them.
+    /// - Throws: errors with the same messages as Redis. Sessions store these messages, so do not reword them.
     package init(
         _ command: CollectionCommand,
         count: Int,

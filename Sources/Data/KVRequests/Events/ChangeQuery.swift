@@ -6,7 +6,7 @@ package struct ChangeQuery: Sendable, Equatable {
         ///
         /// A stream's first query should not wait, so that its consumer gets a position immediately.
         case now
-        /// At the oldest change that is kept.
+        /// Starts at the oldest change that is still in the history.
         case oldest
         case after(ChangePosition)
 
@@ -27,7 +27,9 @@ package struct ChangeQuery: Sendable, Equatable {
     ///
     /// Events that share a revision stay together, so a page can be slightly longer.
     package var limit: Int
-    /// How long to wait for a matching change, up to `ChangeLimits.waitMillisecondsMax`; with 0, nothing waits.
+    /// How long to wait for a matching change, up to `ChangeLimits.waitMillisecondsMax`.
+    ///
+    /// A value of 0 means that the query does not wait.
     package var waitMilliseconds: UInt64
     /// Whether events carry `value`, `expiresAt` and `isSuperseded`.
     package var wantsValues: Bool
@@ -43,7 +45,10 @@ package struct ChangeQuery: Sendable, Equatable {
         (self.waitMilliseconds, self.wantsValues) = (waitMilliseconds, wantsValues)
     }
 
-    /// Checks the size of the filter; the service does that for every query.
+    /// Checks that the filter is within the size limits.
+    ///
+    /// The service calls this method for every query.
+    ///
     /// - Throws: `tooLarge`.
     package func check() throws(ServiceError) {
         let names = filter.keys + filter.prefixes
@@ -63,11 +68,13 @@ package enum ChangeLimits {
     package static let pageEventsMax = 10_000
     /// A page ends as soon as its events total this many bytes.
     package static let pageBytesMax = 1 << 20
-    /// How long a stream's queries wait, which is also how often an idle stream reports progress.
+    /// How long each query of a change stream waits for changes.
+    ///
+    /// An idle stream therefore reports progress at this interval.
     package static let progressMilliseconds: UInt64 = 20_000
     /// The longest wait of one query; a caller that wants to wait longer asks again from the page's position.
     package static let waitMillisecondsMax: UInt64 = 60_000
-    /// How many keys and prefixes a filter may have together.
+    /// The maximum combined number of keys and prefixes in a filter.
     package static let namesMax = 256
     /// The maximum total size of a filter's keys and prefixes.
     package static let nameBytesMax = 128 << 10

@@ -16,7 +16,9 @@ package struct KeyCensus: Equatable, Sendable {
             self.expirySeconds = expirySeconds
         }
 
-        /// One key, with its expiry in milliseconds since 1970 or 0.
+        /// Creates the count for a single key.
+        ///
+        /// `expiresAt` is in milliseconds since 1970, or 0 if the key never expires.
         package init(expiresAt: UInt64) {
             self.init(keys: 1, expiring: expiresAt == 0 ? 0 : 1, expirySeconds: expiresAt / 1_000)
         }
@@ -39,7 +41,7 @@ package struct KeyCensus: Equatable, Sendable {
 
     package subscript(_ database: Database) -> Count { counts[database.number] }
 
-    /// The keys of all databases, including the cluster's own.
+    /// The total number of keys in all databases, including the internal `Database.system`.
     package var total: UInt64 { counts.reduce(0) { $0 &+ $1.keys } }
 
     /// - Precondition: `number` is an index of `counts`.

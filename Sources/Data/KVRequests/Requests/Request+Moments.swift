@@ -9,7 +9,9 @@ extension Request {
     /// same bytes.
     private static let tokenStepMilliseconds: Int64 = 60_000
 
-    /// Shifts the absolute times in an encoded write by a signed offset; nil if it has none.
+    /// Returns a copy of an encoded write with its absolute times shifted by a signed offset.
+    ///
+    /// Returns nil if the write contains no absolute times.
     package static func movingMoments(of bytes: UnsafeRawBufferPointer, by milliseconds: Int64) -> [UInt8]? {
         // Ignore decoding errors here; a malformed request is refused when it is applied.
         try? moved(bytes, milliseconds)
@@ -21,7 +23,7 @@ extension Request {
     ) throws(DecodingError) -> [UInt8]? {
         var reader = ByteReader(bytes)
         let operation = Operation(rawValue: try reader.readByte())
-        // Flags and slot.
+        // Skip the flags and the slot.
         _ = try reader.readBytes(3)
         _ = try reader.readLengthPrefixed()
         var distance = milliseconds
@@ -62,7 +64,9 @@ extension Request {
         return made + bytes[reader.offset...]
     }
 
-    /// Leaves the arguments unchanged, and records the offset in the request's `millisecondsAhead` field.
+    /// Shifts the times of a collection request by recording the offset in its `millisecondsAhead` field.
+    ///
+    /// The request's arguments are left unchanged.
     private static func movedCollection(
         _ reader: inout ByteReader,
         of bytes: UnsafeRawBufferPointer,

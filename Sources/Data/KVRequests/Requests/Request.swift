@@ -21,7 +21,7 @@ package struct Request {
         case collection(CollectionRequest)
         case readOn(Int64)
         case program(UnsafeRawBufferPointer)
-        /// The requests, each with its length before it.
+        /// A transaction; the buffer holds its requests, each prefixed with its length.
         case transaction(UnsafeRawBufferPointer)
         case inSession(SessionStamp, UnsafeRawBufferPointer)
         case once(token: UnsafeRawBufferPointer, keepMilliseconds: UInt64, UnsafeRawBufferPointer)
@@ -30,7 +30,9 @@ package struct Request {
         case endSession(UInt64)
         case across(UnsafeRawBufferPointer)
         case claim(ClaimStamp, UnsafeRawBufferPointer)
-        /// The reply is in the form of `ReplyFormat`.
+        /// Settles a claim by storing `reply` as its result, unless a result is already stored.
+        ///
+        /// The reply is encoded with `ReplyFormat`.
         case settle(ClaimStamp, reply: UnsafeRawBufferPointer)
         case clearDatabases(DatabaseSet)
         /// Internal: advances the logged time.
@@ -59,9 +61,13 @@ package struct Request {
         case submitted
         /// An entry of the log, whose checksum was verified and whose requests were checked when they were submitted.
         case logged
-        /// Like `submitted`, for the request inside an `across` request; its keys may be in different slots.
+        /// The inner request of an `.across` request.
+        ///
+        /// It is validated like the case `.submitted`, except that its keys may be in different slots.
         case spanning
-        /// Like `spanning`, for a request inside a multi-slot transaction; no further nesting is allowed.
+        /// A request inside a multi-slot transaction.
+        ///
+        /// It is validated like the case `.spanning`, but may not contain further requests.
         case nested
     }
 

@@ -9,12 +9,13 @@ package struct AccessState: Sendable, Equatable {
     package private(set) var isEnabled = false
     /// The users by name.
     package private(set) var users: [String: AccessUser] = [:]
-    /// Incremented with each change.
+    /// A counter that is incremented with each change.
     ///
-    /// It supplies credential versions, so a recreated user never gets an old version again.
+    /// Credential versions are taken from this counter, so a user who is deleted and recreated never gets an old
+    /// version again.
     package private(set) var revision: UInt64 = 0
 
-    /// No users, and authentication is off.
+    /// Creates a state that has no users and does not require authentication.
     package init() {}
 
     init(isEnabled: Bool, users: [String: AccessUser], revision: UInt64) {
@@ -27,7 +28,7 @@ package struct AccessState: Sendable, Equatable {
         case applied
         /// The command was valid but had nothing to change.
         case unchanged
-        /// Nothing was changed.
+        /// The command was refused with this error, and nothing was changed.
         case refused(ServiceError)
     }
 
@@ -147,7 +148,7 @@ extension AccessUser {
     }
 }
 
-/// A change of users.
+/// A command that changes the users, their credentials and grants, or whether authentication is required.
 package enum AccessCommand: Sendable, Equatable {
     case addUser(String, isAdministrator: Bool, passwordHash: String, grants: [AccessGrant])
     case setPassword(String, hash: String)

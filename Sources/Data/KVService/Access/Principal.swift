@@ -5,7 +5,7 @@ package import KVRequests
 package struct Principal: Sendable, Equatable {
     package let name: String
     package let isAdministrator: Bool
-    /// Sorted by prefix.
+    /// The principal's grants, sorted by key prefix.
     package let grants: [AccessGrant]
     /// The version of the credentials that the user logged in with.
     package let credentialVersion: UInt64
@@ -52,7 +52,7 @@ package struct Principal: Sendable, Equatable {
         if isAdministrator { return [[]] }
         var prefixes: [[UInt8]] = []
         for grant in grants where grant.permissions.contains(.read) {
-            // The grants are sorted, so only the last kept prefix can cover this one.
+            // The grants are sorted, so if any collected prefix covers this grant, it is the last one in `prefixes`.
             if let last = prefixes.last, grant.prefix.starts(with: last) { continue }
             prefixes.append(grant.prefix)
         }
@@ -87,7 +87,8 @@ extension Request {
             guard let request = try? Request(inner, from: .logged) else { return false }
             return request.isAllowed(to: principal)
         case .collection(let collection): return collection.isAllowed(to: principal)
-        // `readOn` is safe because it requires an unguessable reply id. A program's requests are checked as it runs.
+        // Any user may send a `.readOn` request, because it needs a reply id that cannot be guessed. Any user may also
+        // run a program, because each of its requests is checked while it runs.
         case .openSession, .keepSession, .endSession, .readOn, .program: return true
         case .clear, .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .settle, .clearDatabases, .rows,
             .history, .runParts, .allowance:

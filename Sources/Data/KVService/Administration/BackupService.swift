@@ -43,8 +43,8 @@ package enum BackupConsistency: Sendable {
     ///
     /// A node that does not lead every group answers `notLeader`.
     case fenced
-    /// The writes that this node has applied, however far it lags.
+    /// The backup contains the writes that this node has applied, no matter how far the node lags.
     ///
-    /// This works without a majority.
+    /// This mode works without a majority.
     case stale
 }

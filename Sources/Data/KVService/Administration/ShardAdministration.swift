@@ -11,8 +11,10 @@ package protocol ShardAdministration: AnyObject, Sendable {
     func shards(completion: @escaping @Sendable (Result<ClusterShards, ServiceError>) -> Void)
     /// Adds an empty group with a replica on every node, and returns its number once the change is committed.
     ///
-    /// `group` makes retries safe: it must be the next number, or an existing group, in which case nothing is added.
-    /// The cluster's feature level is raised if necessary, which all members must support.
+    /// To make retries safe, pass the next unused group number as `group`. If that group already exists, nothing is
+    /// added. No other number is accepted.
+    ///
+    /// If necessary, the cluster's feature level is raised. All members must support the new level.
     func addGroup(_ group: GroupID?, completion: @escaping @Sendable (Result<GroupID, ServiceError>) -> Void)
     /// Records the moves for a change, and returns them once they are committed, before they are carried out.
     ///
@@ -28,9 +30,9 @@ package protocol ShardAdministration: AnyObject, Sendable {
 package enum ParsedShardChange: Sendable, Equatable {
     /// Moves a shard to a group.
     ///
-    /// Naming its current owner aborts a pending move.
+    /// If that group already owns the shard, any pending move of the shard is aborted.
     case move(ShardID, to: GroupID)
-    /// A group gets its share of the shards.
+    /// Moves shards to the given group until it has its fair share.
     case join(GroupID)
     /// Moves all of a group's shards to the other groups.
     case leave(GroupID)
@@ -40,7 +42,7 @@ package enum ParsedShardChange: Sendable, Equatable {
 
 /// A shard's planned or ongoing move between two groups.
 ///
-/// Operators see its `report`.
+/// The `report` property converts it to the form that operators see.
 package struct ShardReassignment: Sendable, Equatable {
     package var shard: ShardID
     package var source: GroupID

@@ -93,7 +93,9 @@ package enum MessageRecord {
 /// A value of `notify-keyspace-events`; all nodes adopt the newest.
 package struct KeyspaceSetting: Sendable {
     var flags: KeyspaceFlags
-    /// The time of the CONFIG SET in milliseconds since 1970; 0 for the node's own configuration, which is never sent.
+    /// When CONFIG SET made this setting, in milliseconds since 1970.
+    ///
+    /// The value 0 marks a setting from the node's own configuration, which is never sent to other nodes.
     var stamp: UInt64
 
     func isNewer(than other: KeyspaceSetting) -> Bool { (stamp, flags.rawValue) > (other.stamp, other.flags.rawValue) }

@@ -27,9 +27,9 @@ extension ShardStateMachine {
         return answer
     }
 
-    /// Returns a claim's stored reply.
+    /// Returns the reply that is stored for a claim.
     ///
-    /// If there is none, it stores `encoded` as the reply and returns that.
+    /// If no reply is stored yet, this method stores and returns the reply given in `encoded`.
     func settle(_ stamp: ClaimStamp, as encoded: UnsafeRawBufferPointer) throws(ApplyError) -> StagedReply? {
         guard let row = try record(RecordRows.claim(of: stamp.client)), missing.isEmpty else { return nil }
         if let kept = try keptReply(in: row, to: stamp) { return kept }
@@ -38,9 +38,9 @@ extension ShardStateMachine {
         return try parsed(bytes) { bytes throws(DecodingError) in try self.reply(from: bytes) }
     }
 
-    /// The stored reply; nil if the attempt may still run.
+    /// Returns the reply stored for the claim attempt that `stamp` identifies, or nil if the attempt may still run.
     ///
-    /// A superseded attempt gets an empty result.
+    /// If a later attempt has superseded this one, the reply is an empty result.
     private func keptReply(in row: [UInt8]?, to stamp: ClaimStamp) throws(ApplyError) -> StagedReply? {
         guard let row else { return nil }
         return try parsed(row) { bytes throws(DecodingError) -> StagedReply? in

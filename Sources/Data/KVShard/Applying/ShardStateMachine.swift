@@ -34,7 +34,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// It is counted here, not by the storage engine, so that replicas with different engine versions hit the limit at
     /// the same command.
     var stagedBytes = 0
-    /// Rows read or rewritten in this entry, one after the other; only grows within an entry.
+    /// A buffer that holds the rows read or rewritten by this entry, back to back.
+    ///
+    /// It only grows while the entry is processed.
     var arena: [UInt8] = []
     /// Scratch space for building a new row.
     ///
@@ -54,7 +56,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// The session and token rows that this entry has read or written, by row key; nil means that the row is absent.
     var records: [[UInt8]: [UInt8]?] = [:]
     var missing: [[UInt8]] = []
-    /// The missing rows for which the header is enough.
+    /// The keys of the missing rows for which only the row header must be fetched, not the value.
     private(set) var missingHeads: Set<[UInt8]> = []
     var fetched = FetchedRows()
     var collections = CollectionStage()
@@ -63,7 +65,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var allowance = Allowance()
     /// The random seed for a write that is logged in parts.
     ///
-    /// It is the chained hash from before the parts were stored, which the leader executor also used.
+    /// The seed is the shard's chained hash as it was before the parts were stored. The leader executor used the same
+    /// seed.
     var secretOfParts: UInt64?
     /// Whether the entry in `staged` is prepared, and waits only for other shards.
     private var isReady = false
@@ -87,7 +90,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// The errors of this entry's failed replies, indexed by `StagedReply.fault`.
     var faults: [ServiceError] = []
 
-    /// `epoch` is used only if nothing was ever applied to the tablet.
+    /// Creates the state machine for a shard.
+    ///
+    /// The `epoch` argument is used only if nothing was ever applied to the tablet.
     package init(shard: ShardID, store: Store, epoch: Epoch) {
         self.shard = shard
         self.store = store
@@ -104,18 +109,20 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         let plantedBugs: PlantedBugs
     }
 
-    /// Home scheduler only.
+    /// The current state from which a worker can create an overlay.
+    ///
+    /// Read this property only on the home scheduler.
     package var seed: Seed { Seed(shard: shard, store: store, mark: mark, plantedBugs: plantedBugs) }
 
-    /// Can be called on any thread.
+    /// Creates an overlay from `seed`; this initializer can be called on any thread.
     init(overlaying seed: Seed) {
         (shard, store, mark, staged) = (seed.shard, seed.store, seed.mark, seed.mark)
         (plantedBugs, isOnWorker) = (seed.plantedBugs, true)
     }
 
-    /// A copy on which a worker can prepare an entry.
+    /// Returns an overlay of this state machine, on which a worker can prepare an entry.
     ///
-    /// This machine must apply nothing meanwhile. Home scheduler only.
+    /// The original must not apply any entry while the overlay is in use. Call this method only on the home scheduler.
     func overlay() -> ShardStateMachine {
         let overlay = ShardStateMachine(overlaying: seed)
         (overlay.commands, overlay.demand, overlay.allowance) = (commands, demand, allowance)
@@ -124,7 +131,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
 
     /// The result of `prepare`.
     enum Preparation {
-        /// `commit` may be called.
+        /// The entry is prepared, and the caller may call `commit`.
         case ready
         /// The entry was applied before.
         case skipped
@@ -211,7 +218,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         return .ready
     }
 
-    /// Adds the memory that `commit` will touch to `prefetch`, which prefetches for all shards together.
+    /// Registers the memory that `commit()` will access with a `WritePrefetch`, which then prefetches for all shards
+    /// together.
     func announce(to prefetch: inout WritePrefetch) { store.announce(batch, to: &prefetch) }
 
     /// Writes the prepared changes.
@@ -228,7 +236,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         if batch.byteCount > Self.arenaBytesKept { batch = WriteBatch() }
     }
 
-    /// Writes a new mark with its batch; call it only between entries.
+    /// Writes `batch` together with the new mark `next`.
+    ///
+    /// Call this method only between log entries, never while an entry is being applied.
     func continueFrom(_ next: TabletMark, writing batch: WriteBatch) throws(StorageError) {
         try store.write(batch, mark: next)
         mark = next
@@ -499,9 +509,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
 
     // MARK: Present rows
 
-    /// A key's row, including this entry's changes.
+    /// Returns a key's row, including the changes made by this entry.
     ///
-    /// If the row must be read first, adds it to `missing` and returns nil.
+    /// If the row must be fetched first, this method adds the key to the `missing` list and returns nil.
     func present(_ key: UnsafeRawBufferPointer) throws(ApplyError) -> KnownRow? {
         var needsValue = true
         if let row = known[BorrowedKey(key)] {

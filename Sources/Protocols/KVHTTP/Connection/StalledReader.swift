@@ -13,7 +13,7 @@ final class StalledReader: ChannelOutboundHandler {
 
     private let interval: TimeAmount
     private let bytesWaiting: (any Channel) -> Int
-    /// How many bytes of bodies were written.
+    /// The number of response body bytes written so far.
     private var written = 0
     /// The number of bytes that had been sent at the last check.
     private var left = Int.min

@@ -137,7 +137,9 @@ extension HTTPServerContext {
         var node: Name?
         var replicas: Name?
 
-        /// The given fields, for the audit log; none of them is a secret.
+        /// The fields that are set in the request, formatted for the audit log.
+        ///
+        /// None of them is a secret.
         var summary: String {
             let fields: KeyValuePairs<CodingKeys, String?> = [
                 .change: change, .id: id?.text, .node: node?.text, .shard: shard?.text, .group: group?.text,
@@ -159,7 +161,8 @@ extension HTTPServerContext {
 
         init(from decoder: any Decoder) throws {
             let container = try decoder.singleValueContainer()
-            // Tries a number first. Decoding a string then rejects any other type.
+            // Try to decode a number first, and fall back to a string. If the value is neither, decoding the string
+            // throws.
             if let number = try? container.decode(UInt64.self) {
                 text = String(number)
             } else {
@@ -174,7 +177,8 @@ extension HTTPServerContext {
 
         init(from decoder: any Decoder) throws {
             let container = try decoder.singleValueContainer()
-            // Tries a Boolean first. Decoding a string then rejects any other type.
+            // Try to decode a Boolean first, and fall back to a string. If the value is neither, decoding the string
+            // throws.
             if let flag = try? container.decode(Bool.self) {
                 isSet = flag
             } else if let flag = try Bool(container.decode(String.self)) {

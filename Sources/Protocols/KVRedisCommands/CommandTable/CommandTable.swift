@@ -9,12 +9,16 @@ final class CommandTable: Sendable {
     /// An index into `commands`; the value `commands.count` means an unknown command.
     typealias Index = UInt16
 
-    /// A power of two; at most half of the buckets are used, so that probes stay short.
+    /// The number of hash buckets, which must be a power of two.
+    ///
+    /// At most half of them are used, so that probes stay short.
     private static let bucketCount = 1_024
     private static let shortNameBytesMax = 16
     private static let nameBytesMax = 32
 
-    /// The fields of a command that the dispatcher needs; copying them involves no reference counting.
+    /// The fields that the dispatcher needs for each command.
+    ///
+    /// Copying them involves no reference counting.
     struct Entry {
         var arity: Int16
         var flags: Command.Flags
@@ -45,12 +49,13 @@ final class CommandTable: Sendable {
     private let buckets: [Bucket]
     /// The commands with names of over 16 letters, by lower-case name.
     private let longNames: [String: Int]
-    /// The reason for each refused command, by a name such as `dump` or `client|pause`.
+    /// Maps the name of each refused command, such as `dump` or `client|pause`, to the reason for refusing it.
     private let refusals: [String: String]
 
-    /// - Precondition: there are at most 512 commands.
+    /// Builds the table from the commands of all `groups`.
     ///
-    /// Their names are unique, and consist of 1 to 32 ASCII letters or `._-`.
+    /// - Precondition: there are at most 512 commands, and their names are unique. Each name has 1 to 32 characters,
+    ///   which are ASCII letters, `.`, `_` or `-`.
     init(_ groups: [CommandGroup]) {
         let refused = groups.flatMap(\.refused).flatMap { row in row.names.map { ($0, row.reason) } }
         refusals = Dictionary(uniqueKeysWithValues: refused)
@@ -106,12 +111,15 @@ final class CommandTable: Sendable {
         return "ERR '\(name)' is not supported: this server has no \(group.about); see COMMAND LIST"
     }
 
-    /// The error for a command or subcommand that its group lists as refused.
+    /// Returns the error line for a command or subcommand that a `CommandGroup` lists as refused; nil for any other
+    /// name.
     func refusalLine(_ name: String) -> String? {
         refusals[name].map { "ERR '\(name)' is refused: \($0)" }
     }
 
-    /// Packs a name into 128 bits in upper case; returns nil unless it has 1 to 16 letters or characters of `._-`.
+    /// Converts a name to upper case and packs it into 128 bits.
+    ///
+    /// Returns nil unless the name has 1 to 16 characters, each a letter, `.`, `_` or `-`.
     private static func fold(_ name: UnsafeRawBufferPointer) -> (low: UInt64, high: UInt64)? {
         guard name.count > 0, name.count <= shortNameBytesMax else { return nil }
         var low: UInt64 = 0

@@ -119,7 +119,7 @@ struct ClientCommands: CommandHandlers {
     }
 
     private func tell(of clients: [ClientInfo]) {
-        // The listing includes the current command.
+        // Update this session's statistics first, so that the listing reflects the command that is running now.
         session.statistics.noteBurst()
         session.statistics.noteLoad()
         let now = shared.settings.now()
@@ -212,7 +212,7 @@ private struct ClientChoice {
     var address: String?
     var localAddress: String?
     var user: String?
-    /// In milliseconds since 1970.
+    /// Matches only clients that connected at or before this time, in milliseconds since 1970.
     var connectedBy = UInt64.max
     var hasType: (ClientInfo) -> Bool = { _ in true }
     var sparesOwn = false

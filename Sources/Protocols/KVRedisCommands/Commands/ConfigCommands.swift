@@ -149,7 +149,7 @@ struct ConfigCommands: CommandHandlers {
                 })
             case Self.keyspaceSetting: changes.append(try keyspaceChange(to: value))
             case Self.trackingSetting: changes.append(trackingChange(to: try number(value, 0...Int64.max, name)))
-            // RESTORE always checks its payload.
+            // Accept and ignore this setting, because RESTORE always validates its payload.
             case "sanitize-dump-payload" where ["yes", "no", "clients"].contains(value): break
             case _ where PackingLimits.isSetting(name):
                 changes.append({

@@ -231,7 +231,10 @@ struct ServerCommands: CommandHandlers {
         }
     }
 
-    /// Every node accepts writes and so reports itself as master; on the cluster listener only leaders do.
+    /// Runs the ROLE command.
+    ///
+    /// Every node accepts writes, so every node normally reports itself as a master. On the Redis Cluster listener,
+    /// only leaders report themselves as masters.
     fileprivate func role(_ arguments: Arguments) throws(RESPError) {
         let map = shared.clusterMap
         reply { output, _ in

@@ -4,7 +4,9 @@
 struct Admission: SessionPart {
     let session: RedisSession
 
-    /// Must match Redis's text exactly, because scripts compare the errors that they catch.
+    /// The error for exceeding `maxmemory`.
+    ///
+    /// It must match Redis's text exactly, because scripts check the text of the errors that they catch.
     static let shortDataLimitLine = "OOM command not allowed when used memory > 'maxmemory'."
 
     private static let dataLimitLine = shortDataLimitLine + " Delete keys and run kvctl compact, or raise the limit."
@@ -18,8 +20,9 @@ struct Admission: SessionPart {
         """.split(whereSeparator: \.isWhitespace).map(String.init)
     )
 
-    /// Checks a command against busy scripts, CLIENT PAUSE and `min-replicas-to-write`.
-    /// - Returns: true if it was refused, false if it must wait, and nil if it may run.
+    /// Checks whether a busy script, CLIENT PAUSE or `min-replicas-to-write` keeps a command from running.
+    ///
+    /// - Returns: true if the command was refused, false if it must wait, and nil if it may run.
     @inline(never)
     func restrain(_ index: Int, _ arguments: Arguments) -> Bool? {
         if isRefusedAsBusy(index, arguments) { return true }
@@ -42,13 +45,15 @@ struct Admission: SessionPart {
         return arguments.matches(1, "CREATE") || arguments.matches(1, "CREATECONSUMER")
     }
 
-    /// Counts a refusal, and returns its error.
+    /// Increments the counter of commands refused by the data size limit, and returns the error to reply with.
     func dataLimitRefusal() -> RESPError {
         shared.dataLimitRefusals.add()
         return .line(Self.dataLimitLine)
     }
 
-    /// Throws if a command can add data; call it only while the limit is exceeded.
+    /// Throws if the command can add data.
+    ///
+    /// Call this method only while the data size limit is exceeded.
     func refuseIfGrowing(_ index: Int, _ arguments: Arguments) throws(RESPError) {
         if mayGrow(index, arguments) { throw dataLimitRefusal() }
     }
@@ -60,16 +65,19 @@ struct Admission: SessionPart {
         return true
     }
 
-    /// Throws if a command of the transaction can add data; the limit may have been reached since it was queued.
+    /// Throws if any command in the transaction can add data.
+    ///
+    /// The data size limit may have been reached after the command was queued.
     func refuseIfGrowing(_ queue: CommandQueue) throws(RESPError) {
         var grows = false
         for queued in queue.commands where !grows { queued.withArguments { grows = mayGrow(queued.index, $0) } }
         if grows { throw .line("EXECABORT Transaction discarded because of: \(dataLimitRefusal().text)") }
     }
 
-    /// Whether the script's commands must be checked against `maxmemory`.
+    /// Whether the script's commands must be checked against `maxmemory`, because that limit is exceeded.
     ///
-    /// Above the limit, this throws instead for a script whose shebang line allows writes.
+    /// If the script has a shebang line that allows writes, the method throws instead of returning true, so the whole
+    /// script is refused.
     func isOverDataLimit(for script: CachedScript, _ flags: ScriptFlags, isReadOnly: Bool) throws(RESPError) -> Bool {
         guard isOverDataLimit, !isReadOnly, flags.isDisjoint(with: [.allowOOM, .noWrites]) else { return false }
         if ScriptHeader.begins(script.source) { throw dataLimitRefusal() }
@@ -87,7 +95,8 @@ struct Admission: SessionPart {
 
     /// Whether the script's writes must be refused because too few replicas are reachable.
     ///
-    /// In that case, this throws instead for a script whose shebang line allows writes.
+    /// If the script has a shebang line that allows writes, the method throws instead of returning true, so the whole
+    /// script is refused.
     func lacksReplicas(for script: CachedScript, _ flags: ScriptFlags, isReadOnly: Bool) throws(RESPError) -> Bool {
         guard lacksReplicas, !isReadOnly, !flags.contains(.noWrites) else { return false }
         if ScriptHeader.begins(script.source) { throw ReplicaMinimum.refusal }

@@ -44,7 +44,9 @@ struct Monitoring: SessionPart {
         session.replies.writeInOrder { $0.writeBytes(lines) }
     }
 
-    /// Shows the monitors a command that a client is about to run; EXEC is preceded by its commands.
+    /// Reports to MONITOR clients that a client is about to run this command.
+    ///
+    /// For EXEC, the transaction's queued commands are reported first.
     func showToMonitors(_ index: Int, _ arguments: Arguments) {
         var database = database
         if shared.table.commands[index].name == "exec", let queue = session.transaction.queue, !queue.isRefused {
@@ -59,7 +61,7 @@ struct Monitoring: SessionPart {
         show(index, arguments, in: database, from: info.remoteAddress)
     }
 
-    /// Shows the monitors a command that a script is about to run.
+    /// Reports to MONITOR clients that a script is about to run this command.
     func showToMonitors(fromScript index: Int, _ arguments: Arguments) {
         guard shared.oversight.monitors.count > 0 else { return }
         show(index, arguments, in: database, from: "lua")

@@ -92,7 +92,7 @@ extension ByteBuffer {
         writeBulk(detail.slice(of: value))
     }
 
-    /// Writes the reply to a command of several requests.
+    /// Writes the reply to a command that was executed as several requests.
     mutating func write(_ aggregate: Aggregate, as shape: ReplyShape, isRESP3: Bool, now: @Sendable () -> UInt64) {
         if shape == .chain { return writeChain(aggregate, isRESP3: isRESP3, now: now) }
         if let line = aggregate.errorLine {
@@ -121,7 +121,7 @@ extension ByteBuffer {
         }
     }
 
-    /// Writes the replies to the parts of a transaction as one.
+    /// Combines the replies to the parts of a transaction, and writes them as a single reply.
     private mutating func writeChain(_ aggregate: Aggregate, isRESP3: Bool, now: @Sendable () -> UInt64) {
         if let line = aggregate.errorLine {
             let isPartial = aggregate.isPartlyApplied
@@ -142,9 +142,9 @@ extension ByteBuffer {
 }
 
 extension ReplyShape {
-    /// Converts an expiry time to this shape's format.
+    /// Converts an expiry time to the number that this kind of reply reports.
     ///
-    /// Seconds are rounded up if the remainder is at least `halfway` milliseconds.
+    /// When converting to seconds, the method rounds up if the leftover milliseconds reach the threshold `halfway`.
     func show(_ expiresAt: UInt64, now: @Sendable () -> UInt64, halfway: Int64 = 500) -> Int64 {
         var milliseconds = Int64(clamping: expiresAt)
         if self == .secondsToLive || self == .millisecondsToLive {
@@ -165,7 +165,7 @@ private func references(_ value: UnsafeRawBufferPointer) -> Int64 {
 }
 
 extension Aggregate {
-    /// Whether some parts have written while others are known to have failed.
+    /// Whether some parts of the transaction have applied their writes while other parts are known to have failed.
     fileprivate var isPartlyApplied: Bool {
         writes > 0 && capture?.changesNothing != true && errorLine?.hasPrefix("UNKNOWN") == false
     }

@@ -6,7 +6,7 @@ enum ScriptInterruption: Error, Equatable {
     /// The script must move to the leader, because this key is a collection, is in another slot, or exceeds the key
     /// limit.
     case needsLeader([UInt8])
-    /// A client of Redis Cluster has used a second slot.
+    /// A Redis Cluster client has accessed keys in more than one slot.
     case crossSlot
 }
 
@@ -14,7 +14,7 @@ enum ScriptInterruption: Error, Equatable {
 protocol ScriptKeys {
     /// The script's clock, which does not advance during a run.
     var time: UInt64 { get }
-    /// How many bytes were read and written, for the script's bounds.
+    /// The number of bytes read and written so far, which counts toward the script's limits.
     var handledBytes: Int { get }
     /// Executes an encoded request, and appends its reply to `replies` in `ReplyFormat`.
     ///
@@ -37,7 +37,7 @@ protocol ScriptKeys {
 struct KeyView: ScriptKeys {
     struct Row {
         var bytes: [UInt8]
-        /// In milliseconds since 1970; 0 for never.
+        /// The expiry time in milliseconds since 1970; 0 if the key never expires.
         var expiresAt: UInt64
     }
 
@@ -74,7 +74,7 @@ struct KeyView: ScriptKeys {
 
     /// Stops assuming that unread keys are absent.
     ///
-    /// Accessing one then moves the script to the leader.
+    /// From now on, accessing an unread key moves the script to the leader.
     mutating func stopGuessing() { countMax = 0 }
 
     /// Records the result of reading a key.
@@ -177,7 +177,7 @@ struct KeyView: ScriptKeys {
             if decision.returnsPrevious, before != nil { reply.value = bytes }
             if request.operation == .addDecimal, reply.error == nil, let row = entry.row {
                 row.bytes.withUnsafeBytes { sum in
-                    // The sum is the answer.
+                    // A decimal increment replies with the new value, which is the sum just stored in the row.
                     reply.value = sum
                     ReplyFormat.append(reply, tag: tag, to: &replies)
                 }

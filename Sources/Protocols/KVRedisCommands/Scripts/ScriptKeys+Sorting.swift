@@ -12,7 +12,8 @@ extension ScriptKeys {
         in database: Database
     ) throws -> CommandQueue.Queued? {
         guard arguments.matches(0, "SORT") || arguments.matches(0, "SORT_RO") else { return nil }
-        // The patterns' positions omit the command's name, so in `arguments` they point at the preceding BY or GET.
+        // `SortKeys` counts positions without the command's name. Used as an index into `arguments`, a pattern's
+        // position therefore points at the BY or GET before the pattern.
         let options = SortKeys(count: arguments.count - 1) { arguments[$0 + 1] }.patterns
         let weights = Set(options.filter { arguments.matches($0, "BY") })
         guard weights.contains(where: { !arguments[$0 + 1].contains(UInt8(ascii: "*")) }),

@@ -7,7 +7,9 @@ import Synchronization
 
 /// Answers KEYS and SCAN for one run of a script.
 struct ScriptListing {
-    /// Only this many of a run's used cursors stay valid, so that a long SCAN loop cannot evict other clients' cursors.
+    /// The maximum number of already used cursors that stay valid during one run of a script.
+    ///
+    /// The limit keeps a long SCAN loop from evicting other clients' cursors.
     private static let usedCursorsMax = 2
     /// Limits on cursor lookups at other nodes.
     ///
@@ -46,11 +48,11 @@ struct ScriptListing {
             throw RESPError.line("ERR this server keeps no cursors for scripts; use KEYS")
         }
         let options = try ScanOptions(arguments)
-        // An unknown cursor restarts the scan, since SCAN may repeat keys. An error would permanently break a script
-        // that stores its cursor.
+        // If the cursor is unknown, restart the scan, which is allowed because SCAN may repeat keys. Returning an error
+        // would permanently break a script that stores its cursor.
         //
-        // `ask` blocks, so it must not run on an event loop. Requesting an empty page first forces the script to move
-        // to the leader.
+        // Looking up another node's cursor with `ask(_:for:)` blocks, so it must not happen on an event loop. Request
+        // an empty page beforehand, because doing so moves the script to the leader.
         if positions.isForeign(cursor) { _ = try keys.page(in: database, matching: nil, count: 0, bytesMax: bytesMax) }
         let found = positions.isForeign(cursor) ? ask(service, for: cursor) : positions.find(cursor)
         if found == nil, cursor != 0 { hasRestarted = true }
@@ -84,7 +86,9 @@ struct ScriptListing {
         return answer.withLock { $0 }
     }
 
-    /// Returns the cursor for `rest`, or 0 at the end.
+    /// Returns a cursor from which the scan resumes at the position `rest`.
+    ///
+    /// If `rest` is nil, the scan is complete and the cursor is 0.
     private mutating func advance(_ cursor: UInt64, to rest: [UInt8]?, _ positions: ScanPositions) -> UInt64 {
         let origin = origins.removeValue(forKey: cursor) ?? cursor
         if origin != cursor { used.append(cursor) }
@@ -97,7 +101,7 @@ struct ScriptListing {
 }
 
 private struct NamePage {
-    /// In RESP.
+    /// The matching key names, encoded as RESP.
     var names = ByteBuffer()
     var count = 0
     /// The name at which the next page begins; nil at the end.

@@ -6,17 +6,19 @@ final class ClientUsage: Sendable {
     /// The approximate size of a session without its buffers.
     private static let ownBytes = 2_048
 
-    /// The last command's index in the table; the table's size if the command was unknown or there was none.
+    /// The index of the client's last command in the command table.
+    ///
+    /// If that command was unknown, or the client has sent none, the value is the number of commands in the table.
     let command: Atomic<CommandTable.Index>
-    /// The index of the last subcommand within its container command.
+    /// Identifies the subcommand that the client ran most recently, as an index into its parent command's subcommands.
     let part = Atomic<UInt8>(0)
     /// When commands last arrived, in nanoseconds of uptime.
     let burstAt: Atomic<UInt64>
     let outputCapacity = Atomic<Int>(0)
 
-    /// Sizes that are zero for most clients.
+    /// The sizes of a client's buffers and pending transaction, which are zero for most clients.
     struct Load: Sendable {
-        /// Commands that wait for EXEC; -1 outside a transaction.
+        /// The number of commands queued for EXEC; -1 outside a transaction.
         var queued = -1
         var queuedBytes = 0
         var watched = 0

@@ -22,6 +22,8 @@ struct RecentChanges {
         latest[Self.bucket(of: key)] = count
     }
 
+    /// Whether `key` may have changed since `mark` was taken.
+    ///
     /// - Precondition: `mark` came from an earlier call to `mark()`.
     func mayHaveChanged(_ key: [UInt8], since mark: UInt64) -> Bool { latest[Self.bucket(of: key)] > mark }
 

@@ -7,7 +7,7 @@ final class TrackingTotals: Sendable {
         var clients = 0
         var prefixes = 0
         var keys = 0
-        /// Pairs of a key and a client.
+        /// The number of tracked (key, client) pairs.
         var items = 0
         var bytes = 0
         /// The value of `tracking-table-max-keys`; 0 for no limit.
@@ -28,7 +28,7 @@ final class TrackingTotals: Sendable {
 
     var current: Numbers { numbers.withLock { $0 } }
 
-    /// Returns the numbers after the change.
+    /// Updates the totals with `body`, and returns their new values.
     @discardableResult
     func change(_ body: (inout Numbers) -> Void) -> Numbers {
         let (before, after) = numbers.withLock { numbers in

@@ -26,11 +26,11 @@ struct RequestParser {
 
     /// Redis's own limit for an argument; a greater length is a protocol error.
     private static let skippedBytesMax = 512 << 20
-    /// A greater number of arguments is a protocol error.
+    /// The maximum number of arguments in an oversized command that is skipped; more arguments are a protocol error.
     private static let skippedArgumentsMax = 64 << 20
     private static let remedy = "raise limits.atomic_bytes, or send it in parts"
 
-    /// The longest argument.
+    /// The maximum size of one argument, in bytes.
     let bulkBytesMax: Int
     let argumentsMax: Int
     let commandBytesMax: Int
@@ -101,7 +101,8 @@ struct RequestParser {
             case .number(let length, let start):
                 guard let length, length >= 0 else { return .malformed("invalid bulk length") }
                 guard length <= bulkBytesMax else { return refusal(ofLength: length) }
-                // `start` is at most what was received and `length` at most `bulkBytesMax`: the sum cannot overflow.
+                // The sum cannot overflow, because `start` is at most the number of bytes received, and `length` is at
+                // most `bulkBytesMax`.
                 let end = start + length + 2
                 guard end <= commandBytesMax else {
                     return .oversized("the command exceeds the limit of \(commandBytesMax) bytes; \(Self.remedy)")

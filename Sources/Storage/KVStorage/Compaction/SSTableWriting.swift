@@ -21,12 +21,12 @@ struct SSTableWriting {
     var lastRunOnly: RangeTombstoneSet?
     /// An optional pool whose idle threads help to compress blocks.
     var helpers: (any WorkerPool)?
-    /// Whether to stop early (the tablet closes).
+    /// Returns true if writing must stop early because the tablet is closing.
     let isCancelled: () -> Bool
 
-    /// Writes the tables and synchronizes each, then the directory.
+    /// Writes and syncs each table, and then syncs the directory.
     ///
-    /// On failure the files made are removed.
+    /// On failure, the newly created files are removed.
     func run(_ merge: MergeCursor, _ rules: DropRules) throws(StorageError) -> [SSTableMetadata] {
         var made: [UInt64] = []
         do throws(StorageError) {

@@ -1,9 +1,9 @@
 import KVBase
 import Synchronization
 
-/// The memtables, newest first, and the version that a read uses.
+/// The data that a read consults: the memtables, newest first, and the `Version` that lists the SSTables.
 ///
-/// It is immutable, and keeps its memtables and table files alive.
+/// A view is immutable, and keeps its memtables and table files alive.
 final class ReadView: Sendable {
     let memtables: [Memtable]
     let version: Version
@@ -18,7 +18,7 @@ final class ReadView: Sendable {
 ///
 /// While it lives, flushes and compactions keep the versions that it sees.
 package final class Snapshot: Sendable {
-    /// The last sequence that it sees.
+    /// The highest sequence number that is visible to this snapshot.
     package let sequence: UInt64
     private let registry: SnapshotRegistry
 
@@ -34,10 +34,10 @@ package final class Snapshot: Sendable {
 final class SnapshotRegistry: Sendable {
     private let counts = Mutex<[UInt64: Int]>([:])
 
-    /// Registers a snapshot at the sequence that `current` returns.
+    /// Registers a snapshot at the sequence number that the closure `current` returns.
     ///
-    /// `current` runs under the same lock as `sequences`. If a compaction does not see this snapshot, it must have
-    /// started before the snapshot's sequence was read.
+    /// The closure runs under the lock that also guards the `sequences` property. So if a compaction does not see this
+    /// snapshot, the compaction must have started before the snapshot's sequence number was read.
     func make(_ current: () -> UInt64) -> Snapshot {
         counts.withLock { counts in
             let sequence = current()
@@ -59,7 +59,7 @@ final class SnapshotRegistry: Sendable {
     /// The sequence of the newest live snapshot, if any.
     var newest: UInt64? { counts.withLock { $0.isEmpty ? nil : $0.keys.max() } }
 
-    /// Ascending, without duplicates.
+    /// The sequence numbers in use, in ascending order and without duplicates.
     var sequences: [UInt64] { counts.withLock { $0.keys.ordered() } }
 }
 

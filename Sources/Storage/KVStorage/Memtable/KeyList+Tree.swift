@@ -55,7 +55,10 @@ extension KeyList {
         (base + Self.commonOffset).assumingMemoryBound(to: Atomic<UInt32>.self)
     }
 
-    /// Compares a key with the common prefix: negative if it sorts before all keys, positive if after, otherwise 0.
+    /// Compares `key` with the prefix that all stored keys share.
+    ///
+    /// The result is negative if `key` sorts before all keys with that prefix, positive if it sorts after them, and
+    /// otherwise 0.
     @inline(__always)
     func compareCommon(_ key: ByteView) -> Int {
         let count = Int(commonCount.pointee.load(ordering: .acquiring))
@@ -94,9 +97,9 @@ extension KeyList {
         Int(truncatingIfNeeded: order &>> UInt64(truncatingIfNeeded: 4 &+ 4 &* position)) & 15
     }
 
-    /// Reads the eight key bytes after `skip` as a big-endian number, padded with zeros.
+    /// Reads eight bytes of `key`, starting at offset `skip`, as a big-endian number.
     ///
-    /// A smaller number implies a smaller key.
+    /// A shorter key is padded with zeros. A smaller number implies a smaller key.
     @inline(__always)
     static func number(_ key: ByteView, _ skip: Int) -> UInt64 {
         let left = key.count &- skip
@@ -125,7 +128,8 @@ extension KeyList {
         }
         let count = Int(truncatingIfNeeded: order & 15)
         position = min(position, count)
-        // Correct the count, which may include an entry that the writer has not yet published in `order`.
+        // Correct the count, which may include an entry that the writer has stored but not yet published in the node's
+        // `order` word.
         while position > 0, numbers[Self.slot(order, position &- 1)].load(ordering: .relaxed) >= number {
             position &-= 1
         }
@@ -171,7 +175,7 @@ extension KeyList {
         children(node)[Self.slot(order, position)].load(ordering: .acquiring)
     }
 
-    /// Starts to bring a node of the tree into the cache.
+    /// Prefetches a tree node into the CPU cache.
     @inline(__always)
     func prefetchNode(_ node: UInt32) {
         let address = base + Int(node)
@@ -182,8 +186,9 @@ extension KeyList {
 
     /// Finds the last anchor at or before `key`, or returns the list's head if there is none.
     ///
-    /// `strictly` excludes an equal key. If the key is not found, `next` is the following anchor, or 0. Use `next`
-    /// instead of reloading the link, which may by then point to a smaller, newly inserted key. Thread-safe.
+    /// If `strictly` is true, an anchor equal to `key` does not qualify. If the key is not found, the result's `next`
+    /// field is the following anchor, or 0. Use that field instead of reloading the link, which may by then point to a
+    /// smaller, newly inserted key. This method is thread-safe.
     func search(_ key: ByteView, strictly: Bool) -> (anchor: UInt32, next: UInt32, isFound: Bool) {
         while true {
             var anchor = lead(to: key, strictly: strictly)
@@ -221,7 +226,7 @@ extension KeyList {
         }
     }
 
-    /// The last anchor; the head if there is none.
+    /// Returns the last anchor in the list, or the list's head if there are no anchors.
     func lastAnchor() -> UInt32 {
         var node = root.pointee.load(ordering: .acquiring)
         while true {

@@ -95,9 +95,9 @@ struct BlockFile {
 }
 
 extension File {
-    /// Fills `buffer` from `offset`.
+    /// Fills `buffer` with the file's bytes, starting at `offset`.
     ///
-    /// - Throws: `corruption` if the file ends before.
+    /// - Throws: `corruption` if the file ends before the buffer is full.
     func readWhole(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(StorageError) {
         var done = 0
         while done < buffer.count {

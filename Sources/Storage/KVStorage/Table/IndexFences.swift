@@ -19,7 +19,7 @@ final class IndexFences: @unchecked Sendable {
     /// Marks a handle that is too large for `locations`, and must be read from the index block.
     private static let unfit = UInt64.max
 
-    /// The fences of an index block, or nil if its entries do not parse.
+    /// Builds the fences of an index block; returns nil if the block's entries cannot be parsed.
     init?(_ layout: BlockLayout) {
         let count = layout.limit > 0 ? layout.restartCount : 0
         var first = BlockEntry()
@@ -60,9 +60,9 @@ final class IndexFences: @unchecked Sendable {
         return BlockHandle(offset: location >> 24, length: UInt32(truncatingIfNeeded: location & 0xff_ffff))
     }
 
-    /// Narrows the search for the first index key at or after `key`.
+    /// Returns the range of positions to search for the first index key at or after `key`.
     ///
-    /// The answer is within the returned range, or equal to its upper bound.
+    /// That key's position is either within the range or equal to its upper bound.
     @inline(__always)
     func candidates(_ key: ByteView) -> Range<Int> {
         let order = shared.withView { shared in

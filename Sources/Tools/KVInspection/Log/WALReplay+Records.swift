@@ -11,11 +11,11 @@ extension WALReplay {
     package struct RecordSelection: Sendable {
         /// Shows only this group's records.
         package var group: UInt32?
-        /// From this index on.
+        /// Shows only entries at or after this log index.
         package var from: UInt64?
-        /// Through this index.
+        /// Shows only entries up to and including this log index.
         package var to: UInt64?
-        /// Only entries of this term.
+        /// Shows only entries of this term.
         package var term: UInt64?
         /// Only records of this kind, such as "raft-entries".
         package var type: String?

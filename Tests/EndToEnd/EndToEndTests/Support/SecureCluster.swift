@@ -9,7 +9,7 @@ final class SecureCluster {
         let http: Int
         let grpc: Int
         let peer: Int
-        /// The listener for clients of Redis Cluster.
+        /// The port for Redis Cluster clients.
         let cluster: Int
     }
 

@@ -67,7 +67,9 @@ final class CollectionUpgradeRun: @unchecked Sendable {
         }
     }
 
-    /// Increments a hash field and expects `sum`, which shows that no refused increment has taken effect.
+    /// Increments a hash field, and checks that its new value equals `sum`.
+    ///
+    /// This proves that none of the refused increments took effect.
     private func expectCollections(at host: SimulatedCluster.Host, sum: Int) throws {
         let reply = try ask(host, .collection(.hincrby, [Self.hash, "field", "1"]))
         guard (try? CollectionResult(reply.get())) == .integer(Int64(sum)) else {

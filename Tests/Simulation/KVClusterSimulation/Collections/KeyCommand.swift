@@ -12,7 +12,7 @@ enum KeyCommand {
     case rename(String, to: String)
     case copy(String, to: String)
 
-    /// Whether its keys are in several slots.
+    /// Whether the command's keys are in more than one slot.
     var spansSlots: Bool {
         let keys: [String] =
             switch self {

@@ -5,7 +5,7 @@ import Testing
 
 struct TurnEndTests {
     /// An event loop that polls its sockets only when it has no jobs.
-    // SENDABLE: one thread.
+    // SENDABLE: the test uses this scheduler from a single thread.
     private final class Loop: Scheduler, @unchecked Sendable {
         private final class Timer: ScheduledJob {
             func cancel() {}

@@ -20,7 +20,7 @@ extension GroupReplica {
         }
     }
 
-    /// This file makes a quarantine survive a restart.
+    /// The path of the marker file that keeps the replica in quarantine across a restart.
     private var quarantinePath: String { store.directory + GroupDirectory.quarantineSuffix }
 
     /// The reason stored in the quarantine file; nil if there is no such file.
@@ -53,16 +53,20 @@ extension GroupReplica {
         }
     }
 
-    /// Stops applying and asks for the leader's snapshot; a group's only replica stops for good instead.
+    /// Stops applying entries and asks the leader for a snapshot.
     ///
-    /// With `isKept`, the quarantine survives a restart, as it must if the state differs from the majority's. A local
-    /// failure needs no record: either it recurs, or it was transient, like running out of file descriptors.
+    /// If this is the group's only replica, it stops permanently instead.
+    ///
+    /// If `isKept` is true, the quarantine survives a restart. That is required if this replica's state differs from
+    /// the majority's. A local failure need not be recorded: either it happens again after the restart, or it was
+    /// transient, like running out of file descriptors.
     package func quarantine(_ reason: String, isKept: Bool = false) {
         guard stopReason == nil, !isQuarantined else { return }
         guard core.configuration.replicas.contains(where: { $0 != replica }) else { return stop(reason) }
         activeQuarantine = Quarantine(reason: reason)
         handover.abandonAdoption()
-        // If this fails, the difference is detected again after a restart.
+        // A failure to write the marker file can be ignored. After a restart, the divergence from the other replicas
+        // would be detected again.
         if isKept { try? host.fileSystem.replace(quarantinePath, with: Array(reason.utf8)) }
         catchUp()
         core.beginRebuild()
@@ -86,7 +90,7 @@ extension GroupReplica {
         }
     }
 
-    /// A snapshot replaced the tablets.
+    /// Ends the quarantine, if any, after a snapshot has replaced the tablets.
     func endQuarantine() {
         guard isQuarantined else { return }
         activeQuarantine = nil
@@ -101,9 +105,9 @@ extension GroupReplica {
     /// A marker file that records a loss of log entries, so that the replica stays stopped after a restart.
     var lostLogPath: String { store.directory + ".lost-log" }
 
-    /// The leader relies on entries that this replica acknowledged but no longer has.
+    /// Stops this replica because it has lost entries that it acknowledged, and on which the leader relies.
     ///
-    /// The replica must stop: its vote could elect a leader that lacks acknowledged writes.
+    /// If the replica kept running, its vote could elect a leader that lacks acknowledged writes.
     func noticeLostLog(last: LogIndex, needed: LogIndex) {
         let reason =
             "it acknowledged entries through \(needed), but its log ends at \(last): its files are an older copy, or the disk lost"
@@ -117,7 +121,8 @@ extension GroupReplica {
     /// cannot detect that without their leaders.
     package func loseLog(_ reason: String) {
         guard stopReason == nil else { return }
-        // If this fails, the leader's messages reveal the loss again.
+        // A failure to write the marker file can be ignored. After a restart, the leader's messages would reveal the
+        // lost entries again.
         if !host.fileSystem.exists(lostLogPath) {
             try? host.fileSystem.replace(lostLogPath, with: Array(reason.utf8))
         }

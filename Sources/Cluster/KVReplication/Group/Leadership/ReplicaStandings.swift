@@ -32,10 +32,14 @@ package struct ReplicaStandings: Sendable {
     private static let behindNanoseconds: UInt64 = 3_000_000_000
     private static let sampleNanoseconds: UInt64 = 250_000_000
 
-    /// The replicas that could not take over; nil if the leader was just elected or runs an older version.
+    /// The replicas that are currently unfit to take over as leader.
+    ///
+    /// The value is nil if this is unknown, because the leader was just elected or runs an older version.
     package private(set) var shortfalls: [Shortfall]?
 
-    /// As leader: the commit index over time, oldest first; initially the log's last index at the election.
+    /// Samples of the commit index that this replica takes while it is leader, oldest first.
+    ///
+    /// The initial sample holds the log's last index at the time of the election instead.
     private var samples: [(at: UInt64, commit: LogIndex)] = []
     private var close: Set<ReplicaID> = []
     private var heardAt: [ReplicaID: UInt64] = [:]
@@ -49,20 +53,20 @@ package struct ReplicaStandings: Sendable {
 
     // MARK: At the leader
 
-    /// This replica begins to lead, with a log that ends at `lastIndex`.
+    /// Resets the tracking when this replica becomes leader; `lastIndex` is the last index of its log at that moment.
     package mutating func beginReign(at now: UInt64, lastIndex: LogIndex) {
         reset()
         samples = [(now, lastIndex)]
     }
 
-    /// A replica answered.
+    /// Records that `replica` responded at the time `now`.
     package mutating func heard(from replica: ReplicaID, at now: UInt64) { heardAt[replica] = now }
 
     func isSilent(_ replica: ReplicaID, at now: UInt64) -> Bool {
         heardAt[replica].map { now > $0 + silenceNanoseconds } ?? true
     }
 
-    /// Re-evaluates all replicas except `own` from their progress.
+    /// Updates the standing of every other replica from its replication progress; `own` is the id of this replica.
     package mutating func judge(_ progress: [ReplicaProgress], own: ReplicaID, commit: LogIndex, now: UInt64) {
         guard let began = samples.first?.at else { return }
         note(commit, now)
@@ -104,7 +108,7 @@ package struct ReplicaStandings: Sendable {
 
     // MARK: On the wire
 
-    /// The tag of the shortfalls among a heartbeat's notes.
+    /// The tag that identifies the list of shortfalls among the extra fields ("notes") of a heartbeat.
     private static let noteKind: UInt8 = 1
 
     /// The shortfalls, encoded for heartbeats (docs/formats/peer-frame.md); empty if unknown.

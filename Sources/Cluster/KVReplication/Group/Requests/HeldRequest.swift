@@ -17,10 +17,10 @@ struct HeldRequest: Sendable {
         self.origin = origin
     }
 
-    /// The request to resubmit after the leader has logged the time.
+    /// A copy of this request to resubmit once the leader has advanced the logged time.
     ///
-    /// A read of many keys or fields then judges expiry by the logged time instead of the clock. Otherwise another key
-    /// could expire in the meantime and make the read wait again.
+    /// If the request reads many keys or fields, the copy checks expiry against the logged time instead of the clock.
+    /// Otherwise another key could expire in the meantime and make the read wait again.
     var judged: HeldRequest {
         var judged = self
         judged.item.hasWaitedForTime = item.operation != .get && item.operation != .head

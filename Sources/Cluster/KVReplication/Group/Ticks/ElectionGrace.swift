@@ -19,7 +19,9 @@ struct ElectionGrace {
         end = max(end ?? 0, now + span)
     }
 
-    /// Extends the grace period by twice the time elapsed since `start`; returns false at the maximum duration.
+    /// Extends the grace period beyond `now` by twice the time elapsed since `start`.
+    ///
+    /// Returns false if the period has reached its maximum duration.
     mutating func extend(since start: UInt64, now: UInt64) -> Bool {
         let (wanted, latest) = (now + 2 * (now - start), start + Self.nanosecondsMax)
         end = max(end ?? 0, min(wanted, latest))

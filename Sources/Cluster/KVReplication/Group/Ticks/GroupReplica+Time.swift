@@ -18,7 +18,9 @@ struct MomentShift {
 }
 
 extension GroupReplica {
-    /// Smaller offsets are ignored, since clients' clocks differ by this much anyway.
+    /// The minimum offset between log time and real time at which timestamps are shifted.
+    ///
+    /// Smaller offsets are ignored, because clients' clocks differ by this much anyway.
     private static let shiftMillisecondsMin: UInt64 = 1_000
 
     /// The latest time in the log or the state, in milliseconds since 1970.
@@ -73,7 +75,7 @@ extension GroupReplica {
     func transactions(in entry: Entry) -> Set<Int> {
         entry.payload.withUnsafeBytes { payload in
             var (positions, reader): (Set<Int>, EntryReader) = ([], EntryReader(payload))
-            // An entry that cannot be read is refused when it is applied.
+            // Decoding errors can be ignored here, because a malformed entry is refused when it is applied.
             while let command = try? reader.next() {
                 if Request.isTransaction(command.request(in: payload)) { positions.insert(Int(command.ordinal)) }
             }

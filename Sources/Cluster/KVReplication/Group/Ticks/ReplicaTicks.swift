@@ -14,7 +14,9 @@ struct ReplicaTicks {
     /// Whether the commit index has been stable long enough to compare the replicas' states.
     var isIdle: Bool { withoutCommit >= Self.idleTicksMin }
 
-    /// Given that `passed` ticks of the current batch have elapsed, returns how many the Raft core still needs.
+    /// Returns how many ticks must still be delivered to the Raft core, and counts them as delivered.
+    ///
+    /// The argument `passed` is the number of ticks that have elapsed in the current batch.
     mutating func catchUp(to passed: Int) -> Int {
         let missing = max(passed - ahead, 0)
         ahead += missing

@@ -20,7 +20,7 @@ private func readHeader(_ reader: inout ByteReader) throws(DecodingError) -> UIn
     return try reader.readVarint()
 }
 
-/// Describes all stored scripts; every change rewrites it.
+/// A summary record for all stored scripts, which is rewritten whenever the stored scripts change.
 struct ScriptSummary: Sendable {
     static let key = Database.system.stored("{scripts}".utf8)
 
@@ -51,7 +51,7 @@ struct ScriptBucket: Sendable {
     var flushedAt: UInt64 = 0
     var sources: [String: [UInt8]] = [:]
 
-    /// Nil if the text is not a digest.
+    /// Returns the number of the bucket for a script's digest; nil if the text is not a valid digest.
     static func number(of digest: String) -> UInt8? {
         digest.utf8.count == 40 ? UInt8(digest.prefix(2), radix: 16) : nil
     }
