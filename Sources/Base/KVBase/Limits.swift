@@ -21,7 +21,8 @@ package enum Limits {
     ///
     /// The rows can be larger than the entry, because a short command may rewrite a long value.
     package static let stagedBytesMax = 3 * batchBytesMax
-    /// The most bytes that an entry's collection commands write to one tablet, in addition to `stagedBytesMax`.
+    /// The maximum number of bytes that an entry's collection commands write to one tablet, in addition to
+    /// `stagedBytesMax`.
     package static let stagedCollectionBytesMax = 64 << 20
     /// The highest configurable limit on the bytes written by one script or multi-slot request.
     package static let atomicBytesMax = 512 << 20

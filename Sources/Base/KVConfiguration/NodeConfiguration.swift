@@ -3,7 +3,7 @@ package import KVBase
 /// An initial member of the cluster.
 package struct Member: Hashable, Sendable {
     package let id: NodeID
-    /// Where other nodes reach it.
+    /// The address at which other nodes reach this member.
     package let peer: HostPort
 
     package init(id: NodeID, peer: HostPort) {
@@ -96,7 +96,7 @@ package struct NodeConfiguration: Sendable, Equatable {
     }
     /// A listener that can be turned off.
     package struct OptionalListener: Sendable, Equatable {
-        /// Nil if the listener is off.
+        /// The address to listen on; nil if the listener is off.
         package var listen: HostPort?
         /// The address given to clients.
         package var advertise: HostPort?

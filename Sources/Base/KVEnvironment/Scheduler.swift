@@ -1,6 +1,8 @@
 /// A timer that has not fired yet.
 package protocol ScheduledJob: AnyObject, Sendable {
-    /// The job will not run, unless it already started. Idempotent.
+    /// Prevents the job from running, unless it has already started.
+    ///
+    /// Calling this again has no effect.
     func cancel()
 }
 

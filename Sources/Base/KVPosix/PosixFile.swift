@@ -12,7 +12,9 @@ final class PosixFile: File {
     private let descriptor: Int32
     /// Bit 0 means close requested, bit 1 means closed, and the higher bits count the calls in progress.
     private let state = Atomic<Int>(0)
-    /// Whether `direct` holds a writer; lets buffered I/O avoid locking `direct`.
+    /// Whether the file has a `DirectWriter`.
+    ///
+    /// Buffered I/O checks this flag so that it need not take the writer's lock.
     private let isDirect = Atomic<Bool>(false)
     private let direct = Mutex<DirectWriter?>(nil)
 

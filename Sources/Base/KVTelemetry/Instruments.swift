@@ -33,7 +33,7 @@ package final class Gauge: Sendable {
         bits.store(value.bitPattern, ordering: .relaxed)
     }
 
-    /// `amount` may be negative.
+    /// Adds `amount`, which may be negative.
     package func add(_ amount: Double) {
         var old = bits.load(ordering: .relaxed)
         while true {

@@ -7,7 +7,7 @@ package final class LogLevelControl: Sendable {
 
     private let index = Atomic<Int>(2)
 
-    /// Starts at `info`.
+    /// Creates a control whose initial log level is `info`.
     package init() {}
 
     package var level: Logger.Level {

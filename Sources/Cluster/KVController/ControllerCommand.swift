@@ -9,7 +9,7 @@ package enum ControllerCommand: Sendable, Equatable {
         package var featureLevel: UInt32
         /// The nodes and their addresses.
         package var nodes: [NodeID: [String: String]]
-        /// The groups' replicas; the controller's group and every owner of a shard must be among them.
+        /// The replicas of each group; this must include group 0 and every group that owns a shard.
         package var groups: [GroupID: [ReplicaID: NodeID]]
         /// The owner of each shard.
         package var shardMap: ShardMap
@@ -80,9 +80,9 @@ package enum ControllerCommand: Sendable, Equatable {
     case shardMoved(ShardID, Epoch, revision: UInt64, chainedHash: UInt64)
     /// Aborts a move; the shard stays with its owner.
     case moveGivenUp(ShardID, Epoch)
-    /// Sets how much history of changes is kept; two zeros turn the history off.
+    /// Sets how much change history is kept; if both `milliseconds` and `bytes` are 0, the history is turned off.
     case retentionSet(milliseconds: UInt64, bytes: UInt64, atMilliseconds: UInt64)
-    /// Turns placement on for good, or changes the number of replicas.
+    /// Enables placement permanently, or changes the number of replicas.
     case placementOn(replicas: Int)
 
     // The following commands are refused while placement is off.
@@ -101,14 +101,16 @@ package enum ControllerCommand: Sendable, Equatable {
     case replicaAdded(GroupID, on: NodeID)
     /// A group gives up a surplus voter.
     case replicaDropped(GroupID, from: NodeID)
-    /// Cancels the addition of a voter on a node; the replica that it would have replaced stays.
+    /// Cancels the move of a replica to a node, so the original replica stays where it is.
     case replicaMoveCancelled(GroupID, to: NodeID)
     /// A node's replica of group 0 becomes a voter or a learner.
     case voteChanged(NodeID, isVoter: Bool)
-    /// Reports a finished configuration change: the `ready` replicas have their roles, and the `gone` replicas have
-    /// left.
+    /// Reports a finished configuration change.
+    ///
+    /// The first list holds the replicas that now have their intended roles, and the second list holds the replicas
+    /// that have left.
     case replicasConfirmed(ready: [Replica], gone: [Replica], reversals: UInt64)
-    /// Adds an empty group on the same nodes as the group `like`.
+    /// Adds an empty group that is co-located with an existing group, which the `like` value identifies.
     case colocatedGroupAdded(GroupID, like: GroupID, isManual: Bool)
     /// Removes a group that owns no shards.
     case groupRemoved(GroupID)

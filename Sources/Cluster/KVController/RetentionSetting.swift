@@ -7,7 +7,9 @@ package struct RetentionSetting: Sendable, Equatable {
 
     /// Increases with every change, so that shards can detect a leader with an outdated setting; 0 if never set.
     package internal(set) var generation: UInt64 = 0
-    /// Both limits are 0 while no history is kept.
+    /// How long changes are kept.
+    ///
+    /// If the history is turned off, both this limit and the `bytes` limit are 0.
     package internal(set) var milliseconds: UInt64 = 0
     package internal(set) var bytes: UInt64 = 0
 
@@ -15,7 +17,7 @@ package struct RetentionSetting: Sendable, Equatable {
 
     package var isOn: Bool { milliseconds > 0 }
 
-    /// The row `changes`; nil if retention was never set.
+    /// The setting encoded as group 0's row named `changes`; nil if retention was never set.
     package var encoded: [UInt8]? {
         guard generation > 0 else { return nil }
         var row = [ControllerFormat.changesVersion]
@@ -25,9 +27,10 @@ package struct RetentionSetting: Sendable, Equatable {
 }
 
 extension ControllerState {
-    /// Sets the limits and advances the generation to at least `time`.
+    /// Sets the retention limits, and advances the setting's generation number to at least `time`.
     ///
-    /// A recovery of group 0 can lose recent changes; using the time ensures that the generation still increases.
+    /// A recovery of group 0 can lose recent changes. Basing the generation on the time ensures that it still increases
+    /// afterwards.
     mutating func setRetention(milliseconds: UInt64, bytes: UInt64, at time: UInt64) -> Outcome {
         guard featureLevel >= FeatureLevel.changes else {
             return .refused(

@@ -20,7 +20,7 @@ final class BulkSender: @unchecked Sendable {
     private var nextSend = NIODeadline.uptimeNanoseconds(0)
     private var lastUse = NIODeadline.now()
 
-    /// A sender that opens its connection with `dial` when it has something to send.
+    /// Creates a sender that connects lazily: it calls the `dial` closure when it has something to send.
     init(loop: any EventLoop, settings: PeerSettings, dial: @escaping (BulkSender) -> PeerConnection?) {
         self.loop = loop
         self.settings = settings

@@ -31,9 +31,9 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
 
     /// The limit on accepted connections that are still in their handshake; further ones are closed.
     private static let unidentifiedMax = 256
-    /// With more peers than this, pings are sent less often.
+    /// If a node has more peers than this, it pings them less often.
     ///
-    /// Otherwise they would make up a third of an idle node's messages.
+    /// Otherwise pings would make up a third of an idle node's messages.
     private static let denseLinksMax = 4
 
     /// Creates a transport without starting it; this node's own entry in `peers` is ignored.

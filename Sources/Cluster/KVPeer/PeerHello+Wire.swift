@@ -99,9 +99,9 @@ extension WireEnvelope {
 }
 
 extension ClockReading {
-    /// The reading in the answer to a ping.
+    /// Extracts the peer's clock reading from its response to a ping.
     ///
-    /// Older releases send only their host's clock.
+    /// Older releases send only their host's wall clock.
     init(_ ping: WirePing) {
         self.init(
             wallMilliseconds: ping.wallMilliseconds,

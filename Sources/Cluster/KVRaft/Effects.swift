@@ -25,7 +25,7 @@ package struct Effects: Sendable {
     package var ticket: UInt64 = 0
     /// Messages to send once all writes through `ticket` are durable.
     package var messagesAfterPersist: [Message] = []
-    /// Entries to apply, committed and durable here.
+    /// The entries to apply; they are committed, and durable on this replica.
     package var entriesToApply: [Entry] = []
     /// Reads that may be served once `index` is applied.
     package var readsReady: [ReadyRead] = []
@@ -39,7 +39,9 @@ package struct Effects: Sendable {
     package var snapshotToInstall: SnapshotOffer?
     /// Entries to read from disk and pass to `supplyEntries`.
     package var entriesNeeded: [EntryRequest] = []
-    /// Whether the host must propose `ConfigurationChange.leaveJoint`; repeated with each heartbeat until it does.
+    /// Whether the host must propose `ConfigurationChange.leaveJoint`.
+    ///
+    /// The flag is set again with each heartbeat until the host has made the proposal.
     package var leaveJointWanted = false
     /// Trace events; empty unless `RaftSettings.tracesEvents` is set.
     package var events: [RaftEvent] = []
@@ -81,7 +83,7 @@ package enum Role: UInt8, Sendable {
     case leader
 }
 
-/// A replica's role and whom it follows.
+/// A replica's new role, term and leader.
 package struct RoleChange: Sendable, Equatable {
     package var role: Role
     package var term: Term
@@ -117,9 +119,9 @@ package struct SnapshotOffer: Sendable, Equatable {
 /// A request to read evicted entries from disk.
 package struct EntryRequest: Sendable, Equatable {
     package enum Purpose: Sendable, Equatable {
-        /// To send to a follower.
+        /// The entries will be sent to this follower.
         case replicate(ReplicaID)
-        /// To apply.
+        /// The entries will be applied to the state machine.
         case apply
     }
 
@@ -141,7 +143,7 @@ package enum RaftEvent: Sendable, Equatable {
     case becameLeader(term: Term)
     /// A vote or pre-vote was given or refused.
     case voted(for: ReplicaID, term: Term, isPreVote: Bool, granted: Bool)
-    /// A vote request was ignored since a leader was heard from.
+    /// A vote request was ignored because this replica has recently heard from a leader.
     case stuckToLeader(ignored: ReplicaID, term: Term)
     /// The leader stepped down: no quorum answered, or it left the group.
     case steppedDown(term: Term, lostQuorum: Bool)

@@ -21,7 +21,7 @@ package struct ClockReading: Sendable, Equatable {
     /// How far `steadyMilliseconds` can be trusted.
     package let confidence: TimeConfidence
 
-    /// Both times must be from the same moment.
+    /// Creates a reading; the wall time and the steady time must have been taken at the same moment.
     package init(wallMilliseconds: UInt64, steadyMilliseconds: UInt64, confidence: TimeConfidence) {
         self.wallMilliseconds = wallMilliseconds
         self.steadyMilliseconds = steadyMilliseconds

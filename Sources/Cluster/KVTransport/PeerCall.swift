@@ -9,7 +9,7 @@ package struct PeerCall: Sendable, Equatable {
         case answer = 2
         /// An answer whose payload is an error.
         case failure = 3
-        /// The receiver is still working on a question, so the caller's timeout starts again.
+        /// The receiver is still working on the request, so the caller restarts its timeout.
         case pending = 4
     }
 

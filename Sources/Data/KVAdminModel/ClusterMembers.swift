@@ -100,8 +100,8 @@ public struct ClusterMembers: Sendable, Equatable, Codable {
     }
 }
 
-// Nodes send `reachable`, but `kvctl --output json` prints `isReachable`. Both names are released, so this type cannot
-// use one set of keys for decoding and encoding.
+// Nodes send `reachable`, but `kvctl --output json` prints `isReachable`. Both names have shipped and cannot change, so
+// this type needs different keys for decoding and encoding.
 extension ClusterMembers.Member: CustomResponse {
     private enum ResponseKeys: String, LenientKey {
         case id, incarnation, role, state, reachable, addresses, replicas

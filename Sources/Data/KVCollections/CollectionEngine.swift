@@ -2,9 +2,9 @@ package import KVBase
 package import KVRequests
 
 package struct CommandOutcome {
-    /// The reply's tokens, unless the command was refused.
+    /// The encoded tokens of the reply, or the error if the command was refused.
     package var result: Result<[UInt8], ServiceError>
-    /// Empty if the command was refused.
+    /// The row changes that the caller must store; empty if the command was refused.
     package var changes = RowChanges()
     /// The rest of a listing that did not fit into this part of the reply.
     package var rest: Listing?
@@ -81,9 +81,10 @@ package enum CollectionEngine {
         }
     }
 
-    /// Copies a value of any type to a key of any slot.
+    /// Copies a value of any type to a key in any slot.
     ///
-    /// The resulting rows differ from those of `move`. Use this only if the log records the rows, not the command.
+    /// This does not produce the same rows as the `move` function. Use it only if the log records the resulting rows
+    /// rather than the command.
     package static func copy(
         _ row: KeyRow,
         from source: Bytes,

@@ -66,7 +66,7 @@ final class HTTPMetrics: Sendable {
     private let registry: MetricRegistry
     private let cache = Mutex<[Key: Instruments]>([:])
     private let operations: [String: OperationMetrics]
-    /// Keyed by error code.
+    /// The counters of rejected requests, keyed by error code.
     private let rejects: [String: Counter]
 
     init(_ registry: MetricRegistry) {

@@ -34,13 +34,13 @@ package struct HTTPSettings: Sendable {
     package var scheme = "http"
     /// Whether this listener serves only metrics and health checks.
     package var servesMetricsOnly = false
-    /// The most bytes of partly received bodies, over all connections.
+    /// The maximum total size of partly received request bodies over all connections, in bytes.
     package var bodyBytesTotalMax = 512 << 20
     /// The buffer budget shared by all of the node's listeners; nil if only this listener's limits apply.
     package var buffers: ByteBudget?
-    /// The node's memory for replies; nil if replies never wait for memory.
+    /// The node's memory budget for replies; nil if replies never wait for memory.
     package var replies: ReplyBudget?
-    /// The most open connections; further ones wait in the listen queue.
+    /// The maximum number of open connections; further connections wait in the listen queue.
     package var connectionsMax = 10_000
     /// Requests that take at least this long are logged as slow; 0 turns that off.
     package var slowNanoseconds: UInt64 = 0
@@ -48,7 +48,7 @@ package struct HTTPSettings: Sendable {
     package var scrapeLifetime: Duration = .zero
     /// The number of keys in a page if the request sets no limit.
     package var pageLimitDefault = 100
-    /// How many keys a page has at most.
+    /// The maximum number of keys in a page.
     package var pageLimitMax = 10_000
 
     package init() {}

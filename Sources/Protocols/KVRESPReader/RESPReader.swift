@@ -9,9 +9,9 @@ package struct RESPReader {
     package struct Limits: Sendable {
         let lineBytesMax: Int
         let stringBytesMax: Int
-        /// Whether a longer string is shortened to `stringBytesMax` instead of being refused.
+        /// Whether a string longer than `stringBytesMax` is truncated instead of being refused.
         let truncatesStrings: Bool
-        /// Applies to each aggregate, and counts both the keys and the values of a map.
+        /// The maximum number of elements in one aggregate; in a map, keys and values both count.
         let elementsMax: Int
         let depthMax: Int
         let replyBytesMax: Int
@@ -37,7 +37,7 @@ package struct RESPReader {
         case unknownType(UInt8)
         case badNumber(String)
         case missingTerminator
-        /// The text names the part that exceeds its limit.
+        /// A part of the reply exceeds its size limit; the string says which part.
         case tooLong(String)
         case tooDeep(Int)
     }
@@ -92,7 +92,7 @@ package struct RESPReader {
 
     private let limits: Limits
     private var string: OpenString?
-    /// The innermost aggregate is last.
+    /// The stack of aggregates that are still being read, with the innermost last.
     private var aggregates: [OpenAggregate] = []
     private var replyBytes = 0
 
@@ -166,7 +166,8 @@ package struct RESPReader {
     }
 
     private mutating func readString(_ buffer: inout ByteBuffer) throws(Failure) -> Step {
-        // Taking the string leaves one reference to its bytes, so appending does not copy them.
+        // Move the string out of the property, so that its bytes are uniquely referenced and appending does not copy
+        // them.
         guard var open = string.take() else { return .advanced }
         let arrived = min(open.bytesLeft, buffer.readableBytes)
         let kept = min(arrived, limits.stringBytesMax - open.bytes.count)

@@ -6,7 +6,7 @@ package struct DumpPayload: Equatable, Sendable {
     package enum Failure: Error, Equatable {
         case wrongVersionOrChecksum
         case badData
-        /// An array, or the value of a module.
+        /// The payload holds a type that kv does not support: an array, or a type defined by a Redis module.
         case unsupportedType
         case tooLarge
     }
@@ -69,7 +69,8 @@ package struct DumpPayload: Equatable, Sendable {
         }
     }
 
-    /// The payload in the oldest version that can express the value, so that as many servers as possible accept it.
+    /// Encodes the payload in the oldest RDB version that can represent the value, so that as many Redis servers as
+    /// possible accept it.
     package func encoded() throws(UnsafeEntry) -> [UInt8] {
         guard type != .stream else { return try encodedStream() }
         let expiries = elements.lazy.map { min($0.expiresAt, RDBFormat.fieldExpiryMax) }

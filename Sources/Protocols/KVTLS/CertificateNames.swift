@@ -15,9 +15,9 @@ struct CertificateNames {
         return names.map { $0.split(separator: ".") }.contains { $0 == labels || $0 == ["*"] + labels.dropFirst() }
     }
 
-    /// Whether other nodes might accept the certificate for `host` even though `covers` is false.
+    /// Whether other nodes might accept the certificate for `host` even though `covers(_:)` returns false.
     ///
-    /// They could match the host's resolved IP address, or the certificate's common name.
+    /// A node could find a match through the host's resolved IP address, or through the certificate's common name.
     func mayCoverIndirectly(_ host: String) -> Bool {
         guard Self.address(host) == nil else { return false }
         let loopbacks = host == "localhost" ? [] : ["127.0.0.1", "::1"].compactMap(Self.address)

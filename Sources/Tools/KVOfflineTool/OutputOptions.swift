@@ -2,7 +2,7 @@ import ArgumentParser
 import Glibc
 package import KVInspection
 
-/// The output options that both tools share.
+/// The output options that `sstdump` and `walreplay` share.
 package struct OutputOptions: ParsableArguments {
     @Option(name: [.short, .customLong("output")], help: "Print a table, or JSON with one object per line.")
     var output = Output.Format.table

@@ -18,7 +18,7 @@ package import KVStorage
 /// Lock order: `gate`, then the tablet's. `gate` is not held across I/O.
 // SENDABLE: `gate` guards all mutable state. The leader owns a group's requests until it marks them as done.
 package final class CommitQueue: @unchecked Sendable {
-    /// How many batches share one sync at most.
+    /// The maximum number of batches that share one sync.
     package static let groupCountMax = 256
     /// The maximum total size of the batches in one group commit; a larger batch is committed alone.
     package static let groupBytesMax = 1 << 20
@@ -37,7 +37,7 @@ package final class CommitQueue: @unchecked Sendable {
     private var idle: [CommitRequest] = []
     private var idleGroups: [[CommitRequest]] = []
 
-    /// From now on, all writes to `tablet` must go through this queue.
+    /// Creates a queue for `tablet`; all later writes to the tablet must go through this queue.
     package init(_ tablet: Tablet) {
         self.tablet = tablet
         journal = tablet.log as? TabletJournal
@@ -180,7 +180,7 @@ package final class CommitQueue: @unchecked Sendable {
         }
     }
 
-    /// Reports a full disk if that is why the memtables are full.
+    /// Replaces a `memtablesFull` error with a disk-full error if the full disk is the real cause.
     private func named(_ error: StorageError) -> StorageError {
         error == .memtablesFull && tablet.isDiskFull ? tablet.noSpaceError : error
     }
@@ -333,7 +333,7 @@ final class CommitRequest: @unchecked Sendable {
 
     let condition = BlockingCondition()
     var phase = Phase.waiting
-    /// Nil for `asWriter`.
+    /// The batch to write; nil if the request comes from `asWriter`, which only needs exclusive access.
     var batch: StagedBatch?
     var index: LogIndex = 0
     var isApplied = false

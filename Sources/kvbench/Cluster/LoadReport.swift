@@ -2,7 +2,7 @@ import Histogram
 
 /// The results of a load run.
 struct LoadReport: Codable {
-    /// Latencies in microseconds, from when a request was due.
+    /// Latencies in microseconds, measured from the time at which each request was scheduled to be sent.
     struct Latency: Codable {
         var mean: Double
         var p50: Double
@@ -41,7 +41,7 @@ struct LoadReport: Codable {
         var maxMicroseconds: Double
     }
 
-    /// `closed` or `open`.
+    /// How the load was paced: `open` for a fixed request rate, or `closed` if clients waited for replies.
     var loop: String
     var endpoints: [String]
     var threads: Int

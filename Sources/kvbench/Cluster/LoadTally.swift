@@ -4,7 +4,7 @@ import Histogram
 struct LoadTally {
     struct PerKind {
         var operations: UInt64 = 0
-        /// Gets that found nothing and deletes of keys that were not there.
+        /// The number of get and delete requests whose key did not exist.
         var absent: UInt64 = 0
         var latencies = Histogram<UInt64>(
             highestTrackableValue: 3_600_000_000_000,
@@ -21,9 +21,9 @@ struct LoadTally {
         )
     }
 
-    /// In the order of the settings' `kindNames`.
+    /// The statistics for each kind of request, in the same order as `kindNames` in the settings.
     var kinds: [PerKind]
-    /// Indexed by the second in which the request was due.
+    /// The statistics for each second; a request counts towards the second in which it was scheduled to be sent.
     var seconds: [PerSecond] = []
     /// Failed and unanswered requests, by error code.
     var failures: [String: UInt64] = [:]

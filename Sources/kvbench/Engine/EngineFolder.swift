@@ -9,7 +9,7 @@ struct EngineFolder {
     /// An empty file that marks the directory as kvbench's.
     private static let mark = ".kvbench"
 
-    /// Notes that a benchmark made the directory.
+    /// Creates the marker file that identifies the directory as one that kvbench created.
     func claim() throws {
         guard FileManager.default.createFile(atPath: path + "/" + Self.mark, contents: nil) else {
             throw BenchmarkError("cannot write to \(path)")

@@ -21,7 +21,7 @@ enum CallKind: String, CaseIterable, Sendable {
         }
     }
 
-    /// The most bytes that a request message needs besides its key and value.
+    /// The maximum size of a request message in bytes, excluding its key and value.
     static let overheadBytesMax = 64
 
     /// Appends a request's message: the key is field 1, the value field 2.

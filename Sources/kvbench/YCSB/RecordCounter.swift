@@ -3,7 +3,7 @@ import Synchronization
 /// Assigns record numbers to inserts across threads, and tracks which records are ready to be read.
 final class RecordCounter: Sendable {
     private let next: Atomic<UInt64>
-    /// Changed only while `finishedEarly` is locked.
+    /// The lowest record number whose insert has not finished; changed only while `finishedEarly` is locked.
     private let firstUnfinished: Atomic<UInt64>
     /// Inserts that finished while an earlier insert was still pending.
     ///

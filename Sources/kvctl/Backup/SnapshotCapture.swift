@@ -20,7 +20,7 @@ extension ShardCoverage {
 /// Asks nodes for snapshots that together cover every shard.
 struct SnapshotCapture: Sendable {
     let client: KVClient
-    /// Holds the earlier backups; nil if no table is to be reused.
+    /// The folder with earlier backups, whose tables can be reused; nil disables reuse.
     let repository: BackupFolder?
     let from: String?
     let fence: Bool
@@ -29,7 +29,9 @@ struct SnapshotCapture: Sendable {
 
     private typealias Nodes = [String: (endpoint: Endpoint, status: NodeStatus)]
 
-    /// With backoff, these attempts span about 30 seconds, which is long enough for a group to finish dividing.
+    /// The maximum number of attempts to take the snapshots.
+    ///
+    /// With backoff, the attempts span about 30 seconds, which is long enough for a group to finish dividing.
     private static let attemptsMax = 25
 
     /// Takes the snapshots, one per source node.

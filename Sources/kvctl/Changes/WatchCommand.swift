@@ -67,8 +67,8 @@ struct WatchCommand: AsyncParsableCommand {
         @Sendable func isOver() -> Bool { signals.count > 0 || end.map { .now >= $0 } == true }
         try await signals.run(cancellingIf: isOver) {
             for try await update in stream {
-                // After `--count` changes, still print a directly following position, so that a resumed watch repeats
-                // nothing.
+                // Once `--count` changes have been printed, print one more update if it is a position. A watch that
+                // resumes from that position then repeats no change.
                 let isFull = await tally.changes == count
                 if isFull, case .change = update { break }
                 try printer.print(update)

@@ -51,7 +51,7 @@ struct Envelope<Payload: Encodable>: Encodable {
     }
 }
 
-/// For answers without data.
+/// The payload of a command result that has no data.
 struct Nothing: Encodable {}
 
 /// A command's failure, with its exit code.

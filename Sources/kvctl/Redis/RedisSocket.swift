@@ -6,7 +6,9 @@ import SystemPackage
 ///
 /// An import reads only as fast as the cluster writes, so blocking reads are all the flow control that it needs.
 final class RedisSocket {
-    /// Redis's default `repl-timeout`; a master pings every 10 seconds.
+    /// How long the server may stay silent before the connection is considered lost.
+    ///
+    /// This is Redis's default `repl-timeout`; a master pings every 10 seconds.
     private static let silenceMax = Duration.seconds(60)
     private static let pollMilliseconds: Int32 = 100
     private static let pieceBytes = 64 << 10

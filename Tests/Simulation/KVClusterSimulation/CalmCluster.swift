@@ -14,9 +14,9 @@ struct CalmCluster {
     // SENDABLE: the simulator runs in one thread.
     private final class Watch: @unchecked Sendable { var invariants = Invariants() }
 
-    /// Creates the cluster; with `isStarted`, also starts the nodes and lets them elect leaders.
+    /// Creates the cluster.
     ///
-    /// Call `end` after the run.
+    /// If `isStarted` is true, this also starts the nodes and lets them elect leaders. Call `end()` after the run.
     init(seed: UInt64, isStarted: Bool = true, _ adjust: (inout SimulationOptions) -> Void = { _ in }) {
         var options = SimulationOptions()
         options.faults = []

@@ -64,7 +64,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         locks = [:]
     }
 
-    /// Counts operations from 1 again.
+    /// Resets the operation and read counters, so that the next operation is number 1.
     package func resetCounters() {
         operationCount = 0
         readCount = 0

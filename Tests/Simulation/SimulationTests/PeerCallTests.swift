@@ -14,7 +14,9 @@ import Testing
 
     init() throws { placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0) }
 
-    /// Calls from node 1 with a timeout of one second; `meanwhile` runs there after 400 ms.
+    /// Makes a peer call from node 1 with a timeout of one second.
+    ///
+    /// After 400 ms, the `meanwhile` closure runs on node 1.
     private func call(
         _ payload: [UInt8] = count,
         meanwhile: @escaping @Sendable (Node) -> Void = { _ in }

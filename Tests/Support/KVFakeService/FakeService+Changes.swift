@@ -28,7 +28,7 @@ extension FakeService {
     /// Turns the stream on.
     package func startChanges() { keepChanges(.standard) { _ in } }
 
-    /// Drops the whole history, so that earlier positions get `compacted`.
+    /// Drops the whole history, so that queries from earlier positions fail with the `compacted` error.
     package func trimChanges() {
         state.withLock { ($0.changes.events, $0.changes.floor) = ([], $0.revision) }
     }
@@ -49,7 +49,7 @@ extension FakeService {
     /// If `fail(with:)` has set an error, they get that error.
     package func endWaits() { answerWaiters { _ in true } }
 
-    /// How many queries wait.
+    /// The number of queries that are waiting for changes.
     package var waitingQueryCount: Int { state.withLock { $0.changes.waiters.count } }
 
     /// All queries so far.

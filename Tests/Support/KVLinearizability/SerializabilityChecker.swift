@@ -17,11 +17,11 @@ package enum SerializabilityChecker {
     /// The reason why a history is not strictly serializable.
     package struct Anomaly: Error, CustomStringConvertible {
         package enum Kind: Sendable {
-            /// A read has an element that nobody appended to its key, or has an element twice.
+            /// A read returned an element that was never appended to that key, or returned the same element twice.
             case foreignElement
-            /// A read has an element of a transaction that failed.
+            /// A read returned an element that was written by a failed transaction.
             case abortedRead
-            /// Neither of two reads of one key is a prefix of the other.
+            /// Two reads of the same key returned conflicting lists: neither list is a prefix of the other.
             case divergentReads
             /// The steps of one transaction took effect out of order.
             case internalOrder

@@ -14,7 +14,7 @@ final class Clients: @unchecked Sendable {
 
     private final class Planted {}
 
-    /// Whether each operation makes one needless allocation, which the guard must notice.
+    /// Whether each operation makes one extra allocation on purpose, to test that `kvguard` detects it.
     var plantsAllocations = false
 
     private let home: VirtualThread

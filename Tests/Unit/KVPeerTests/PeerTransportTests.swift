@@ -108,7 +108,7 @@ struct PeerTransportTests {
     @Test func `of two processes of one node the one at the node's address goes on`() async throws {
         let one = try await TestNode(1)
         let (original, copy) = (try await TestNode(2, process: 7), try await TestNode(2, process: 8))
-        // At first the original node has a wrong address for node 1, which leads to node 3.
+        // At first, the address that the original node has for node 1 is really the address of node 3.
         let other = try await TestNode(3)
         try await original.knows(one.id, port: other.port)
         try await one.knows(original)

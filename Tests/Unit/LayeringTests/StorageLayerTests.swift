@@ -3,7 +3,7 @@ import Testing
 
 /// The folders of KVStorage are layers: code may use its own folder and the lower ones.
 @Suite struct StorageLayerTests {
-    /// Lowest first.
+    /// The folders of KVStorage, from the lowest layer to the highest.
     ///
     /// A subfolder belongs to the layer that contains it.
     private static let layers = [

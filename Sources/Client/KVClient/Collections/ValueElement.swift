@@ -66,6 +66,6 @@ public enum KeyExpiry: Sendable, Equatable {
     case keep
     /// At this time, in milliseconds since 1970. A time in the past deletes the key.
     case at(milliseconds: UInt64)
-    /// After this long, at least a millisecond.
+    /// The key expires after this duration, which is at least one millisecond.
     case after(Duration)
 }

@@ -10,7 +10,7 @@ public struct CollectionPart: Sendable, Equatable {
     ///
     /// Part 1 replaces the key's value, and later parts add to it.
     public var number: Int
-    /// How many elements the earlier parts have.
+    /// The total number of elements in the earlier parts.
     public var offset: Int
     /// The elements.
     public var elements: [ValueElement]

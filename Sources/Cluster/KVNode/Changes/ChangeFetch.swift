@@ -10,7 +10,7 @@ final class ChangeFetch: @unchecked Sendable {
     typealias Completion = @Sendable (Result<[ShardID: ShardChanges], ServiceError>) -> Void
 
     private static let retryNanoseconds: UInt64 = 20_000_000
-    /// The time that a peer gets to answer, on top of its waits for a leader and for changes.
+    /// How long a peer may take to answer, not counting the time that it may spend waiting for a leader or for changes.
     private static let answerNanosecondsMax: UInt64 = 1_000_000_000
 
     private let changeReader: ChangeReader

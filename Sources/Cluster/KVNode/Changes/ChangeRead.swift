@@ -11,17 +11,19 @@ struct ChangeRead: Sendable, Equatable {
         var reached: UInt64 = 0
     }
 
-    /// The starting point in each shard; shards use up `bytesMax` in this order.
+    /// The starting point in each shard.
+    ///
+    /// The shards are read in this order until the `bytesMax` budget is used up.
     var starts: [Start]
     var filter = ChangeFilter.all
-    /// The limit per shard; 0 asks only for the oldest and newest revisions.
+    /// The maximum number of events per shard; 0 asks only for the oldest and newest revisions.
     var eventsMax = 0
-    /// The limit for all shards together.
+    /// The maximum number of bytes to read, summed over all shards.
     var bytesMax = ChangeLimits.pageBytesMax
     var wantsValues = false
     /// Whether the replica must first apply everything that its group has committed.
     var isLinearizable = false
-    /// How long the answer may be held while no shard has changed.
+    /// How long the replica may delay its answer while it waits for one of the shards to change.
     var holdMilliseconds: UInt64 = 0
 
     static let holdMillisecondsMax: UInt64 = 1_000

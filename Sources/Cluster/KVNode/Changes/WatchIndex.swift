@@ -10,7 +10,7 @@ struct WatchIndex {
     private static let prime: UInt64 = 0x100_0000_01b3
 
     private var queries: [UInt64: Set<UInt64>] = [:]
-    /// How many indexed names have each length.
+    /// The number of indexed names of each length; the array index is the length.
     private var lengthCounts = [Int](repeating: 0, count: hashedBytesMax + 1)
 
     var isEmpty: Bool { queries.isEmpty }

@@ -50,7 +50,8 @@ final class ControllerClient: @unchecked Sendable {
         guard controller.state.cluster != nil, group.hasAppliedItsTerm else {
             throw ServiceError(.noLeader, "the leader of group 0 has just been elected; try again")
         }
-        // The checks cannot see unapplied commands, and two changes that are each safe can be unsafe together.
+        // Require all earlier commands to be applied. The safety checks see only applied state, and two changes that
+        // are each safe can be unsafe together.
         guard group.appliedIndex == group.lastIndex else {
             throw ServiceError(.overloaded, "another command to group 0 is in progress; try again")
         }

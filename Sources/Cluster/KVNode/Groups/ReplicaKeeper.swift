@@ -176,7 +176,9 @@ final class ReplicaKeeper: @unchecked Sendable {
         continueDeletion(of: id)
     }
 
-    /// Retries failed steps and checks again for readers; called periodically.
+    /// Retries failed deletion steps, and checks whether readers are still using the replicas' files.
+    ///
+    /// It is called periodically.
     func continueDeletions() {
         for id in deletions.keys.ordered() { continueDeletion(of: id) }
     }
@@ -187,7 +189,7 @@ final class ReplicaKeeper: @unchecked Sendable {
             deletions[id] = nil
             health.clear(.groupStopped, of: id)
             log.info("deleted the files of a replica", metadata: ["group": "\(id)"])
-            // The group may have been placed here again.
+            // In the meantime, the controller may have assigned the group to this node again.
             return syncGroups()
         }
         let isViewDurable = control.durableTruncatedIndex >= deleter.viewIndex

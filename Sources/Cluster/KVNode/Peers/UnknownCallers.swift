@@ -5,7 +5,7 @@ import KVBase
 /// Such hosts retry within seconds, so a host that stays silent is forgotten.
 struct UnknownCallers {
     private static let memoryNanoseconds: UInt64 = 30_000_000_000
-    /// Bounds the tables, because callers can claim any id.
+    /// The maximum number of entries in each dictionary below; a limit is needed because callers can claim any node id.
     private static let countMax = 64
 
     private var others: [NodeID: (incarnation: Incarnation, at: UInt64)] = [:]

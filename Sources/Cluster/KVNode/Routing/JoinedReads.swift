@@ -14,7 +14,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
     private static let retryNanoseconds: UInt64 = 5_000_000
 
     private weak var router: Router?
-    /// Holds the bytes of `reads`.
+    /// The batch that holds the encoded bytes of the joined reads.
     private let batch: RequestBatch
     private let reads: ArraySlice<RequestBatch.Item>
     private let sink: any ReplySink

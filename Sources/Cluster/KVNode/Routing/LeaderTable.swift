@@ -29,9 +29,10 @@ struct LeaderClaims: Equatable {
     }
 }
 
-/// The leaders of groups, as the connected peers claim them.
+/// The leader of each group, as reported by the connected peers.
 ///
-/// A wrong entry delays a request but never changes its answer, because the receiver checks that it leads.
+/// A wrong entry delays a request but never changes its answer, because the receiving node verifies that it really is
+/// the leader.
 struct LeaderTable {
     struct Entry: Equatable {
         let node: NodeID
@@ -61,9 +62,10 @@ struct LeaderTable {
         return changed
     }
 
-    /// Returns a group's leader, given that the local replica believes `known` to be the leader in `term`.
+    /// Returns a group's leader.
     ///
-    /// A table entry with a higher term wins, because a replica that has left its group no longer hears of new leaders.
+    /// The `known` and `term` arguments are the leader and term that the local replica last saw. A table entry with a
+    /// higher term overrides them, because a replica that has left its group no longer hears of new leaders.
     func leader(of group: GroupID, known: NodeID?, term: Term) -> NodeID? {
         guard let entry = entries[group], known == nil || entry.term > term else { return known }
         return entry.node

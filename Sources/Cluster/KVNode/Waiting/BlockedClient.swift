@@ -17,10 +17,10 @@ final class BlockedClient: @unchecked Sendable {
     private let waits: Waits
     private let session: LeaderSession
     let request: BlockingRequest
-    /// Nil once the client has its answer.
+    /// The callback that answers the client; nil once it has been called.
     private var completion: Completion?
     private let since: UInt64
-    /// In monotonic nanoseconds.
+    /// The time at which the command times out, in monotonic nanoseconds.
     private let deadline: UInt64
     private let arrivedAt: UInt64
     /// Identifies the latest `WaitOrder` that this client sent.
@@ -69,9 +69,9 @@ final class BlockedClient: @unchecked Sendable {
         waits.home.execute { [self] in recover() }
     }
 
-    /// Fails the command if any of its keys is in a `lost` group.
+    /// Fails the command if any of its keys belongs to one of the given groups.
     ///
-    /// A new command first gets the usual time to wait for a leader.
+    /// A command that arrived recently is not failed until it has waited the usual time for a leader.
     func giveUp(ifWaitingFor lost: Set<GroupID>) {
         guard completion != nil, now - arrivedAt >= waits.settings.leaderWaitNanoseconds,
             let group = request.sources.map({ waits.cluster.group(of: $0.key) }).first(where: lost.contains)
@@ -112,9 +112,10 @@ final class BlockedClient: @unchecked Sendable {
         take(from: run, mayHold: false) { $0.sweep(runs.dropFirst()) }
     }
 
-    /// Blocks at several groups.
+    /// Waits for keys that belong to several groups.
     ///
-    /// Their leaders only signal that an element is available, because otherwise two of them could both pop.
+    /// The groups' leaders only signal that an element is available, and do not pop it. Otherwise two leaders could
+    /// each pop an element for this client.
     private func awaitSignal() {
         guard !isWithdrawn, now < deadline else { return finish(.success(nil)) }
         session.beginStep()
@@ -138,7 +139,9 @@ final class BlockedClient: @unchecked Sendable {
         if mayHold { hasWaited = true }
     }
 
-    /// Sends a `WaitOrder` to a group's leader, and calls `next` if no element was popped.
+    /// Sends a `WaitOrder` to a group's leader.
+    ///
+    /// If the leader pops no element, the `next` closure is called.
     private func ask(
         _ part: Part,
         flags: WaitOrder.Flags,

@@ -16,14 +16,18 @@ import KVRequests
 /// push can be missed.
 struct WaitQueues {
     enum Effect: Equatable {
-        /// Count the elements of a new waiter's keys with linearizable reads, then call `looked`.
+        /// Asks the caller to count the elements of a new waiter's keys with linearizable reads, and to pass the counts
+        /// to `looked(_:_:)`.
         case look(Ticket, [[UInt8]])
-        /// Count the elements of a queue's key in the local replica, then call `probed`.
+        /// Asks the caller to count the elements of a queue's key in the local replica, and to pass the count to the
+        /// `probed` method.
         case probe(QueueID)
-        /// Run the waiter's command, then call `taken`; with a `ClaimStamp`, the shard also stores the reply.
+        /// Asks the caller to run the waiter's command, and to pass the result to `taken(_:_:)`.
+        ///
+        /// If a `ClaimStamp` is given, the shard also stores the reply.
         case take(Ticket, [UInt8], ClaimStamp?)
         case answer(Ticket, Result<WaitAnswer, ServiceError>)
-        /// Call `end` after `placeNanoseconds`.
+        /// Asks the caller to start a timer of `placeNanoseconds`, and to call the `end` method when it fires.
         case keepPlace(Ticket)
     }
 
@@ -55,7 +59,9 @@ struct WaitQueues {
         var wasPassed = false
         /// Whether the waiter's pop was queued behind a push that is not applied yet.
         var isEarly = false
-        /// Set if the wait was ended during a read or pop; holds the answer to give if that operation finds nothing.
+        /// The answer to give if the read or pop in progress finds nothing.
+        ///
+        /// It is set only if the wait was ended while that operation was running.
         var ending: (answer: WaitAnswer, isTimeUp: Bool)?
 
         var place: Place { Place(since: order.since, id: ticket.id) }
@@ -108,13 +114,13 @@ struct WaitQueues {
         waiters[order.id].map { $0.order.claim.sequence >= order.claim.sequence } ?? false
     }
 
-    /// Queues an order, replacing any earlier order from the same client for the same group.
+    /// Queues a blocked client's `WaitOrder`, replacing any earlier one from the same client for the same group.
     mutating func add(_ order: WaitOrder, from node: NodeID) -> Ticket {
         var order = order
         if let earlier = waiters[order.id] {
             if !order.flags.contains(.isFirst) { order.since = earlier.order.since }
-            // Replacing is safe, because a client never sends a new order while it expects an element from the old
-            // order.
+            // It is safe to replace the earlier `WaitOrder`: a client never sends a new one while it still expects an
+            // element from the earlier one.
             remove(earlier, earlier.state == .expected ? nil : .success(.nothing))
         }
         if order.flags.contains(.isFirst) { order.since = max(order.since, latestSince + 1) }
@@ -147,7 +153,8 @@ struct WaitQueues {
         }
     }
 
-    /// Returns the waiter's ticket, unless its order is newer than `sequence`.
+    /// Returns the waiter's ticket; nil if the waiter is gone or its `WaitOrder` has a sequence number above
+    /// `sequence`.
     func ticket(_ id: WaiterID, through sequence: UInt64) -> Ticket? {
         waiters[id].flatMap { $0.order.claim.sequence <= sequence ? $0.ticket : nil }
     }
@@ -184,8 +191,8 @@ struct WaitQueues {
 
     /// Queues pops for the first waiters right behind a push, without waiting for the push to be applied.
     ///
-    /// This is only an optimization. If the push fails, they keep waiting. Any other waiters are served after the push
-    /// is applied.
+    /// This is only an optimization. If the push fails, those waiters stay blocked. Any other waiters are served after
+    /// the push is applied.
     mutating func pushQueued(to key: [UInt8], count: Int, countedBy command: CollectionCommand) {
         for queue in queues[key] ?? [] where Self.command(of: queue.probe) == command {
             var left = count

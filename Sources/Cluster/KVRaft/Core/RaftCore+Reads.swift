@@ -136,7 +136,7 @@ extension RaftCore {
             output.readsFailed += forwardedReads.answered(forwardedReads.number)
             startForwarding()
         } else if age % settings.heartbeatTicks == 0 {
-            // The request or its answer may be lost.
+            // Send the request again, because it or its answer may have been lost.
             sendForwardedRead(to: leader)
         }
     }

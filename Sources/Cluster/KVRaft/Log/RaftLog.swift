@@ -30,7 +30,7 @@ package struct RaftLog: Sendable {
     private(set) var writes = PendingWrites()
     /// The indexes of unapplied configuration entries, ascending.
     private(set) var configurations: Deque<LogIndex>
-    /// The time of the newest entry; a new one must not be older.
+    /// The timestamp of the newest entry; later entries must not have an earlier timestamp.
     package private(set) var lastTime: UInt64
     let plantedBugs: PlantedBugs
 

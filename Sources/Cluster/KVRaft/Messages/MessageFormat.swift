@@ -31,7 +31,7 @@ package struct MessageFields: Sendable {
     package var rejectHint: UInt64
     package var context: UInt64
 
-    /// The `context` of a refusal that asks for a rebuild.
+    /// The value of the `context` field that marks a refusal as a request to be rebuilt.
     fileprivate static let rebuildMark: UInt64 = 1
 
     package init(

@@ -27,7 +27,8 @@ struct ProgressTracker: Sendable {
     /// Switches to a new configuration; the remaining replicas keep their progress.
     ///
     /// New replicas start as recently active, so that a quorum check cannot depose the leader before they can respond.
-    /// Replicas in `anew` count as new: they were removed and added in one change, and may have lost their data.
+    /// The `anew` argument lists replicas that were removed and added again in one change. They are treated as new,
+    /// because they may have lost their data.
     mutating func adopt(
         _ new: Configuration,
         anew: [ReplicaID] = [],
@@ -102,7 +103,9 @@ struct ProgressTracker: Sendable {
         return true
     }
 
-    /// Whether a quorum has responded since the last quorum check; `own` always counts as active.
+    /// Whether a quorum has responded since the last quorum check.
+    ///
+    /// The local replica (`own`) always counts as active.
     func isQuorumActive(own: ReplicaID) -> Bool {
         let outcome = quorum.outcome { replica in
             guard let position = position(of: replica) else { return nil }
@@ -111,20 +114,23 @@ struct ProgressTracker: Sendable {
         return outcome == .won
     }
 
-    /// Marks every replica except `own` as inactive.
+    /// Marks every replica as inactive, except the local replica (`own`).
     mutating func startActivityInterval(own: ReplicaID) {
         for position in replicas.indices { replicas[position].isRecentlyActive = replicas[position].replica == own }
     }
 
-    /// The latest read round that a quorum has confirmed; `own` counts as having confirmed every round.
+    /// The latest read round that a quorum has confirmed.
+    ///
+    /// The local replica (`own`) counts as having confirmed every round.
     func confirmedRead(own: ReplicaID) -> UInt64 { reached(own: own) { $0.pointee.confirmedRead } }
 
     /// Like `confirmedRead`, but counts only responses that promise not to vote during the lease.
     func promisedRead(own: ReplicaID) -> UInt64 { reached(own: own) { $0.pointee.promisedRead } }
 
-    /// The highest value of a progress field that a quorum has reached; `own` counts as having reached every value.
+    /// Returns the highest value of a progress field that a quorum has reached.
     ///
-    /// `number` reads the field through a pointer, to avoid copying the tracker or a `Progress`.
+    /// The local replica, if passed as `own`, counts as having reached every value. The `number` closure reads the
+    /// field through a pointer, to avoid copying the tracker or a `Progress`.
     @inline(__always)
     private func reached(own: ReplicaID?, _ number: (UnsafePointer<Progress>) -> UInt64) -> UInt64 {
         let quorum = quorum

@@ -24,7 +24,7 @@ struct LeaderLease: Sendable {
         self.sent = nil
     }
 
-    /// A planted bug: starts the lease when the response arrives.
+    /// Starts the lease when the response arrives, which is unsafe; only tests that inject this bug use it.
     mutating func roundConfirmed(at now: UInt64) {
         if sent != nil { sent = now }
         roundConfirmed()
@@ -35,7 +35,9 @@ struct LeaderLease: Sendable {
         sent = nil
     }
 
-    /// Ends leases for this term, because a transfer target can be elected despite the promises.
+    /// Disables leases for the rest of this term.
+    ///
+    /// The target of a leadership transfer can be elected even though the followers have promised not to vote.
     mutating func giveUp() {
         start = nil
         sent = nil

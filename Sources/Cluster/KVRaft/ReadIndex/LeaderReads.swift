@@ -20,7 +20,7 @@ struct LeaderReads: Sendable {
         let position: UInt64
     }
 
-    /// Reads from before the term's first commit.
+    /// The reads that arrived before this leader committed the first entry of its term.
     private var early: [(from: ReplicaID, context: UInt64)] = []
     private var waiting: Deque<Read> = []
     /// The number of the latest round started, which heartbeats carry.
@@ -74,7 +74,7 @@ struct LeaderReads: Sendable {
         return true
     }
 
-    /// Removes all reads; returns the contexts of the local reads, which came from the replica `own`.
+    /// Removes all reads, and returns the contexts of the reads that the local replica (`own`) requested.
     mutating func removeAll(own: ReplicaID) -> [UInt64] {
         let failed = early.filter { $0.from == own }.map(\.context) + waiting.filter { $0.from == own }.map(\.context)
         self = LeaderReads()

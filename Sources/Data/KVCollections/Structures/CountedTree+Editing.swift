@@ -153,7 +153,7 @@ extension CountedTree {
         }
     }
 
-    /// Lets `change` edit a child of a branch, and then stores, splits, merges or removes that child.
+    /// Applies the `change` closure to a child of a branch, and then stores, splits, merges or removes that child.
     private func edit(
         _ child: Child,
         at cell: Page.Cell,

@@ -10,7 +10,7 @@ package final class ByteBudget: Sendable {
 
     /// Creates an empty budget.
     ///
-    /// If `whole` is given, added bytes also count against that shared parent budget.
+    /// If a parent budget is passed as `partOf`, bytes added to this budget also count against the parent.
     package init(bytesMax: Int, partOf whole: ByteBudget? = nil) {
         self.bytesMax = min(bytesMax, whole?.bytesMax ?? .max)
         self.whole = whole

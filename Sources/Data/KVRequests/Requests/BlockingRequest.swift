@@ -21,18 +21,20 @@ package struct BlockingRequest: Sendable, Equatable {
         }
     }
 
-    /// The most keys that one command may wait for.
+    /// The maximum number of keys that one command may wait for.
     package static let sourcesMax = 1_024
 
     /// Identifies the command's first attempt.
     ///
-    /// Retries use the following sequence numbers, up to `ClaimStamp.attemptsMax` of them.
+    /// Each retry uses the next sequence number; at most `ClaimStamp.attemptsMax` numbers are used.
     package var claim: ClaimStamp
-    /// In the order of preference.
+    /// The keys to wait for, in order of preference.
     package var sources: [Source]
-    /// Nil waits without a limit.
+    /// How long the command waits; nil means no timeout.
     package var timeoutMilliseconds: UInt64?
-    /// Whether a failed probe ends an ongoing wait; otherwise the key counts as empty.
+    /// Whether an error while checking a key for data ends an ongoing wait.
+    ///
+    /// If this is false, such a key is treated as empty.
     package var endsWithProbeError = false
 
     package init(claim: ClaimStamp, sources: [Source], timeoutMilliseconds: UInt64?) {
@@ -49,9 +51,9 @@ package struct ClaimStamp: Sendable, Hashable {
     /// How long a shard remembers an attempt.
     package static let keptMilliseconds: UInt64 = 600_000
 
-    /// Drawn at random for each client.
+    /// A random id that identifies the client.
     package var client: UInt64
-    /// Grows with each attempt.
+    /// The attempt's sequence number, which increases with each attempt.
     package var sequence: UInt64
 
     package init(client: UInt64, sequence: UInt64) { (self.client, self.sequence) = (client, sequence) }
@@ -67,7 +69,7 @@ package struct ClaimStamp: Sendable, Hashable {
 }
 
 extension Reply {
-    /// Whether this reply to a `BlockingRequest.Source.take` says that there was nothing to take.
+    /// Whether this reply to a blocking command's pop (`BlockingRequest.Source.take`) says that no data was available.
     package var isEmptyHanded: Bool {
         guard outcome == .result, let value else { return outcome == .absent }
         var reader = ByteReader(value)

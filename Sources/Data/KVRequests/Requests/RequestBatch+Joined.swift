@@ -46,7 +46,7 @@ extension RequestBatch {
         joins = true
     }
 
-    /// Lends the bytes of one request.
+    /// Calls `body` with the encoded bytes of one request.
     package func withRequest<Result>(_ item: Item, _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         let range = Int(item.offset)..<Int(item.offset) + Int(item.length)
         return bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
@@ -61,7 +61,7 @@ extension RequestBatch {
 
     /// Removes joined requests whose combined size is over the limit.
     ///
-    /// For each removed request, it calls `refuse` with the combined size.
+    /// The `refuse` closure is called for each removed request, and receives the combined size.
     ///
     /// - Returns: the remaining requests in order; nil if nothing was removed.
     package func withoutOutgrown(_ refuse: (_ tag: UInt64, _ bytes: Int) -> Void) -> RequestBatch? {
@@ -74,9 +74,10 @@ extension RequestBatch {
         )
     }
 
-    /// Removes joined transactions that cannot be atomic because their slots have different `home` shards.
+    /// Removes joined transactions that cannot be atomic because their slots belong to different shards.
     ///
-    /// Calls `refuse` for each.
+    /// The `home` closure maps a slot to its shard. The `refuse` closure is called for each removed request.
+    ///
     /// - Returns: the remaining requests in order; nil if nothing was removed.
     package func withoutDivided(
         _ home: (Slot) -> ShardID?,
@@ -136,7 +137,9 @@ extension RequestBatch {
 }
 
 extension [RequestBatch.Item] {
-    /// The index ranges of joined transactions that span several shards; `home` maps a slot to its shard.
+    /// Returns the index ranges of joined transactions that span several shards.
+    ///
+    /// The `home` closure maps a slot to its shard.
     package func dividedTransactions(_ home: (Slot) -> ShardID?) -> [Range<Int>] {
         chains { isDividedTransaction($0, home) }
     }

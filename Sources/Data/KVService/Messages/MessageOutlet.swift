@@ -1,6 +1,6 @@
-/// A queue of records for a destination with subscribers: a peer, or an event loop of this node.
+/// A queue of records for one destination that has subscribers, which is either a peer or an event loop of this node.
 ///
-/// A *position* counts the bytes that were ever queued.
+/// A *position* is a byte offset, counted from the first byte that was ever queued.
 ///
 /// SENDABLE: the hub's lock guards all variables.
 package final class MessageOutlet: @unchecked Sendable {
@@ -15,13 +15,16 @@ package final class MessageOutlet: @unchecked Sendable {
     let wake: @Sendable () -> Void
     /// The number of subscribers at the destination.
     var interest: [Subscription: Int] = [:]
-    /// The queue position at which the peer has been told again that this node has CLIENT TRACKING clients.
+    /// The queue position after the records that tell the peer about this node's CLIENT TRACKING clients.
+    ///
+    /// Until the peer has handled those records, it may not report changed keys. So the clients' caches are invalidated
+    /// when this position is reached.
     var trackingKnownAt: UInt64?
     private(set) var written: UInt64 = 0
     /// The position up to which all records were either handled or dropped.
     private(set) var settled: UInt64 = 0
     private var batches: [Batch] = []
-    /// Whether the owner was woken and has not found the queue empty since.
+    /// Whether the owner has been woken and is still draining the queue; cleared when the owner finds the queue empty.
     private var isAwake = false
 
     init(isPeer: Bool, wake: @escaping @Sendable () -> Void) {

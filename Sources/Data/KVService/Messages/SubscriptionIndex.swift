@@ -2,7 +2,7 @@ import KVRequests
 
 /// Maps channels and patterns to the receivers ("members") that subscribe to them.
 package struct SubscriptionIndex<Member: AnyObject> {
-    /// A member, and its number of subscribers.
+    /// A receiver of messages, with the number of subscribers that it serves.
     package struct Share {
         package let member: Member
         package var count: Int
@@ -17,7 +17,7 @@ package struct SubscriptionIndex<Member: AnyObject> {
     /// Every subscription that has a member.
     package var subscriptions: [Subscription] { exact.keys + patterns.keys.map { Subscription(.pattern, $0) } }
 
-    /// The number of subscriptions of a kind that have a member.
+    /// The number of subscriptions of the given kind that have at least one subscriber.
     package func count(of kind: Subscription.Kind) -> Int {
         kind == .pattern ? patterns.count : exactCounts[kind, default: 0]
     }

@@ -23,7 +23,10 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     package enum Progress {
         /// The entry is applied, and its replies can be read.
         case applied
-        /// Rows must be read: run each `fetch` on a worker, `deliver` the results on the home scheduler, and retry.
+        /// Rows must be read from disk first.
+        ///
+        /// The caller runs `MissingRows.fetch()` on a worker for each element. It then passes the results to the
+        /// `deliver` method on the home scheduler, and applies the entry again.
         case blocked([MissingRows<Store>])
         /// Memtables are full: apply again once a flush made room.
         case stalled

@@ -28,7 +28,9 @@ extension ShardStateMachine {
         return series
     }
 
-    /// Returns false, and stages nothing, if the commands must run one by one or on a worker.
+    /// Stages consecutive commands on one collection together, as a `CommandSeries`.
+    ///
+    /// If the commands must run one by one or on a worker, this stages nothing and returns false.
     @_specialize(where Store == Tablet)
     func stage(_ requests: [CollectionRequest], from start: Int, wantsReplies: Bool) throws(ApplyError) -> Bool {
         let (key, slot) = (self.requests[start].key, self.requests[start].slot)
@@ -75,7 +77,8 @@ private final class SeriesRows: CollectionRows {
     init(_ machine: ShardStateMachine<some RowStore>) {
         readRow = { try machine.row(of: $0) }
         readPage = { try machine.page($0) }
-        // An empty page keeps the cache slot, but reads as a miss.
+        // Cache an empty page in place of the old page. This keeps the cache slot, and readers treat an empty page as a
+        // cache miss.
         vacate = { if !machine.isOnWorker { machine.store.remember([], as: $0) } }
     }
 

@@ -71,7 +71,9 @@ extension ShardStateMachine {
 }
 
 extension TabletMark {
-    /// Removes the history and every trace of it; `batch` must be written with this mark.
+    /// Adds the deletion of the change history to `batch`, and clears the history's state in this mark.
+    ///
+    /// The caller must write the batch together with this mark.
     package mutating func dropHistory(in batch: inout WriteBatch) {
         if flags.contains(.keepsHistory) { batch.deleteRange([HistoryFormat.prefix], [HistoryFormat.end]) }
         flags.remove(.keepsHistory)

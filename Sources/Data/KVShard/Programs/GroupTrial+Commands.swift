@@ -3,7 +3,8 @@ import KVCollections
 import KVRequests
 import KVStorage
 
-// Single commands with keys in several slots. They see the whole group, and their changes are logged as rows.
+// Runs single commands whose keys are in several slots. Such a command can access all shards of the group, and the log
+// records the rows that it changes.
 
 extension GroupTrial: CollectionRows {
     @_specialize(where Store == Tablet)

@@ -38,7 +38,7 @@ extension GroupTrial {
         try KeyMerge(try firstSlotsOfShards().map { try overlay(for: $0, key: .empty) }, range)
     }
 
-    /// One slot of each shard; all of them must belong to this group.
+    /// Returns the first slot of each shard, and throws if any shard belongs to another group.
     private func firstSlotsOfShards() throws(ServiceError) -> [Slot] {
         var (slots, last) = ([Slot](), ShardID?.none)
         for slot in (0..<Slot.count).lazy.map({ Slot(rawValue: UInt16($0)) }) {

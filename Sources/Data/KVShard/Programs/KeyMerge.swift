@@ -12,7 +12,7 @@ struct KeyMerge<Store: RowStore> {
 
     private struct Head {
         let key: [UInt8]
-        /// Nil if the store has no live row.
+        /// The type of the key's stored value; nil if the store has no live row for the key.
         let storedType: ValueType?
         let source: Int
     }

@@ -29,7 +29,9 @@ package struct ShardReader<Store: RowStore>: Sendable {
         case answered
         /// A block must be read: try again on a worker without `memoryOnly`.
         case needsDisk
-        /// The key expired by the leader's clock but not yet by the log: log the time first, then try again.
+        /// The key has expired according to the leader's clock, but not according to the logged time.
+        ///
+        /// The caller must log the current time, and then read again.
         case needsTime
     }
 
@@ -168,6 +170,6 @@ extension ShardStateMachine {
         PinnedShard(reader: reader, mark: mark, snapshot: store.snapshot())
     }
 
-    /// Whether requests that were routed by `epoch` are served here now.
+    /// Whether this replica currently serves requests that were routed with the given shard epoch.
     package func serves(_ epoch: Epoch) -> Bool { epoch == mark.epoch && !mark.flags.contains(.frozen) }
 }

@@ -6,9 +6,9 @@ import KVStorage
 // Range scans. They run on a worker, because every step may read from disk.
 
 extension ScanRequest {
-    /// How many bytes of keys and values a page holds at most, give or take one row.
+    /// The maximum total size of a page's keys and values in bytes, give or take one row.
     package static let pageBytesMax = 4 << 20
-    /// How many rows a page holds at most.
+    /// The maximum number of rows in a page.
     package static let limitMax = 10_000
 
     /// The row keys to scan: `lower` is inclusive and `upper` exclusive.
@@ -51,7 +51,7 @@ extension PinnedShard {
 /// A key that has expired only by this clock is not hidden, because another replica might still show it. It is recorded
 /// in `overdue`. The caller reads that key, which makes its group log the time, and scans again.
 package struct ScanClock: Sendable {
-    /// Milliseconds since 1970; with 0, no key is overdue.
+    /// The node's current time in milliseconds since 1970; if it is 0, no key is considered overdue.
     package let now: UInt64
     /// For each shard, the first key found that has expired by `now` but not by the logged time.
     package private(set) var overdue: [ShardID: [UInt8]] = [:]
@@ -77,8 +77,9 @@ package struct ScanClock: Sendable {
 package enum ShardScan {
     /// Reads a page, merging the shards' snapshots in key order.
     ///
-    /// Runs on a worker thread. The request's limit is clamped to 1 … `ScanRequest.limitMax`. Keys that have expired by
-    /// the logged time are omitted; `clock` records those that have expired only by its own time.
+    /// Runs on a worker thread. The request's limit is clamped to 1 … `ScanRequest.limitMax`. Keys that have expired
+    /// according to the logged time are omitted. Keys that have expired only according to this node's clock are kept,
+    /// and are recorded in `clock`.
     ///
     /// - Throws: if a row is damaged or a file cannot be read.
     package static func page<Store: RowStore>(

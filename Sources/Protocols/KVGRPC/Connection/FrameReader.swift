@@ -29,7 +29,7 @@ struct FrameHead {
 /// Extracts resets and pings from a client's input, and passes everything else through.
 struct FrameReader {
     enum Part: Equatable {
-        /// Anything else, in pieces of any length.
+        /// Input that is neither a reset nor a ping; it is passed through in pieces of any length.
         case other(ByteBuffer)
         /// The client cancels the call of this stream.
         case reset(UInt32)
@@ -41,7 +41,7 @@ struct FrameReader {
 
     /// The remaining bytes of the preface or of the current frame.
     private var left = prefaceBytes
-    /// The start of a frame that is still too short to classify.
+    /// The first bytes of a frame, kept until enough has arrived to classify the frame.
     private var beginning = ByteBuffer()
 
     /// The next part of `bytes`; nil if more input is needed.
@@ -73,7 +73,9 @@ struct FrameReader {
         return bytes.readSlice(length: offset - start).flatMap { $0.readableBytes > 0 ? .other($0) : nil }
     }
 
-    /// Whether the frame is a reset or a ping to extract; nil if such a frame is incomplete.
+    /// Whether the frame is a reset or a ping, which this reader extracts.
+    ///
+    /// The result is nil if it is such a frame but has not fully arrived yet.
     private func isOurs(_ head: FrameHead, _ bytesThere: Int) -> Bool? {
         // Frames with a wrong length go to the library, which reports the error.
         let isReset = head.kind == FrameHead.reset && head.length == 4 && head.stream != 0

@@ -35,7 +35,7 @@ extension RelayedRequest {
 
 struct RelayedResponse: Equatable {
     var status: Int
-    /// Empty if there is no body.
+    /// The media type of the body; empty if there is no body.
     var contentType: String
     var body: [UInt8]
 

@@ -5,7 +5,9 @@ import KVListening
 import KVRequests
 import NIOCore
 
-/// The encoded response to a `PlainRequest`, which must match the response of `HTTPServerContext`.
+/// The encoded response to a `PlainRequest`.
+///
+/// It must match the response that `HTTPServerContext` would produce for the same request.
 struct PlainAnswer {
     private static let headBytes = 352
 

@@ -20,7 +20,7 @@ struct ClusterMap: Sendable {
         /// The master's slots in ascending order, with adjacent ranges merged.
         var ranges: [ClosedRange<Int>] = []
         var replicas: [Node] = []
-        /// The groups that own its slots.
+        /// The groups that own this master's slots.
         var groups: Set<GroupID> = []
     }
 
@@ -67,11 +67,11 @@ struct ClusterMap: Sendable {
         locations[group]?.nodes.contains(node.description) ?? true
     }
 
-    /// Makes each node that leads no group the replica of a master.
+    /// Assigns a master to each node that leads no group, so that the node appears as that master's replica.
     ///
-    /// The node must hold some of that master's data. It prefers the master for which it lacks the fewest groups; ties
-    /// go to the master with fewer replicas. Nodes are assigned in order of id, so that every node computes the same
-    /// result.
+    /// The node must hold some of the master's data. The best master is the one with the fewest groups missing on the
+    /// node; ties go to the master with fewer replicas. Nodes are assigned in order of id, so that every node computes
+    /// the same result.
     private mutating func assignReplicas() {
         for node in nodes.ordered(by: { $0.id < $1.id }) where !masters.contains(where: { $0.node.id == node.id }) {
             let choices = masters.enumerated().compactMap { index, master in
@@ -101,7 +101,7 @@ struct ClusterMap: Sendable {
         (addresses["resp_redirect"] ?? addresses["resp"]).flatMap { ClientAddress($0) }
     }
 
-    /// This node as a master; nil if it is a replica.
+    /// This node's entry in `masters`; nil if this node is shown as a replica.
     var own: Master? { masters.first { $0.node.id == ownID } }
 
     /// The slots that this node leads.

@@ -7,7 +7,8 @@ enum ACLCategory: String {
     case read, write, fast, slow, blocking
     case admin, dangerous, connection, transaction, scripting, pubsub
 
-    /// Whether commands of this category are also `read` or `write`, according to their flags.
+    /// Whether this category's commands also belong to the `read` or `write` category, depending on each command's
+    /// flags.
     var isAboutData: Bool {
         switch self {
         case .keyspace, .string, .hash, .list, .set, .sortedset, .bitmap: true

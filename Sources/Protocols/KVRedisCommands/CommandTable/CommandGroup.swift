@@ -14,7 +14,8 @@ struct CommandGroup: Sendable {
 
     /// Applies the group's name and defaults to its commands.
     ///
-    /// Scripts get `reasonAgainstScripts` if they call a command of this group that does not work on keys.
+    /// Scripts may call only those commands of the group that work on keys. For any other command, the error message
+    /// gives `reasonAgainstScripts` as the reason.
     init(
         _ name: String,
         category: ACLCategory? = nil,
@@ -34,7 +35,9 @@ struct RefusedCommands: Sendable {
     let names: [String]
     let reason: String
 
-    /// `names` is a space-separated list of commands, or of subcommands if `container` is given.
+    /// Creates a list of refused commands from space-separated names.
+    ///
+    /// If `container` is given, the names are subcommands of that command.
     init(of container: String? = nil, _ names: String, _ reason: String) {
         let prefix = container.map { "\($0)|" } ?? ""
         self.names = names.split(separator: " ").map { prefix + $0 }

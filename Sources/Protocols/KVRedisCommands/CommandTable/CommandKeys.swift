@@ -27,7 +27,7 @@ struct CommandKeys: Sendable {
     let uses: [Use]
     /// The option that makes this write return the old value, such as GET in `SET key value GET`.
     var readingOption: StaticString?
-    /// If the key positions depend on the arguments, this command's syntax is used to find them.
+    /// The command whose syntax locates the keys; set only if the key positions depend on the arguments.
     var movable: CollectionCommand?
     /// How many leading arguments to skip before applying the syntax of `movable`; BLMPOP skips its timeout.
     var movableOffset = 0

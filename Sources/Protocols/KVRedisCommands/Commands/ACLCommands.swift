@@ -156,7 +156,7 @@ struct ACLCommands: CommandHandlers {
     private func mayUseKeys(_ index: Int, _ arguments: Arguments, as principal: Principal) -> Bool {
         let command = shared.table.commands[index]
         guard let keys = try? command.keyIndices(in: arguments) else { return true }
-        // The batch of this session is never submitted.
+        // Try the command in a scratch session. Its requests are never submitted, so the command has no effect.
         let trial = RedisSession(detachedFrom: shared, loop, user: principal)
         guard command.flags.isDisjoint(with: [.script, .transaction, .alone]) else {
             return keys.allSatisfy { trial.service.mayUse(arguments[$0]) }

@@ -47,7 +47,8 @@ final class KeysCollector: @unchecked Sendable {
                 return
             }
             if page.hasMore {
-                // Hop through the loop, so that a service that answers synchronously does not recurse for each page.
+                // Request the next page from a new event-loop task. Otherwise, if the service answers synchronously,
+                // the stack would grow with each page.
                 let next = page.rows.last.map { $0.key + [0] } ?? start
                 session.loop.eventLoop.executeFairly {
                     // Stop if the client has disconnected.

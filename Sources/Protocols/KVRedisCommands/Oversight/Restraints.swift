@@ -16,7 +16,9 @@ final class Restraints: Sendable {
 
     func contains(_ kind: Kind) -> Bool { bits.load(ordering: .relaxed) & kind.rawValue != 0 }
 
-    /// Call this while holding the lock under which `isOn` was computed.
+    /// Turns a restraint on or off.
+    ///
+    /// The caller must still hold the lock under which it computed `isOn`.
     func set(_ kind: Kind, _ isOn: Bool) {
         if isOn {
             bits.bitwiseOr(kind.rawValue, ordering: .relaxed)

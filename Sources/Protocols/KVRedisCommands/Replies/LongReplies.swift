@@ -16,15 +16,15 @@ struct LongReplies {
         var next: Int64
     }
 
-    /// The limit on a connection's pending commands that may have long replies.
+    /// The maximum number of potentially long replies that may be pending on one connection.
     ///
-    /// Each keeps its first part in memory.
+    /// The limit is needed because the first part of each reply is kept in memory.
     static let commandsMax = 16
 
     var commandCount = 0
     /// While an MGET reply is being streamed, the request tag of the next value to write.
     var sentTag: UInt64 = 0
-    /// Keyed by the command's sequence number.
+    /// The held parts of long replies, keyed by the command's sequence number.
     private var parts: [UInt64: Part] = [:]
     private(set) var heldBytes = 0
 

@@ -18,7 +18,7 @@ enum ReplyShape: UInt8 {
     ///
     /// The four expiry shapes below also accept such results.
     case result
-    /// Written by `Aggregate.convert` (DUMP, RESTORE).
+    /// The reply is produced by the `Aggregate.convert` closure, as for DUMP and RESTORE.
     case converted
     /// The type's name, or `+none`.
     case type
@@ -40,7 +40,7 @@ enum ReplyShape: UInt8 {
     case renamed
     /// 1 or 0, or an error if the source is absent (RENAMENX).
     case renamedIfAbsent
-    /// The bytes of the value in `Aggregate.range` (GETRANGE).
+    /// The slice of the value that `Aggregate.range` selects (GETRANGE).
     case range
     /// The encoding that Redis would use, or null if the key is absent (OBJECT ENCODING).
     case encoding
@@ -54,16 +54,18 @@ enum ReplyShape: UInt8 {
     case transaction
     /// Like `transaction`, but assembled from several requests, because the keys are in several slots.
     case chain
-    /// Written by the handler itself.
+    /// The command's handler writes the reply itself.
     case custom
 
-    /// Whether the shape has a single request, and uses its `Aggregate` only for parameters.
+    /// Whether a command with this reply shape makes a single request, so that its `Aggregate` only carries parameters.
     var isWhole: Bool {
         self == .range || self == .memory || self == .transaction || self == .errorWherePresent || self == .converted
     }
 }
 
-/// Collects the replies to one command's requests, called parts, and holds the parameters of its reply.
+/// Collects the service's replies for one Redis command, and holds the parameters for formatting the command's reply.
+///
+/// A command may make several requests, each of which is called a *part*.
 final class Aggregate {
     var remaining: Int
     /// How many parts took effect.
@@ -79,13 +81,15 @@ final class Aggregate {
     var partEnd = 0
     /// MGET: how many values have already been written.
     var sentCount = 0
-    /// For GETRANGE, the offsets, which count from the end if negative; for MEMORY USAGE, `start` is the key's length.
+    /// The offsets of a GETRANGE command; negative offsets count from the end of the value.
+    ///
+    /// MEMORY USAGE reuses the `start` field to store the key's length.
     var range: (start: Int64, end: Int64) = (0, -1)
-    /// WATCH: the versions of the keys.
+    /// The versions of the keys that a WATCH command has read.
     var versions: [UInt64] = []
-    /// EXEC and KV.SESSION: the commands.
+    /// The captured commands of an EXEC or KV.SESSION.
     var capture: Capture?
-    /// Writes a reply that is not a failure.
+    /// Converts a successful reply to RESP and writes it to `output`.
     var convert: ((_ reply: OwnedReply, _ output: inout ByteBuffer, _ isRESP3: Bool) -> Void)?
 
     init(parts: Int, keepsValues: Bool) {
@@ -107,7 +111,7 @@ struct PendingReply {
     var shape: ReplyShape
     var access: Access
     var isRESP3: Bool
-    /// Whether CLIENT REPLY has turned its reply off.
+    /// Whether CLIENT REPLY has suppressed this command's reply.
     var isSilent = false
     var isDone = false
     /// Whether the command is sent as a write although it only reads.
@@ -158,7 +162,7 @@ struct PendingReplies {
         return tail - 1
     }
 
-    /// The slot of a number in `head ..< tail`.
+    /// Accesses the reply slot for a sequence number, which must be in `head ..< tail`.
     subscript(_ sequence: UInt64) -> PendingReply {
         get {
             precondition(sequence >= head && sequence < tail, "reply \(sequence) is not among \(head) ..< \(tail)")

@@ -16,14 +16,18 @@ struct AnswerRoom {
 
     /// Answers up to this size need no reservation.
     static let freeBytes = 16 << 10
-    /// Neither RESP nor `ScriptReads` starts with this byte.
+    /// The first byte of a refusal.
+    ///
+    /// It is unambiguous, because neither a RESP reply nor an encoded `ScriptReads` starts with this byte.
     private static let marker: UInt8 = 1
 
     private let script: CachedScript
     private let senders: Senders
     private var budget: ReplyBudget?
     private var reserved: ReplyCharge?
-    /// The number of scripts running at leaders when this script was sent, including itself; 0 until then.
+    /// The number of scripts that were running at leaders when this script was sent, including this script.
+    ///
+    /// It is 0 until the script is sent.
     private var rank = 0
 
     init(for script: CachedScript, _ budget: ReplyBudget?, _ senders: Senders) {
@@ -37,7 +41,7 @@ struct AnswerRoom {
         return answer
     }
 
-    /// The size in a `refusal`; nil for other answers.
+    /// Decodes the size from an answer that was built by the `refusal` method; returns nil for any other answer.
     static func refusedBytes(in answer: [UInt8]) -> Int? {
         guard answer.first == marker else { return nil }
         return answer.dropFirst().withUnsafeBytes { bytes in
@@ -54,18 +58,19 @@ struct AnswerRoom {
         return true
     }
 
-    /// The longest answer that a leader may send; nil for no limit.
+    /// Returns the maximum size of the answer that a leader may send; nil for no limit.
     ///
-    /// Without a reservation, a script gets a share of the free budget that shrinks with `rank`. All shares together
-    /// stay below the free budget.
+    /// Without a reservation, a script gets a share of the free budget. The more scripts were already running when it
+    /// was sent, the smaller its share is. The sum of all shares stays below the free budget.
     mutating func offer() -> Int? {
         guard let budget else { return nil }
         if rank == 0 { rank = senders.count.add(1, ordering: .relaxed).newValue }
         return max(Self.freeBytes, reserved?.bytes ?? 0, (budget.bytesMax - budget.bytes) / (2 * rank * rank))
     }
 
-    /// Returns how many bytes to reserve in advance if the script's answer is expected to exceed `offer`; otherwise
-    /// nil.
+    /// Returns how many bytes to reserve before running the script.
+    ///
+    /// The result is nil if memory is already reserved, or if the expected answer fits into the offered size.
     func shortfall(of offer: Int?) -> Int? {
         let expected = script.answerBytes.load(ordering: .relaxed)
         return reserved == nil && expected > offer ?? .max ? expected : nil

@@ -1,8 +1,9 @@
-/// The flags of a script or a function, as in Redis 7; the numbers are stored with libraries.
+/// The flags of a script or a function, as in Redis 7.
 ///
-/// The flags `allow-stale` and `allow-cross-slot-keys` have no effect.
+/// The raw values are persisted with function libraries. The flags `allow-stale` and `allow-cross-slot-keys` have no
+/// effect.
 struct ScriptFlags: OptionSet, Sendable {
-    /// In the order of the bits.
+    /// The names of the flags, ordered by bit position.
     private static let names = ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"]
 
     static let noWrites = ScriptFlags(rawValue: 1 << 0)
@@ -25,7 +26,9 @@ struct ScriptFlags: OptionSet, Sendable {
 struct ScriptHeader {
     let engine: Substring
     let options: ArraySlice<Substring>
-    /// The source after the shebang, including its line break, so that line numbers stay correct.
+    /// The source without the shebang.
+    ///
+    /// The shebang's line break is kept, so that line numbers stay correct.
     let text: [UInt8]
 
     static func begins(_ source: [UInt8]) -> Bool { source.starts(with: "#!".utf8) }
@@ -35,7 +38,7 @@ struct ScriptHeader {
         guard Self.begins(source) else { return nil }
         guard let end = source.firstIndex(of: 0x0a) else { throw .line("ERR Invalid script shebang") }
         text = Array(source[end...])
-        // Errors quote the line, so its length is bounded.
+        // Truncate the line, because error messages quote it.
         let line = String(decoding: source[2..<end].prefix(1_024), as: UTF8.self)
         engine = line.prefix { !$0.isWhitespace }
         options = line.dropFirst(engine.count).split(whereSeparator: \.isWhitespace)[...]

@@ -78,7 +78,8 @@ struct ScriptLauncher: CommandHandlers {
 
     /// Encodes a script for the leader.
     ///
-    /// At the leader, a script delays its group's writes, so the client must have permission for all of `keys`.
+    /// The client must have permission for all of `keys` before the script is sent, because a running script delays the
+    /// other writes of its group.
     func program(
         _ order: ScriptOrder,
         using keys: [[UInt8]],

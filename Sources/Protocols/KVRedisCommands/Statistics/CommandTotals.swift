@@ -11,9 +11,10 @@ struct CommandTotal: Sendable {
 }
 
 extension RESPShared {
-    /// The calls of each command since the start.
+    /// The call statistics of each command since the node started.
     ///
-    /// A rejection reaches the metrics only at the end of its turn, so a count can be too low for a moment.
+    /// Rejected calls are added to the metrics only at the end of the event loop's turn, so a count can briefly be too
+    /// low.
     var commandTotals: [CommandTotal] {
         zip(zip(table.commands, operations), oversight.extraCalls.all).map { row, extra in
             let (command, metrics) = row
@@ -49,7 +50,7 @@ extension RESPShared {
         for (word, times) in tally.errors where times > 0 { errors.count(word[...], times: times) }
     }
 
-    /// CONFIG RESETSTAT.
+    /// Resets the statistics, as requested by CONFIG RESETSTAT.
     func resetStatistics() {
         totalsAtReset.withLock { [totals = commandTotals] in $0 = totals }
         errors.removeAll()

@@ -3,13 +3,15 @@ import KVService
 import NIOCore
 import Synchronization
 
-/// Counts the keys for INFO when `KeyCounting` says so, and limits how long callers wait.
+/// Counts the keys for INFO, and limits how long callers wait for the result.
+///
+/// `KeyCounting` decides when a new count is needed.
 final class KeyCount: Sendable {
     typealias Answer = @Sendable (KeyCensus?) -> Void
 
     private struct State {
         var counting = KeyCounting()
-        /// The callers that wait for the running count, by id.
+        /// The callers that are waiting for the count in progress, keyed by caller id.
         var waiting: [UInt64: Answer] = [:]
         var waitingForNext: [UInt64: Answer] = [:]
         var lastAsked: UInt64 = 0
@@ -19,9 +21,9 @@ final class KeyCount: Sendable {
     private static let patience = TimeAmount.milliseconds(500)
     private let state = Mutex(State())
 
-    /// Calls `answer` once, with a key count that is at least as recent as `moment`.
+    /// Calls the `answer` closure once, with a key count that is at least as recent as `moment`.
     ///
-    /// If counting takes too long, it passes the previous count, or nil if there is none.
+    /// If counting takes too long, the closure gets the previous count instead, or nil if there is none.
     func ask(
         _ service: any KeyValueService,
         at moment: KeyCounting.Moment,

@@ -1,6 +1,7 @@
 import KVBase
 
-// A script's reply is prefixed with the keys that it read; they are never stored. docs/formats/collections.md
+// A script's reply is prefixed with the names of the keys that the script read. This prefix is never stored. See
+// docs/formats/collections.md.
 //
 //   u8 0 · u8 is complete · varint key count · repeated: varint length · key
 
@@ -9,7 +10,9 @@ struct ScriptReads: Equatable, Sendable {
     /// If the key names exceed this many bytes, the client's whole cache is invalidated instead.
     static let bytesMax = 256 << 10
     private static let keyOverheadBytes = 4
-    /// No reply in RESP starts with this byte.
+    /// The first byte of an answer that is prefixed with a script's reads.
+    ///
+    /// It is unambiguous, because no RESP reply starts with this byte.
     private static let marker: UInt8 = 0
 
     private(set) var keys: Set<[UInt8]> = []
@@ -26,7 +29,7 @@ struct ScriptReads: Equatable, Sendable {
 
     private mutating func giveUp() { (keys, isComplete, byteCount) = ([], false, 0) }
 
-    /// The reply, with these reads in front of it.
+    /// Returns `reply` prefixed with the encoded list of the keys that were read.
     func prepended(to reply: [UInt8]) -> [UInt8] {
         var bytes = [Self.marker, isComplete ? 1 : 0]
         bytes.append(varint: UInt64(keys.count))

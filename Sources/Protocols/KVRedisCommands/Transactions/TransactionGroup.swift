@@ -3,14 +3,15 @@ import KVRequests
 
 /// Checks that all keys of a transaction are in the same group as its first key.
 ///
-/// Some clients hide the error of an EXEC, so a command is already refused when it is queued. The leader checks again.
+/// The check runs as each command is queued, because some clients hide an error that EXEC returns. The leader repeats
+/// the check.
 struct TransactionGroup {
     private let layout: ShardLayout
     private var first: (name: String, group: GroupID)?
     /// Set if the watched keys are already in different groups.
     private var watchRefusal: ServiceError?
 
-    /// Nil if one group has all keys.
+    /// Returns nil if a single group owns all keys of the cluster, since no check is needed then.
     init?(_ layout: ShardLayout, watching watch: WatchedKeys) {
         guard layout.isDivided else { return nil }
         self.layout = layout

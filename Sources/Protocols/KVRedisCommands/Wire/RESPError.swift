@@ -1,12 +1,12 @@
 import KVRequests
 
-/// Why a command was not accepted; each has the text that Redis gives.
+/// The reason why a command was refused; each case produces the same error text as Redis.
 enum RESPError: Error, Equatable, Sendable {
-    /// The command's name, in lower case.
+    /// The command has the wrong number of arguments; the value is the command's name in lower case.
     case wrongArity(String)
     case syntax
     case notAnInteger
-    /// The command's name, in lower case.
+    /// The command was given an invalid expiry time; the value is the command's name in lower case.
     case invalidExpire(String)
     /// The keys must be in one slot, but are not.
     case crossSlot

@@ -1,11 +1,11 @@
 import NIOCore
 
-// The forms of RESP2 and RESP3 replies, written at the end of a buffer.
+// Methods that append RESP2 and RESP3 replies to a buffer.
 
 extension ByteBuffer {
-    /// `+text`.
+    /// Writes a RESP simple string (`+text`).
     ///
-    /// The text holds no CR or LF.
+    /// The text must not contain CR or LF.
     mutating func writeSimple(_ text: StaticString) {
         writeStaticString("+")
         writeStaticString(text)
@@ -23,7 +23,7 @@ extension ByteBuffer {
         writeHead(UInt8(ascii: ":"), number)
     }
 
-    /// `$length`, then the bytes.
+    /// Writes a RESP bulk string: `$length`, followed by the bytes.
     mutating func writeBulk(_ bytes: UnsafeRawBufferPointer) {
         writeWithUnsafeMutableBytes(minimumWritableBytes: Self.headBytesMax + bytes.count + 2) { target in
             let start = Self.putHead(UInt8(ascii: "$"), Int64(bytes.count), into: target)
@@ -33,14 +33,14 @@ extension ByteBuffer {
         }
     }
 
-    /// `$length`, then the text.
+    /// Writes a RESP bulk string: `$length`, followed by the text.
     mutating func writeBulk(_ text: String) {
         writeHead(UInt8(ascii: "$"), Int64(text.utf8.count))
         writeString(text)
         writeStaticString("\r\n")
     }
 
-    /// Text for people: verbatim in RESP3, bulk in RESP2.
+    /// Writes human-readable text as a verbatim string in RESP3, or as a bulk string in RESP2.
     mutating func writeText(_ text: String, isRESP3: Bool) {
         guard isRESP3 else { return writeBulk(text) }
         writeHead(UInt8(ascii: "="), Int64(text.utf8.count + 4))
@@ -78,12 +78,12 @@ extension ByteBuffer {
         writeWithUnsafeMutableBytes(minimumWritableBytes: Self.headBytesMax) { Self.putHead(type, number, into: $0) }
     }
 
-    /// Returns the length of the head.
+    /// Writes a RESP header (type byte, number and CRLF) into `target`, and returns its length.
     private static func putHead(_ type: UInt8, _ number: Int64, into target: UnsafeMutableRawBufferPointer) -> Int {
         (target[0], target[1]) = (type, UInt8(ascii: "-"))
         var (rest, end) = (number.magnitude, number < 0 ? 3 : 2)
         var bound: UInt64 = 10
-        // No magnitude reaches 10¹⁹, so the bound does not overflow.
+        // The absolute value of an Int64 is below 10¹⁹, so `bound` cannot overflow.
         while rest >= bound { (end, bound) = (end + 1, bound * 10) }
         var offset = end
         repeat {

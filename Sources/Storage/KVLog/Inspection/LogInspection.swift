@@ -6,9 +6,9 @@ package struct LogFileReport: Equatable, Sendable {
     package var path: String
     /// The file's number, from its name or its first chunk.
     package var number: UInt32
-    /// Its size in bytes.
+    /// The file's size in bytes.
     package var size: UInt64
-    /// Its header record; nil if it is unreadable.
+    /// The file's header record; nil if the header is unreadable.
     package var header: LogHeader?
     /// The offset at which the log's data ends.
     package var length: UInt64 = 0
@@ -23,7 +23,7 @@ package struct LogFileReport: Equatable, Sendable {
     /// Set if the file does not belong to this log or has an unsupported version.
     package var refusal: LogError?
 
-    /// A torn tail does not count as damage.
+    /// Whether the file is damaged; a torn tail does not count as damage.
     package var isDamaged: Bool { refusal != nil || slackOffset != nil || !verdict.isUsable }
 
     /// Whether the last writer closed the file cleanly.

@@ -54,8 +54,9 @@ extension Tablet {
 
     /// Compacts all tables and sealed memtables into the deepest non-empty level, or the base level.
     ///
-    /// If the disk has no room for that, it drops deleted and replaced entries table by table. `completion` gets an
-    /// error if even that does not fit or frees nothing. Other transient failures are retried.
+    /// If the disk has no room for a full compaction, the tables are rewritten one at a time to drop deleted and
+    /// replaced entries. If that fallback also lacks room, or frees nothing, `completion` gets an error. Other
+    /// transient failures are retried.
     package func compactAll(_ completion: @escaping @Sendable (Result<Void, StorageError>) -> Void) {
         // An explicit request skips the retry delay.
         let last = background.withLock { state in
@@ -170,7 +171,7 @@ extension Tablet {
         return try writing.run(MergeCursor(memtables: [], runs: runs), rules)
     }
 
-    /// Changes the level of the plan's inputs, with one edit.
+    /// Moves the plan's input tables to its output level with a single manifest edit, without rewriting them.
     private func move(_ plan: CompactionPlan) {
         var edit = VersionEdit()
         edit.removed = plan.inputs.map(\.metadata.number)

@@ -14,7 +14,7 @@ package struct TabletOptions: Sendable {
     package var flushHelpers: (any WorkerPool)?
     /// The clock for memtable ages, retry delays and the tables' creation times.
     package var clock: any Clock
-    /// Where the uids of tables come from.
+    /// The random source for the unique ids of new tables.
     package var randomness: any Randomness
     package var shared: SharedResources
     /// Opens a write-ahead log for this tablet alone.
@@ -65,11 +65,11 @@ package struct TabletOptions: Sendable {
     package var reclaimAgeNanoseconds: UInt64 = 10_000_000_000
     /// The age at which any memtable is flushed.
     package var memtableAgeNanoseconds: UInt64 = 1_200_000_000_000
-    /// Smaller tablets are not compacted just to reclaim space.
+    /// A tablet below this size is not compacted just to reclaim space.
     package var reclaimBytesMin: UInt64 = 1 << 20
-    /// An object that lives as long as the tablet.
+    /// An object that the tablet retains until the tablet is deallocated.
     ///
-    /// Its release tells the directory's owner that the last reader has finished.
+    /// When the object is released, the directory's owner knows that the last reader has finished.
     package var directoryLease: (any AnyObject & Sendable)?
     /// How long to wait after a failed flush or compaction before the next attempt.
     package var retryNanoseconds: UInt64 = 1_000_000_000
@@ -116,7 +116,7 @@ extension TabletOptions {
     /// The arena size of a memtable: its sealing size, plus headroom for the last batch or for delayed sealing.
     static func memtableCapacity(sealedAt bytes: Int) -> Int { bytes + bytes / 4 + 4096 }
 
-    /// The memtable size to use after a memtable with many in-place overwrites.
+    /// The size of the next memtable if the previous memtable had many in-place overwrites.
     ///
     /// If all frequently changed rows fit into one memtable, most flushes are avoided.
     var largeMemtableBytes: Int { max(memtableBytes, min(3 * memtableBytes, shared.memtableBytesMax / 8)) }

@@ -6,7 +6,7 @@ package import KVLog
 package struct InspectedEdit: Equatable, Sendable {
     /// The file offset of the edit's record.
     package var offset: UInt64
-    /// Whether it holds the whole state.
+    /// Whether this edit holds the tablet's whole state, rather than a change to it.
     package var isSnapshot: Bool
     package var added: [InspectedSSTable]
     /// The numbers of the removed tables.
@@ -179,7 +179,7 @@ package enum ManifestInspection {
         report.identity = state.identity
     }
 
-    /// Applies a record to the report, and returns its problem, if any.
+    /// Applies a MANIFEST record to the report; if the record is invalid, returns the problem.
     private static func take(
         _ record: LogRecord,
         _ directory: String,

@@ -46,7 +46,7 @@ package struct SSTableMerge {
 
     /// Merges the tables' keys in `lower ..< upper`.
     ///
-    /// `more` holds additional range deletions that are not in these tables.
+    /// The `ranges` argument supplies additional range deletions that are not stored in these tables.
     package init(
         _ tables: [SSTableInspector],
         from lower: [UInt8]? = nil,

@@ -14,7 +14,7 @@ final class VisibleCursor {
     private let savedValue = GrowBuffer(capacity: 0)
     private var isForward = true
     private(set) var isValid = false
-    /// How many deleted keys it has stepped over.
+    /// The number of deleted keys that this cursor has skipped.
     private(set) var skippedDeletions: UInt64 = 0
 
     init(

@@ -21,7 +21,7 @@ final class ManifestStore: @unchecked Sendable {
     private let directory: String
     private var writer: LogWriter?
     private var bytesAtStart: UInt64 = 0
-    /// The MANIFEST that is written now.
+    /// The number of the MANIFEST that is currently being written.
     private(set) var number: UInt64 = 0
 
     init(fileSystem: any FileSystem, directory: String) {
@@ -57,7 +57,7 @@ final class ManifestStore: @unchecked Sendable {
         bytesAtStart = made.fileOffset
         self.number = number
         if old != 0 {
-            // A leftover is removed when the tablet is opened again.
+            // If this fails, the old MANIFEST is removed the next time that the tablet is opened.
             try? fileSystem.remove(directory + "/" + ManifestFormat.name(old))
         }
     }

@@ -37,7 +37,7 @@ enum ManifestFormat {
     static let logNumber: UInt64 = 16
     static let identity: UInt64 = 18
 
-    /// No file has a greater number.
+    /// The highest valid file number.
     static let fileNumberMax: UInt64 = 1 << 48
 
     enum Table {

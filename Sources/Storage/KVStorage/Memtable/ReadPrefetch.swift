@@ -8,7 +8,7 @@ import CMemory
 /// Collect keys with `Tablet.announceRead`, call `run`, and then read. Reuse the instance, which keeps its memory. Not
 /// thread-safe.
 package struct ReadPrefetch {
-    /// The most reads to prefetch at a time; with more, their data would no longer fit into the L1 cache.
+    /// The maximum number of reads to prefetch at a time, chosen so that their data fits into the L1 cache.
     package static let readsMax = 32
     /// How much of a row is fetched; the processor fetches the rest by itself when the value is copied.
     private static let rowBytes = 320
@@ -20,7 +20,7 @@ package struct ReadPrefetch {
     }
 
     private var reads: [Read] = []
-    /// Keeps the lists and slots alive.
+    /// Retains the memtables, which own the key lists and hint slots that the collected reads point to.
     private var memtables: [Memtable] = []
 
     package init() {}

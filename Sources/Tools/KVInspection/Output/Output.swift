@@ -62,7 +62,7 @@ package final class Output {
         }
     }
 
-    /// Writes `fields` in JSON format, or `text` in table format.
+    /// Writes one row of output: `fields` if the format is JSON, or `text` if the format is a table.
     package func row(_ type: String, _ fields: [(String, JSONValue)], _ text: @autoclosure () -> String) {
         switch format {
         case .table: put(text())

@@ -18,11 +18,11 @@ struct NodeLogSearch {
     }
 
     let directory: String
-    /// Oldest first.
+    /// The commands that were found, oldest first.
     var commands: [Command] = []
     /// Damage in the log, which may hide further commands on the key.
     var findings: [InspectionFinding] = []
-    /// Why commands may be missing.
+    /// An explanation of why the search may have missed some commands.
     var note: String?
     fileprivate var parted = PartedCommands()
 
@@ -32,7 +32,9 @@ struct NodeLogSearch {
 extension SSTDump {
     typealias FoundCommand = NodeLogSearch.Command
 
-    /// Finds the log directory of each node that the paths belong to, unless `given` overrides it.
+    /// Finds the log directory of each node that the paths belong to.
+    ///
+    /// If the user specified a log directory (`given`), only that directory is returned.
     func nodeLogs(_ names: [String], _ targets: [SSTableTarget], _ given: String?) -> [String] {
         if let given { return [Paths.trimmed(given)] }
         var logs: Set<String> = []

@@ -17,9 +17,10 @@ final class FakeNode: Sendable {
     let resp: Int
     private let listeners: [Listener]
 
-    /// `pages` maps a method and path to a response, and `words` maps a command prefix to a reply.
+    /// Starts a fake node that serves canned responses.
     ///
-    /// A command with no reply, or an empty one, closes its connection.
+    /// The `pages` argument maps an HTTP method and path to a response, and `words` maps the prefix of a Redis command
+    /// to a reply. If a command has no reply, or an empty one, the node closes the connection.
     init(pages: [String: Page], words: [(prefix: String, answer: String)]) throws {
         let (web, redis) = (try Listener(), try Listener())
         (http, resp) = (web.port, redis.port)

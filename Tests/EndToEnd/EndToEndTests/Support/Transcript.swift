@@ -3,7 +3,7 @@ import Testing
 
 /// Compares the output of clients with docs/use/transcripts.
 enum Transcript {
-    /// Checks that `text` equals the transcript `page`, and reports the first line that differs.
+    /// Checks that `text` equals the stored transcript with the given name, and reports the first line that differs.
     static func expect(
         _ text: String,
         isAs page: String,

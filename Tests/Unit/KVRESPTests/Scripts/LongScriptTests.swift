@@ -136,7 +136,7 @@ private final class LineClient {
         return String(decoding: line.dropLast(), as: UTF8.self)
     }
 
-    /// The lines before `last`, without the lengths of strings.
+    /// Reads lines until one equals `last`, and returns the earlier lines without RESP's `$length` headers.
     func words(until last: String) async -> String {
         var words: [String] = []
         while case let word = await line(), word != last, !word.isEmpty {

@@ -27,7 +27,7 @@ import Testing
         let report = ScenarioReport(
             ScenarioFolders.named,
             trapped: Set(trapped.split(separator: "\n").map(String.init)),
-            // Lets the script identify a file that crashes the process.
+            // Record which scenario is running, so that the calling script can name it if the process crashes.
             begins: { try? $0.path.write(toFile: file + ".running", atomically: false, encoding: .utf8) }
         )
         try ("\(report.status)\n" + report.lines.joined(separator: "\n") + "\n")

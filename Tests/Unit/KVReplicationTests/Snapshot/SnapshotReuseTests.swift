@@ -98,7 +98,7 @@ private final class Source {
             let sender = try #require(transfer.sender)
             left.append(sender.totalBytes - sender.heldBytes)
             #expect(!transfer.isDelivered)
-            // The receiver's machine loses its power every other time.
+            // In every second round, the receiver's machine loses power.
             if round % 2 == 0 { transfer.disk.crash(.loseAll) }
             try source.write(60, from: 101, to: 103)
         }

@@ -12,7 +12,7 @@ extension GroupReplica {
     /// How often `sweepExpired` should be called.
     package static let sweepIntervalNanoseconds: UInt64 = 200_000_000
 
-    /// As leader: how far the search for expired rows is behind.
+    /// How far the search for expired rows lags behind; meaningful only on the leader.
     package var expiryDelayMilliseconds: UInt64 { expirySweep.delayMilliseconds }
 
     /// Starts to remove the rows that have expired by now.
@@ -48,8 +48,8 @@ extension GroupReplica {
     func proposeRemovals() {
         while let payload = expirySweep.nextPayload, takesWrites, !mayBeReplaced {
             let time = logTime
-            // Expiry is judged by the entry's timestamp. If that is earlier than the time of the search, the rows would
-            // not count as expired.
+            // Replicas use the entry's timestamp to decide whether a row has expired. With a timestamp earlier than the
+            // search, the rows that were found would not count as expired.
             guard time >= expirySweep.time else { return expirySweep.reset() }
             guard let proposed = try? propose(.commands, payload, time: time) else { return }
             expirySweep.proposed(at: proposed.index)
@@ -59,8 +59,8 @@ extension GroupReplica {
 
     /// Searches part of a shard for orphaned collections, and counts keys by type; called about once a second.
     ///
-    /// Up to five calls a second may pass `isGoingOn`. Such a call does nothing unless the last round found many
-    /// orphans.
+    /// To work off a backlog, the node also calls this up to five times a second with `isGoingOn` set. Those calls do
+    /// nothing unless the last round found many orphans.
     package func collectOrphans(on workers: any WorkerPool, isGoingOn: Bool) {
         if isGoingOn, !orphanSearch.hasBacklog { return }
         // Discard the counts, which would be stale if this replica leads again.
@@ -97,7 +97,9 @@ extension GroupReplica {
         proposeUpkeep(entry.take())
     }
 
-    /// Proposes a garbage collection or history entry; if the log refuses it, a later round finds the work again.
+    /// Proposes an entry for garbage collection or history maintenance.
+    ///
+    /// A refused proposal is dropped, because a later round finds the same work again.
     func proposeUpkeep(_ payload: [UInt8]) {
         guard !executor.isRunning else { return executor.postpone(payload) }
         _ = try? propose(.commands, payload)

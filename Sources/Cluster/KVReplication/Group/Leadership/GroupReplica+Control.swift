@@ -15,14 +15,16 @@ extension GroupReplica {
     /// Whether an internal command was proposed in this term and is not applied yet.
     package var hasControlInFlight: Bool { leadership.hasControlInFlight(term: core.term, applied: core.log.applied) }
 
-    /// As leader: proposes one of the node's own commands, for which no caller waits.
+    /// Proposes an internal command that no client is waiting for.
+    ///
+    /// It does nothing unless this replica is the leader.
     package func proposeControl(_ command: [UInt8]) {
         guard isLeader, core.transferTarget == nil else { return }
         do { try machine.check(command) } catch {
             assertionFailure("a command that no replica could apply: \(error)")
             return
         }
-        // If the log refuses it, the node tries again.
+        // If the proposal is refused, the node proposes the command again later.
         guard let proposed = try? propose(.commands, command) else { return }
         leadership.controlProposed(at: proposed.index, term: proposed.term)
         host.turnEnd.ask()
@@ -51,7 +53,7 @@ extension GroupReplica {
 
     /// The configuration as of the last applied entry.
     package var configuration: Configuration { core.configuration }
-    /// Where the replicas live.
+    /// The node that hosts each replica.
     package var replicaNodes: [ReplicaID: NodeID] { membership.nodes }
     /// The stamp of the last applied configuration change.
     package var membershipStamp: GroupMembership.Stamp? { membership.stamp }

@@ -38,7 +38,7 @@ struct EntryClock {
         }
     }
 
-    /// Everything through `index` is committed and about to be applied.
+    /// Records the time at which the entries through `index` were committed, just before they are applied.
     mutating func commit(through index: LogIndex, now: UInt64) {
         for position in open.indices {
             guard open[position].index <= index else { return }

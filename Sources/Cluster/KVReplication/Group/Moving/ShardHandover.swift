@@ -24,7 +24,7 @@ struct ShardHandover {
     /// Called when applying an entry begins; `shard` is nil unless the entry is a `ShardOrder`.
     mutating func beginEntry(orderAbout shard: ShardID?) { orderedShard = shard }
 
-    /// Returns whether the entry was a `ShardOrder`.
+    /// Records that the current entry has been applied, and returns whether it was a `ShardOrder`.
     mutating func entryApplied(at index: LogIndex) -> Bool {
         guard let shard = orderedShard.take() else { return false }
         lastOrders[shard] = index
@@ -33,7 +33,8 @@ struct ShardHandover {
 
     /// Returns the log index of the shard's last `ShardOrder`.
     ///
-    /// After a restart or a snapshot that index is unknown, so `applied` is stored and returned as an upper bound.
+    /// After a restart or a snapshot that index is unknown. The current applied index is then stored and returned as an
+    /// upper bound.
     mutating func lastOrder(about shard: ShardID, applied: LogIndex) -> LogIndex {
         let index = lastOrders[shard] ?? applied
         lastOrders[shard] = index
@@ -66,7 +67,9 @@ struct ShardHandover {
         problem = nil
     }
 
-    /// Ends the linking; if `reason` is nil, `problem` keeps its value.
+    /// Records that linking the arriving shard's files has failed.
+    ///
+    /// If no reason is given, the previously recorded `problem` is kept.
     mutating func linkingFailed(_ reason: String? = nil) {
         isLinking = false
         problem = reason ?? problem

@@ -30,7 +30,7 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
     /// The outcomes of the requests that ran, which are a prefix of `programs`.
     private(set) var outcomes: [Outcome] = []
     let trial: GroupTrial<Store>
-    /// Set if the last request that ran has written too much for one entry.
+    /// The writes of the last request that ran, if they are too large for one entry and must be logged in parts.
     var parted: PartedWrite?
     private let millisecondsAhead: UInt64
 

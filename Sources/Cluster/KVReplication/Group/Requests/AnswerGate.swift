@@ -1,7 +1,7 @@
 import KVEnvironment
 import Synchronization
 
-/// Pauses reads on workers while too many bytes of their answers wait for the home scheduler.
+/// Pauses the workers' reads while too many bytes of answers are waiting for delivery on the home scheduler.
 ///
 /// The size of an answer is known only after the read. Without a pause, a thousand reads of large values would all be
 /// in memory before the first reply is written.
@@ -16,7 +16,7 @@ final class AnswerGate: Sendable {
     private let bytesMax: Int
     private let state = Mutex(State())
 
-    /// Each worker can exceed `bytesMax` by one answer.
+    /// Creates a gate with a soft limit of `bytesMax`; each worker can exceed the limit by one answer.
     init(bytesMax: Int = 4 << 20) { self.bytesMax = bytesMax }
 
     /// Runs `read` on a worker, and then `deliver` on the home scheduler.
@@ -37,7 +37,7 @@ final class AnswerGate: Sendable {
         }
     }
 
-    /// If too many bytes are waiting, stores `resume` for later and returns true.
+    /// If too many bytes of answers are waiting, queues the given job to run later and returns true.
     private func pausesUntilRoom(_ resume: @escaping Job) -> Bool {
         state.withLock { state in
             guard state.waitingBytes > bytesMax else { return false }

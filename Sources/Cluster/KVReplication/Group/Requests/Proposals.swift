@@ -83,7 +83,7 @@ struct Proposals {
         let index: LogIndex
         let term: Term
         let bytes: Int
-        /// Nil if the callers were already answered with "outcome unknown".
+        /// The callers that wait for the entry; nil if they were already answered with "outcome unknown".
         var origins: [Origin]?
         /// The requests, in the order of `origins`; empty for a control command.
         let items: [RequestBatch.Item]
@@ -115,7 +115,7 @@ struct Proposals {
     ///
     /// A write with `joinsPrevious` always shares the previous write's entry.
     mutating func add(_ request: RoutedRequest, origin: Origin) {
-        // Entries are limited because all replies to one entry are in memory together.
+        // Limit the size of an entry, because the replies to all of its requests are held in memory at the same time.
         if filling.isEmpty || (filling[filling.count - 1].isFull(at: entryBytesMax) && !request.item.joinsPrevious) {
             beginEntry()
         }
@@ -125,7 +125,9 @@ struct Proposals {
         bytes += request.bytes.count
     }
 
-    /// Starts a new entry if this write would push the current entry past `entryWeightMax`; call `add` next.
+    /// Starts a new entry if this write would push the current entry past `entryWeightMax`.
+    ///
+    /// The caller must then add the write with `add(_:origin:)`.
     mutating func weigh(_ request: RoutedRequest, _ stored: (UnsafeRawBufferPointer) -> WriteScale.Stored) {
         let mayBegin = !request.item.joinsPrevious
         if filling.last.map({ mayBegin && $0.isFull(at: entryBytesMax) }) ?? true { beginEntry() }
@@ -198,8 +200,8 @@ struct Proposals {
 
     /// Fails the writes whose deadline has passed.
     ///
-    /// Logged writes get "outcome unknown", since they may still take effect. Writes that are not logged yet get the
-    /// error `unproposed`, or "overloaded" if that is nil.
+    /// Logged writes fail with "outcome unknown", since they may still take effect. Writes that are not logged yet fail
+    /// with the error passed in `unproposed`, which defaults to "overloaded".
     mutating func expire(at now: UInt64, unproposed: ServiceError? = nil) {
         expireFilling(at: now, unproposed)
         for position in waiters.indices {

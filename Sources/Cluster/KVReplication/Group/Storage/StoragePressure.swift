@@ -15,9 +15,9 @@ struct StoragePressure {
     private(set) var local = Local()
     /// Whether only removals are accepted, because this node's disk or too many other disks are full.
     private(set) var isFull = false
-    /// As follower: whether the leader currently refuses all writes except deletions.
+    /// Whether the leader currently refuses all writes except deletions; used only while this replica is a follower.
     private(set) var leaderRefusesWrites = false
-    /// As leader: the replicas whose last report was a full disk.
+    /// The replicas that last reported a full disk; used only on the leader.
     private(set) var fullReplicas: Set<ReplicaID> = []
     private var didRefuseLastWrite = false
 
@@ -37,7 +37,7 @@ struct StoragePressure {
 
     mutating func forgetFollowers() { fullReplicas = [] }
 
-    /// As leader: whether the replicas with free space are too few to commit.
+    /// Whether too few replicas have free disk space to form a quorum; used only on the leader.
     func lacksQuorum(in configuration: Configuration) -> Bool {
         !fullReplicas.isEmpty && configuration.quorum.outcome { !fullReplicas.contains($0) } != .won
     }

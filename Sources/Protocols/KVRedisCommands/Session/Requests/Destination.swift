@@ -10,7 +10,7 @@ import NIOCore
 /// scripts instead call `run` with a `Capture`, which records the replies. They then process the requests themselves.
 struct Destination: SessionPart {
     struct State {
-        /// Nil while commands are answered directly.
+        /// Records the replies inside a transaction or script; nil while commands are answered directly.
         fileprivate var capture: Capture?
     }
 
@@ -73,9 +73,9 @@ struct Destination: SessionPart {
         reply(.failed) { output, _ in output.writeError(line) }
     }
 
-    /// Calls `wait`, which must send the reply later.
+    /// Runs a command that has to wait; the `wait` closure is responsible for sending the reply later.
     ///
-    /// Inside a transaction or a script, waiting is impossible, so this replies immediately with `write` instead.
+    /// A transaction or script cannot wait, so there the `write` closure produces an immediate reply instead.
     func replyAfterWaiting(_ write: (inout ByteBuffer, Bool) -> Void, wait: () -> Void) {
         if state.capture == nil { wait() } else { reply(.ok, write) }
     }

@@ -40,7 +40,7 @@ package final class BlockCache: Sendable {
     private let inlineReadsLeft = Atomic<Int>(0)
     private let inlineReadCount = Atomic<UInt64>(0)
 
-    /// How many bytes of blocks are kept at most.
+    /// The maximum total size of the cached blocks, in bytes.
     package var bytesMax: Int { capacity.load(ordering: .relaxed) }
 
     private final class Shard: Sendable {
@@ -77,10 +77,10 @@ package final class BlockCache: Sendable {
     /// Returns the base of a fresh range of uids; multiples of the golden ratio keep the ranges far apart.
     func makeSpace() -> UInt64 { spaceCount.add(1, ordering: .relaxed).newValue &* 0x9e37_79b9_7f4a_7c15 }
 
-    /// Caches a block on its second recent offer.
+    /// Caches a block if the same block was already offered recently.
     ///
-    /// On the first offer, the block is cached only if `wasUseful` is true and there is free room. This keeps random
-    /// reads over a large data set from evicting frequently read blocks.
+    /// A block that is offered for the first time is cached only if `wasUseful` is true and there is free room. This
+    /// keeps random reads over a large data set from evicting frequently read blocks.
     func offer(_ key: BlockKey, _ block: Block, wasUseful: Bool) {
         let hash = key.hash
         let evicted = shards[Int(hash >> 56) & (shards.count - 1)].state.withLock {

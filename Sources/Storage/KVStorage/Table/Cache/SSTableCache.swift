@@ -29,7 +29,9 @@ package final class SSTableCache: Sendable {
         let bytes: Int
     }
 
-    /// One table may always be open, even if it exceeds `bytesMax`.
+    /// Creates an empty cache.
+    ///
+    /// The cache always allows at least one open table, even if that table alone exceeds `bytesMax`.
     package init(openMax: Int, bytesMax: Int) {
         precondition(openMax > 0, "a table cache of \(openMax) tables")
         self.openMax = openMax
@@ -42,7 +44,9 @@ package final class SSTableCache: Sendable {
     /// How many bytes the indexes and filters of open tables take.
     package var bytes: Int { ring.withLock { $0.bytes } }
 
-    /// Registers an opened table with `bytes` of index and filter, and closes others if a limit is exceeded.
+    /// Registers a newly opened table, and closes other tables if a limit is exceeded.
+    ///
+    /// The `bytes` argument is the size of the table's index and filter.
     func opened(_ slot: ReaderSlot, bytes: Int) {
         ring.withLock { ring in
             ring.residents.append(Resident(slot: slot, bytes: bytes))
@@ -79,7 +83,7 @@ final class ReaderSlot: Sendable {
 
     var isOpen: Bool { reader.withLock { $0 != nil } }
 
-    /// Whether its table is gone.
+    /// Whether the table that owned this slot no longer exists.
     var isAbandoned: Bool { abandoned.load(ordering: .relaxed) }
 
     /// Returns the reader if the table is open, and marks it as used.
@@ -90,7 +94,7 @@ final class ReaderSlot: Sendable {
         return present
     }
 
-    /// Stores `opened` if the slot is empty, and returns the slot's reader.
+    /// Stores the given reader unless the slot already has one, and returns the reader that the slot now holds.
     func keep(_ opened: SSTableReader) -> SSTableReader {
         used.store(true, ordering: .relaxed)
         return reader.withLock { slot -> SSTableReader in

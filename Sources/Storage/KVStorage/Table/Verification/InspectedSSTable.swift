@@ -5,13 +5,13 @@ package struct InspectedSSTable: Equatable, Sendable {
     let metadata: SSTableMetadata
 
     package var number: UInt64 { metadata.number }
-    /// Its random id.
+    /// The table's random id.
     package var uid: UInt64 { metadata.uid }
-    /// Its size in bytes.
+    /// The table's size in bytes.
     package var size: UInt64 { metadata.size }
-    /// Its first stored key.
+    /// The table's first stored key.
     package var smallest: [UInt8] { metadata.smallest }
-    /// Its last stored key, or the end of a range deletion.
+    /// The upper bound of the table's key range: its last stored key, or the end of a range deletion.
     package var largest: [UInt8] { metadata.largest }
     /// True if `largest` is the exclusive end of a range deletion.
     package var largestIsExclusive: Bool { metadata.largestIsExclusive }
@@ -29,7 +29,7 @@ package struct InspectedSSTable: Equatable, Sendable {
         path = directory + "/" + SSTableFormat.name(metadata.number)
     }
 
-    /// Whether it may hold `key`.
+    /// Whether `key` lies within the table's key range.
     package func mayHold(_ key: [UInt8]) -> Bool {
         compareKeys(metadata.smallest, key) <= 0 && !metadata.endsBefore(key)
     }
