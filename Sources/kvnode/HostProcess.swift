@@ -81,7 +81,8 @@ enum HostProcess {
 
     static var openDescriptors: Int {
         guard let directory = opendir("/proc/self/fd") else {
-            // Counting needs a descriptor itself, so EMFILE means that all are in use.
+            // Listing the open descriptors needs one more descriptor. EMFILE therefore means that all descriptors are
+            // in use.
             return errno == EMFILE ? descriptorsMax : 0
         }
         defer { closedir(directory) }

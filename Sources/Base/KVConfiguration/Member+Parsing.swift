@@ -4,7 +4,7 @@ extension Member {
     /// How many nodes a cluster may be set up with.
     static let countMax = 64
 
-    /// Parses the syntax of variables and flags: `1=host:port,2=host:port`.
+    /// Parses a member list as it is written in environment variables and flags: `1=host:port,2=host:port`.
     static func parseList(_ text: String) -> Parsed<[Member]> {
         var members: [Member] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {

@@ -3,7 +3,9 @@ package import NIOCore
 
 /// TCP keepalive probes, which preserve the NAT entries of idle connections and detect dead hosts.
 package enum KeepAlive {
-    /// The same as in Redis; the system's default is two hours.
+    /// The default delay before the first probe, which matches Redis.
+    ///
+    /// The operating system's default is two hours.
     package static let usualDelay = Duration.seconds(300)
     private static let probeCount = 3
 

@@ -25,13 +25,13 @@ package final class SocketTurns: @unchecked Sendable {
     private static let pauseMin = TimeAmount.microseconds(20)
     private static let pauseMax = TimeAmount.milliseconds(1)
 
-    /// Nil if no task has run since the last poll.
+    /// When the current time slice for tasks ends; nil if no task has run since the last poll.
     private var sliceEnd: NIODeadline?
     private var held = CircularBuffer<@Sendable () -> Void>()
 
-    /// Returns nil if a task may run now.
+    /// The current loop's instance if tasks must wait for the next poll, or nil if a task may run now.
     ///
-    /// Otherwise it returns the current loop's instance, which must `hold` the task until the next poll.
+    /// If the result is not nil, pass the task to its `hold` method.
     package static var due: SocketTurns? {
         guard let turns = current.currentValue, !turns.held.isEmpty || turns.isSliceOver() else { return nil }
         return turns

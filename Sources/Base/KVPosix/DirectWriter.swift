@@ -12,7 +12,7 @@ import KVEnvironment
 struct DirectWriter: ~Copyable, @unchecked Sendable {
     /// A multiple of every disk's block size.
     static let blockBytes = 4096
-    /// The most bytes to write in one system call.
+    /// The maximum number of bytes to write in one system call.
     private static let pieceBytes = 256 << 10
 
     /// The value of `O_DIRECT`, which Swift does not import from the C header.

@@ -1,6 +1,7 @@
 import KVBase
 
-// Writes and reads the fields that commands and rows share. docs/formats/controller.md
+// Encodes and decodes the fields that are common to controller commands and stored rows. See
+// docs/formats/controller.md.
 
 extension [UInt8] {
     mutating func append(_ flags: UInt8, _ incarnation: Incarnation?, _ replaces: UInt64?) {

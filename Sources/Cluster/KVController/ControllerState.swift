@@ -21,7 +21,9 @@ package struct ControllerState: Sendable, Equatable {
         package var isVoter = true
         /// Whether the node is being removed from its groups and from the cluster.
         package var isLeaving = false
-        /// The node that this node replaces; this is the node's own id if it rejoins after losing its data.
+        /// The id of the node being replaced.
+        ///
+        /// A node that rejoins after losing its data has its own id here.
         package var replaces: NodeID?
         /// The node's failure domain; empty if it has none or placement is off.
         package var zone = ""
@@ -77,14 +79,16 @@ package struct ControllerState: Sendable, Equatable {
     package internal(set) var moves: [ShardID: Move] = [:]
     /// The latest completed move of each shard that has moved.
     package internal(set) var arrivals: [ShardID: Arrival] = [:]
-    /// The newest formats and messages that the cluster may use.
+    /// The cluster's feature level, which determines the formats and messages that nodes may use.
     package private(set) var featureLevel: UInt32 = 0
 
     /// How much history of changes the shards keep.
     package internal(set) var retention = RetentionSetting()
-    /// Nil while placement is off; then every group is on every node, and the following fields are empty.
+    /// The placement policy, or nil if placement is off.
+    ///
+    /// Without placement, every group is on every node, and the properties below are empty.
     package internal(set) var placement: PlacementPolicy?
-    /// The groups that the placement driver does not move for balance.
+    /// The groups that the placement driver must not move when it rebalances the cluster.
     package internal(set) var pinnedGroups: Set<GroupID> = []
     /// The groups that an operator added, which the placement driver neither fills with shards nor removes.
     package internal(set) var manualGroups: Set<GroupID> = []

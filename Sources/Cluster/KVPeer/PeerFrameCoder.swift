@@ -5,7 +5,9 @@ import SwiftProtobuf
 
 /// A frame whose checksum matched.
 struct PeerFrame {
-    /// Empty if the fast path decoded `messages` directly.
+    /// The decoded envelope.
+    ///
+    /// It is empty if the fast path decoded the frame directly into the `messages` property.
     let envelope: WireEnvelope
     /// The bytes after the envelope.
     var payload: ByteBuffer

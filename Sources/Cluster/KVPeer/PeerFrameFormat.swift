@@ -19,7 +19,7 @@ enum PeerFrameFormat {
     static let messageOverheadBytes = 16 * 12 + headerBytes
     /// The maximum overhead of one entry: 10 bytes each for index, term and time, 2 for kind, 5 for length, 4 for CRC.
     static let entryOverheadBytes = 3 * 10 + 2 + 5 + 4
-    /// The longest reason that a refusal or a goodbye carries.
+    /// The maximum size of the reason text in a refusal or goodbye message, in bytes.
     static let reasonBytesMax = 2048
 }
 
@@ -27,9 +27,9 @@ enum PeerFrameFormat {
 package enum PeerFrameError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The connection begins with `found` instead of the magic.
     case badMagic(found: [UInt8])
-    /// A frame announces more than the limit.
+    /// A frame's declared length exceeds the limit.
     case oversized(bytes: Int, limit: Int)
-    /// The lengths of a frame contradict each other.
+    /// The frame's length and its envelope's length are inconsistent.
     case badLength(frame: Int, envelope: Int)
     /// The frame was corrupted in transit.
     case badChecksum(expected: UInt32, found: UInt32)

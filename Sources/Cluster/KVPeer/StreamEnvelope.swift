@@ -11,7 +11,7 @@ import NIOCore
 enum StreamEnvelope {
     /// Appends a frame with these messages.
     ///
-    /// Returns false, and writes nothing, if any message needs the generated code.
+    /// Returns false, and writes nothing, if a message can only be encoded by the generated Protobuf code.
     static func encode(_ messages: ArraySlice<PeerMessage>, into buffer: inout ByteBuffer) -> Bool {
         guard messages.allSatisfy(\.isOfStream) else { return false }
         var counter = FieldWriter()
@@ -41,7 +41,9 @@ enum StreamEnvelope {
         return true
     }
 
-    /// Decodes a frame whose first `envelopeBytes` are the envelope; nil if it needs the generated code.
+    /// Decodes a frame that starts with an envelope of `envelopeBytes` bytes.
+    ///
+    /// Returns nil if only the generated Protobuf code can decode the frame.
     static func decode(_ frame: ByteBuffer, envelopeBytes: Int) -> [PeerMessage]? {
         guard envelopeBytes <= frame.readableBytes else { return nil }
         var payload = frame

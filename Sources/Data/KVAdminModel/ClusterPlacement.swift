@@ -12,15 +12,15 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var isReachable: Bool = true
         /// Whether the node must hold no data, because it is drained or being removed.
         public var isDraining: Bool = false
-        /// The size of its replicas.
+        /// The total size of the node's replicas.
         public var bytes: UInt64 = 0
         /// The size of the node's tablets, as the node reports it.
         public var usedBytes: UInt64 = 0
-        /// How much data it can hold, given its free disk space and `placement.capacity`; 0 if unknown.
+        /// How much data the node can hold, given its free disk space and `placement.capacity`; 0 if unknown.
         public var capacityBytes: UInt64 = 0
-        /// How many groups it holds.
+        /// The number of groups that have a replica on the node.
         public var replicas: Int = 0
-        /// How many groups it leads.
+        /// The number of groups that the node leads.
         public var leaders: Int = 0
 
         private enum CodingKeys: String, CodingKey {
@@ -41,7 +41,7 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var leader: String?
         /// The nodes with a replica, including arriving and leaving replicas.
         public var nodes: [String] = []
-        /// The shards that it owns.
+        /// The shards that the group owns.
         public var shards: [String] = []
         /// The size of one replica.
         public var bytes: UInt64 = 0
@@ -84,7 +84,7 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var kind: String
         /// The goal that this step serves, if known.
         public var goal: String?
-        /// The group that changes.
+        /// The group that this step affects.
         public var group: String
         /// The node that loses a replica, a vote or the leadership.
         public var from: String?
@@ -92,7 +92,7 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var to: String?
         /// The approximate number of bytes that the step copies.
         public var bytes: UInt64 = 0
-        /// How many of the bytes have arrived.
+        /// The number of bytes that the step has copied so far.
         public var arrivedBytes: UInt64 = 0
         /// The step and its reason as one sentence.
         public var text: String = ""
@@ -107,7 +107,7 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
 
     /// The reason why the driver does not take a step.
     public struct Wait: Sendable, Equatable, Codable {
-        /// The goal that has to wait.
+        /// The placement goal that is delayed.
         public var goal: String
         /// Whether the wait lasts until an operator acts or the cluster changes.
         public var isBlocked: Bool

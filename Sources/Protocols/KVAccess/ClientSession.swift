@@ -25,9 +25,10 @@ package final class ClientSession: KeyValueService {
     private let isForOneRequest: Bool
     private let state = Mutex(State())
 
-    /// Creates an unauthenticated session; without `control`, no login is required.
+    /// Creates an unauthenticated session.
     ///
-    /// With `isForOneRequest`, the session remembers the request's first key for the slow log.
+    /// If the `control` argument is nil, no login is required. If `isForOneRequest` is true, the session remembers the
+    /// request's first key for the slow log.
     package init(_ service: any KeyValueService, _ control: AccessControl?, isForOneRequest: Bool = false) {
         self.isForOneRequest = isForOneRequest
         self.service = service

@@ -32,9 +32,10 @@ package struct CryptPasswordHasher: PasswordHashing {
         return isEqualInConstantTime(Array(computed.utf8), Array(hash.utf8))
     }
 
-    /// Runs crypt(3); nil if it fails.
+    /// Runs crypt(3), and returns nil if it fails.
     ///
-    /// `setting` holds the method, cost and salt. An existing hash can be passed instead, because it starts with them.
+    /// The `setting` argument holds the method, cost and salt. An existing hash is also a valid setting, because every
+    /// hash starts with these three fields.
     private func compute(_ password: [UInt8], _ setting: [CChar]) -> String? {
         guard !password.contains(0), password.count <= AccessLimits.passwordBytesMax else { return nil }
         let phrase = password.map { CChar(bitPattern: $0) } + [0]

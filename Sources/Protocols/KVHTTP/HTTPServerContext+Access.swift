@@ -21,7 +21,8 @@ extension HTTPServerContext {
         _ endpoint: inout Endpoint
     ) async throws(HTTPFailure) -> Response {
         if let response = crossOrigin.preflight(request) { return response }
-        // Checks the same parsed path that routing uses, so that no spelling of a target can bypass the check.
+        // Access checks use the same parsed path as routing, so that a client cannot bypass them by encoding the URL
+        // differently.
         let target = try Target(request.head.path ?? "/")
         let path = String(target.path)
         try browsers.check(request, path: path, isLoginRequired: authenticator?.control.isRequired == true)
@@ -58,14 +59,15 @@ extension HTTPServerContext {
             }
         }
         server.service = session
-        // Saves the name now, because the request may delete its own user.
+        // Save the user's name now, because this request may delete the user who sent it.
         server.user = session.name
         server.requestID = requestID
         if path.hasPrefix("/admin/") {
             let address = context.channel?.remoteAddress?.ipAddress ?? "?"
             server.adminCall = AdminCall(address: address, principal: proven)
         }
-        // HEAD runs as GET without the body, except for keys, whose HEAD route avoids reading the value.
+        // A HEAD request is served as a GET without the body. Keys are the exception: they have their own HEAD route,
+        // which avoids reading the value.
         let isHead = request.method == .head && !path.hasPrefix("/v1/kv/")
         let request = isHead ? request.asking(.get) : request
         let result: Result<Response, HTTPFailure>

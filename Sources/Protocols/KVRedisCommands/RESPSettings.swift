@@ -33,7 +33,7 @@ package struct RESPSettings: Sendable {
     package var isRedirecting = false
     /// How many bytes of commands a client may queue.
     package var queuedBytesMax = Limits.valueBytesMax
-    /// How many bytes of arguments a command on collections or a script may have.
+    /// The maximum total size of the arguments of a script or a collection command, in bytes.
     package var argumentBytesMax = Limits.valueBytesMax
     /// The limit on buffered commands of all clients together; a client that exceeds it is disconnected.
     package var inputBytesTotalMax = 512 << 20
@@ -43,7 +43,7 @@ package struct RESPSettings: Sendable {
     package var slowLogLengthDefault = 128
     /// The slow log's threshold, until CONFIG SET changes it.
     package var slowLogMicrosecondsDefault: Int64 = 10_000
-    /// Commands that take this long go into the node's list of slow requests; 0 for none.
+    /// Commands that take at least this long are added to the node's slow log; 0 disables this.
     package var slowNanoseconds: UInt64 = 0
     package var connectionsMax = 10_000
     /// How many arguments a command may have.
@@ -58,7 +58,7 @@ package struct RESPSettings: Sendable {
     package var idleTimeout: Duration = .seconds(3_600)
     /// How long a connection may be silent before TCP probes it; zero for never.
     package var keepAliveDelay: Duration = KeepAlive.usualDelay
-    /// How long a command may take to arrive, from the end of the one before.
+    /// The time limit for receiving a command, measured from the end of the previous command.
     package var commandTimeout: Duration = .seconds(60)
     /// How long a client may leave replies unread.
     package var writeTimeout: Duration = .seconds(60)
@@ -68,7 +68,7 @@ package struct RESPSettings: Sendable {
     package var requestsInFlightMax = 1_024
     /// A connection yields to other connections after writing this many bytes of replies.
     package var turnOutputBytesMax = 1 << 20
-    /// Reading from a client pauses while it leaves this many bytes of replies unread.
+    /// The server stops reading from a client while that client has this many bytes of unread replies.
     package var unreadBytesMax = 64 << 20
     /// How many bytes of replies may wait for a client before it is disconnected.
     package var outputBytesMax = 256 << 20
@@ -80,7 +80,7 @@ package struct RESPSettings: Sendable {
     package var replies: ReplyBudget?
     /// A subscriber or tracking client is disconnected if a push arrives while it has more than this many unread bytes.
     package var pushBytesMax = 32 << 20
-    /// How many keys are tracked unless CONFIG SET says otherwise.
+    /// The maximum number of keys tracked for client-side caching; CONFIG SET can change it.
     package var trackedKeysMax = 1_000_000
     /// How much memory the tracked keys may take.
     package var trackedBytesMax = 256 << 20
@@ -95,7 +95,7 @@ package struct RESPSettings: Sendable {
     package var lingerTimeout: Duration = .seconds(5)
     /// How many bytes of input are dropped after a fatal error before the connection is closed anyway.
     package var lingerBytesMax = 32 << 20
-    /// How long `stop` lets replies finish.
+    /// How long `stop()` waits for pending replies.
     package var stopDeadline: Duration = .seconds(5)
 
     /// Measures the process for INFO; if nil, INFO omits those fields.

@@ -5,7 +5,7 @@ package enum RedisType: Sendable, CaseIterable {
     case list
     case set
     case sortedSet
-    /// Its elements are encoded `StreamItem`s.
+    /// A stream, whose elements are encoded `StreamItem` values.
     case stream
 }
 
@@ -54,7 +54,9 @@ package struct RDBPart: Equatable, Sendable {
 }
 
 package enum RDBItem: Equatable, Sendable {
-    /// The parts of one value follow each other without other items between them.
+    /// One part of a value.
+    ///
+    /// All parts of a value are consecutive, with no other items between them.
     case part(RDBPart)
     /// A value of the module type with this name.
     case moduleValue(RedisKey, type: String)

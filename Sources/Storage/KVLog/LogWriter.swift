@@ -24,7 +24,7 @@ package final class LogWriter {
     package var fileOffset: UInt64 { writtenOffset + UInt64(frames.count) }
     /// How many records (excluding headers) the log holds.
     package private(set) var lastSequence: UInt64
-    /// The position of the file's first byte.
+    /// The position of the current file's first byte within the whole log.
     package private(set) var start: UInt64
     /// Whether appending to a full segment starts a new one; if false, the owner uses `wouldRoll` and `roll`.
     package var rollsByItself = true
@@ -39,16 +39,16 @@ package final class LogWriter {
     /// The number of long writes to this segment; after `longBatchesMax`, direct I/O is turned off.
     private var longBatches = 0
     private static let longBatchesMax = 16
-    /// The threshold for a long batch.
+    /// The size from which a batch counts as long.
     ///
-    /// If the average sync covers this many bytes, the next segment uses buffered I/O and is not zero-filled.
+    /// If the average sync covers at least this many bytes, the next segment uses buffered I/O and is not zero-filled.
     private static let longBatchBytes: UInt64 = 32 * 1024
     /// The error that poisoned the writer.
     package private(set) var failure: FileError?
 
     let fileSystem: any FileSystem
     private let identity: [UInt8]
-    /// Nil if the log is one file.
+    /// The settings for the log's segments; nil if the log is a single file.
     let segments: SegmentPlan?
     private let frames: LogFrames
     private var file: any File
@@ -486,9 +486,9 @@ package final class LogWriter {
         let file: any File
         let path: String
         let headerBytes: Int
-        /// Whether zeros follow the header on the disk.
+        /// Whether the file has been zero-filled after its header.
         let isFilled: Bool
-        /// How many bytes it has room for.
+        /// The segment's capacity in bytes.
         let bytes: UInt64
         /// Set if the header was written, but the file's name may not be durable.
         var failure: FileError?

@@ -13,9 +13,9 @@ struct SegmentRoom {
         self.plan = plan
     }
 
-    /// Returns a preallocated file; a newly created one is named `temporary`.
+    /// Returns a preallocated segment file.
     ///
-    /// A failure leaves no file behind.
+    /// If a new file has to be created, `temporary` is its name. A failure leaves no file behind.
     func find(_ temporary: String) throws(FileError) -> (file: any File, bytes: UInt64, isFilled: Bool) {
         if let prepared = plan.preparer?.take() { return (prepared.file, plan.segmentBytes, prepared.isFilled) }
         do throws(FileError) {

@@ -121,7 +121,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         self.groups = groups
     }
 
-    /// Names the sources for messages, such as "nodes 1, 4".
+    /// The nodes that supplied the backup, formatted for display, such as "nodes 1, 4".
     package var sourceText: String {
         let nodes = Set(groups.map { $0.node ?? node }).ordered { ($0.count, $0) < ($1.count, $1) }
         return (nodes.count == 1 ? "node " : "nodes ") + nodes.joined(separator: ", ")

@@ -57,10 +57,11 @@ final class TabletJournal: TabletLog {
 
     static func directory(_ options: TabletOptions) -> String { options.directory + "/" + directoryName }
 
-    /// Checks that segment `logNumber` exists, which is the oldest that the MANIFEST needs; 0 means none.
+    /// Checks that the oldest segment that the MANIFEST needs still exists.
     ///
-    /// A segment is durable before the MANIFEST names it, and is deleted only after the MANIFEST names a later one.
-    /// - Throws: `corruption` if it is missing, or `file`.
+    /// `logNumber` is that segment's number, or 0 if no segment is needed. A segment is durable before the MANIFEST
+    /// refers to it, and is deleted only after the MANIFEST refers to a later one.
+    /// - Throws: `corruption` if the segment is missing, or `file`.
     static func checkStart(
         _ fileSystem: any FileSystem,
         tablet: String,

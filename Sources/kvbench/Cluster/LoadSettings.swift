@@ -2,7 +2,7 @@ struct LoadSettings: Sendable {
     var endpoints: [LoadEndpoint]
     var threads: Int
     var connections: Int
-    /// The most requests in flight on one connection.
+    /// The maximum number of requests in flight on one connection.
     var pipeline: Int
     /// Requests per second over all threads; nil for a closed loop, which sends whenever a connection has room.
     var rate: Double?
@@ -17,7 +17,9 @@ struct LoadSettings: Sendable {
     var valueBytes: ClosedRange<Int>
     var seed: UInt64
     var timeoutSeconds: Double
-    /// If set, it replaces `mix`, `valueBytes`, and the order and size of the keys.
+    /// The YCSB workload to run, if any.
+    ///
+    /// It overrides `mix`, `valueBytes`, and the settings for key order and key size.
     var workload: YCSBWorkload?
 
     /// The kinds of operation that are counted separately.

@@ -39,7 +39,8 @@ private struct GroupView: Encodable {
             for group in status.groups { byID[group.id, default: []].append((status.node, group)) }
         }
         return byID.ordered { (UInt64($0.key) ?? 0) < (UInt64($1.key) ?? 0) }.map { id, found in
-            // Within a term, prefer a replica that knows the leader; a partitioned replica may not.
+            // Among replicas with the same term, prefer one that knows the leader, which a partitioned replica might
+            // not know.
             let newest = found.max {
                 ($0.group.term, $0.group.leader == nil ? 0 : 1) < ($1.group.term, $1.group.leader == nil ? 0 : 1)
             }

@@ -34,7 +34,7 @@ struct MissingPart: Equatable {
     ///
     /// If the server is a replica, its own master is left out too.
     static func otherMasters(nodes: String) -> [MissingPart] {
-        // A line has: id, address, flags, the master's id, four more words, ranges of slots.
+        // Each line has these fields: id, address, flags, the master's id, four unused fields, and the slot ranges.
         let lines = nodes.split(whereSeparator: \.isNewline).map { $0.split(separator: " ") }.filter { $0.count >= 8 }
         let own = lines.first { $0[2].split(separator: ",").contains("myself") }.map { [$0[0], $0[3]] } ?? []
         return lines.filter { $0.count > 8 && !own.contains($0[0]) }.map { words in

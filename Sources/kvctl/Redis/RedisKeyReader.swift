@@ -29,13 +29,15 @@ final class RedisKeyReader {
         }
     }
 
-    /// The most keys to DUMP in one pipeline, which limits how much reply data Redis must buffer.
+    /// The maximum number of keys to DUMP in one pipeline; it limits how much reply data Redis must buffer.
     private static let pipelineKeysMax = 128
 
     private let link: RedisLink
-    /// A cache by command name, bounded by the number of commands that the server has.
+    /// The cached key positions, by command name.
+    ///
+    /// The cache cannot grow beyond the number of commands that the server supports.
     private var positions: [String: KeyPositions] = [:]
-    /// PEXPIRETIME needs Redis 7.0.
+    /// Whether the server supports PEXPIRETIME, which was added in Redis 7.0.
     private let hasAbsoluteExpiry: Bool
     private var database: UInt64 = 0
 

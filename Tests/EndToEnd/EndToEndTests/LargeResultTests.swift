@@ -24,7 +24,7 @@ extension EndToEnd {
             try connection.socket.send(Array(encoded.joined().utf8))
         }
 
-        /// Runs `ask` on one thread per client, and counts the clients for which it returns true.
+        /// Runs the closure on one thread per client, and counts the clients for which the closure returns true.
         private func count(
             ofClients clients: Int,
             port: Int,

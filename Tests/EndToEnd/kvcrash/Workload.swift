@@ -85,7 +85,7 @@ struct Workload: Sendable {
 enum Mode: String, CaseIterable {
     /// The tablet's own log, synced at every write.
     case synced
-    /// The tablet's own log, written at every write but not synced.
+    /// Every write goes to the tablet's own log, but the log is not synced.
     case written
     /// The tablet's own log, used by several threads through a commit queue.
     case queued

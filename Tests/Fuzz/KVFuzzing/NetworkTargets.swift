@@ -7,7 +7,7 @@ import NIOCore
 @testable import KVPeer
 @testable import KVRedisCommands
 
-/// Network input and the configuration file.
+/// The fuzz targets for network input and for the configuration file.
 enum NetworkTargets {
     static let all = [
         FuzzTarget(name: "resp", seeds: NetworkSeeds.requests) { readRequests($0) },

@@ -138,7 +138,7 @@ struct Invariants {
         }
         let holder = Holder(node: node, group: group)
         var word = words[holder] ?? Word(replica: message.from, term: message.term)
-        // A group that returns to a node has a new replica there, with an empty log.
+        // If a group is moved back to a node, the node gets a new replica with an empty log.
         if message.term > word.term || message.from != word.replica {
             word = Word(replica: message.from, term: message.term)
         }

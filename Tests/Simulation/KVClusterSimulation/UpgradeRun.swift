@@ -30,7 +30,7 @@ package enum UpgradeRun {
             try settle(world, cluster)
             if index >= cluster.hosts.count - 2 { outcome.levels.append(level(cluster)) }
         }
-        // Use a feature of the new level, so that the older program finds it in the data.
+        // Use a feature of the new feature level, so that the downgraded node encounters that feature in its data.
         for host in cluster.live { host.node?.addGroup(nil) { _ in } }
         try settle(world, cluster)
         let counted = Counted()

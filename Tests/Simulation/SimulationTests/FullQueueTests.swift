@@ -5,7 +5,7 @@ import KVRequests
 import Synchronization
 import Testing
 
-/// A client blocks at a follower, and one of its messages meets a full queue between the nodes.
+/// Tests a client that is blocked on a follower when one of its messages finds the queue between the nodes full.
 final class FullQueueTests: Sendable {
     enum Message: CaseIterable { case wait, answer, withdrawal }
 

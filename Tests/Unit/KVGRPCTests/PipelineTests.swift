@@ -246,8 +246,8 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         try await GRPCHarness.run { grpc async throws in
             let answered = Mutex(0)
             let error = await #expect(throws: RPCError.self) {
-                // On the wire, a put's `key` field looks like a pipeline's call. Use it to send a valid call, and then
-                // garbage.
+                // A put's `key` field has the same wire format as a call in a pipeline. Use that field to send first a
+                // valid call and then garbage.
                 try await grpc.stream(.pipeline, way) { (writer: RPCWriter<Kv_V1_PutRequest>) in
                     let call: Data = try Self.put(1, "a").serializedBytes()
                     try await writer.write(.with { $0.key = call })

@@ -3,10 +3,10 @@ import KVRaft
 import KVTestSupport
 import Testing
 
-/// Compares every decision of whole groups with a recording, so that a refactoring cannot change behaviour.
+/// Compares every decision that a Raft group makes with a recording, so that a refactoring cannot change behaviour.
 ///
-/// Other tests check correctness. These catch an extra message, a late probe or a worse hint. After an intended change,
-/// record again with KV_RECORD_RUNS=1 and say so in the commit.
+/// Other tests check correctness; the tests here catch an extra message, a late probe or a worse hint. After an
+/// intended change, record again with KV_RECORD_RUNS=1 and say so in the commit.
 struct RecordedRunTests {
     private static let file = Project.file("Tests/Fixtures/recorded-runs.txt")
     private static let seeds: [UInt64] = Array(1...150)

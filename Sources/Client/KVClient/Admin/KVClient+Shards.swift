@@ -4,7 +4,7 @@ import FoundationEssentials
 public enum ShardChange: Sendable, Equatable {
     /// Moves a shard to a group.
     ///
-    /// Naming its current owner aborts a pending move.
+    /// To abort a pending move, specify the group that currently owns the shard.
     case move(shard: String, to: String)
     /// Gives a group its share of the shards.
     case join(group: String)

@@ -49,8 +49,8 @@ final class ConnectionSlot: Sendable {
     }
 
     private func current() -> EventLoopFuture<RESPConnection>? {
-        // Connecting only posts to an event loop, so it is safe under the lock. The close callback takes the lock and
-        // may run immediately, so it is registered outside.
+        // It is safe to start connecting under the lock, because that only posts a task to an event loop. The close
+        // callback is registered after unlocking, because it takes the lock and may run immediately.
         let (future, generation, isNew) = state.withLock { state -> (EventLoopFuture<RESPConnection>?, Int, Bool) in
             if state.isShutDown { return (nil, 0, false) }
             if let future = state.future { return (future, state.generation, false) }

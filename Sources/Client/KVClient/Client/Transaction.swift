@@ -80,7 +80,9 @@ public struct Transaction: Sendable, Encodable {
         operations.append(Member(op: "delete", key: Data(key), return: returnsPrevious ? "previous" : nil))
     }
 
-    /// Adds to the decimal number that a key holds, 0 if it has no value; the result has the sum.
+    /// Adds `amount` to the decimal number stored at a key.
+    ///
+    /// A missing key counts as 0. The operation's result contains the new value.
     public mutating func increment(_ key: [UInt8], by amount: Int64 = 1) {
         operations.append(Member(op: "increment", key: Data(key), by: String(amount)))
     }

@@ -26,9 +26,9 @@ final class WriteSessions: Sendable {
     /// Each shard expires sessions independently, so even a busy session may expire in a shard that it has not used.
     /// Stopping at half of the lifetime leaves time for retries.
     static let ageMax = Duration.milliseconds(lifeMilliseconds / 2)
-    /// The most unanswered writes in one session.
+    /// The maximum number of unanswered writes in one session.
     ///
-    /// A shard keeps 256 results per session, which is twice as many.
+    /// This is half of the 256 results that a shard keeps per session.
     static let outstandingMax = 128
     /// How far a session's sequence numbers may run ahead of its oldest unanswered write.
     ///
@@ -164,7 +164,9 @@ extension KVClient {
         }
     }
 
-    /// Opens a session for all keys, and falls back to a session for this key's slot if that takes too long.
+    /// Opens a session that covers all keys.
+    ///
+    /// If opening it takes too long, this opens a session for only the slot of `key` instead.
     private func openAnySession(for key: [UInt8]) async throws(ClientError) {
         let deadline = ContinuousClock.now + configuration.requestTimeout
         if sessions.shouldOpenGeneral() {
@@ -195,7 +197,7 @@ extension KVClient {
         var words = ["KV.SESSION", "OPEN", String(WriteSessions.lifeMilliseconds)].map { Array($0.utf8) }
         if let key { words.append(key) }
         let openedAt = ContinuousClock.now
-        // Retry like a read, because an extra session is harmless.
+        // Opening a session can be retried as freely as a read, because a duplicate session is harmless.
         let reply = try await execute(words, .read, key: key, retryingUntil: deadline)
         guard case .integer(let number) = reply else { throw .protocolViolation("KV.SESSION OPEN answered \(reply)") }
         sessions.add(number, in: key.map { Slot(key: $0) }, openedAt: openedAt)

@@ -1,21 +1,23 @@
 import KVBase
 import KVRequests
 
-/// Finds out which peers are running now, for one request of an administrator.
+/// Checks which peers are currently running, on behalf of one administrative request.
 ///
-/// A frozen node keeps its connections, and its last heartbeat looks recent for up to a second. Only the answer to a
-/// question that was sent after the request proves that the node still runs. The question is a lookup of a SCAN cursor,
-/// which every release answers (docs/formats/proxy.md).
+/// A frozen node keeps its connections, and its last heartbeat looks recent for up to a second. A node therefore counts
+/// as running only if it answers a probe that was sent after the request arrived. The probe is a lookup of a SCAN
+/// cursor, which every release answers (docs/formats/proxy.md).
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class RollCall: ReplySink, @unchecked Sendable {
-    /// No scan ever gets this cursor.
+    /// The cursor that a roll call looks up.
+    ///
+    /// No real scan is ever assigned this value.
     static let cursor: UInt64 = 0
 
     private var asked: Set<NodeID> = []
     private var answered: Set<NodeID> = []
 
-    /// Returns false if the node has answered, or a question to it is still open.
+    /// Marks a node as asked; returns false if it has already answered, or if an answer is still pending.
     func beginAsking(_ node: NodeID) -> Bool { asked.insert(node).inserted }
 
     func hasAnswer(from node: NodeID) -> Bool { answered.contains(node) }

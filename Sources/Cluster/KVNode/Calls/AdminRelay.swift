@@ -8,7 +8,7 @@ package import KVRequests
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class AdminRelay: @unchecked Sendable {
-    /// Takes a response, or the reason why there is none.
+    /// A callback that receives the response, or an error if there is no response.
     package typealias Completion = @Sendable (Result<[UInt8], ServiceError>) -> Void
     /// Answers a request that another node has sent.
     package typealias Handler = @Sendable ([UInt8], NodeID, @escaping Completion) -> Void
@@ -42,7 +42,8 @@ package final class AdminRelay: @unchecked Sendable {
     /// The error is `unknownOutcome` if a change may have been made, and `unavailable` otherwise.
     package func send(_ request: [UInt8], to target: NodeID, isChange: Bool, completion: @escaping Completion) {
         home.perform { [self] in
-            // An empty probe detects a frozen or older node while it is still safe to send the request elsewhere.
+            // Send an empty probe first. It detects an unresponsive or outdated node while the real request can still
+            // safely be sent elsewhere.
             calls.call(target, .relay, [], timeoutNanoseconds: Self.patienceNanoseconds) { [self] probe in
                 if case .failure(let error) = probe {
                     return completion(.failure(ServiceError(.unavailable, error.message)))

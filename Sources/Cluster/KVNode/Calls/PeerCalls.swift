@@ -14,7 +14,9 @@ import Synchronization
 final class PeerCalls: @unchecked Sendable {
     /// The largest payload of a question, an answer or a notice; it fits in one frame.
     static let callBytesMax = Limits.entryBytesMax
-    /// The lowest feature level with calls; older versions close the connection if they receive one.
+    /// The lowest feature level that supports peer calls.
+    ///
+    /// An older node closes the connection if it receives a call.
     private static let levelOfCalls: UInt32 = 3
     private static let pendingIntervalNanoseconds: UInt64 = 1_000_000_000
 
@@ -42,15 +44,15 @@ final class PeerCalls: @unchecked Sendable {
         openCalls = OpenCalls(firstID: firstID)
     }
 
-    /// Whether a node is this one, or is connected and understands calls.
+    /// Whether `node` is the local node, or a connected peer that supports calls.
     func canCall(_ node: NodeID) -> Bool {
         node == settings.node || cluster.connected[node]?.featureLevel ?? 0 >= Self.levelOfCalls
     }
 
-    /// Asks a node, which may be this one.
+    /// Sends a question to a node, which may be the local node.
     ///
-    /// Call it on the home scheduler. `completion` runs there exactly once, and never before this method returns. After
-    /// `timeout` or `unavailable`, the node may or may not have handled the question.
+    /// Call this method on the home scheduler. `completion` runs there exactly once, and never before this method
+    /// returns. After a `timeout` or `unavailable` error, the node may or may not have handled the question.
     func call(
         _ node: NodeID,
         _ topic: PeerTopic,
@@ -202,7 +204,7 @@ final class PeerCalls: @unchecked Sendable {
         if UnsentWaits.concerns(call), canCall(node) { unsentWaits.append(call, for: node) }
     }
 
-    /// Sends the messages of blocked clients that the transport refused earlier.
+    /// Resends the messages that the transport refused to send earlier on behalf of blocked clients.
     func resendWaits() {
         guard !unsentWaits.isEmpty else { return }
         for node in unsentWaits.nodes {

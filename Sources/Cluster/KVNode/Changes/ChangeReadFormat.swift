@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-// The question and the answer of the topic `changes`. docs/formats/peer-call.md
+// The encoding of the request and the answer for peer calls whose topic is `changes`. See docs/formats/peer-call.md.
 
 extension ChangeRead {
     private static let valuesFlag: UInt8 = 1

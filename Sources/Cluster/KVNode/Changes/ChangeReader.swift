@@ -34,7 +34,9 @@ final class ChangeReader: @unchecked Sendable {
     private let controller: ControllerStateMachine
     private let groups: HostedGroups
 
-    /// Each peer has one held read per group, and briefly a second one after a shard has moved.
+    /// The long-polling reads that are waiting for changes.
+    ///
+    /// A peer has one such read per group, and briefly a second one after a shard has moved.
     private var heldReads: [UInt64: HeldRead] = [:]
     private var changeSources = ChangeSources()
     private var lastID: UInt64 = 0

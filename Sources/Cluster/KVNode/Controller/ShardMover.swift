@@ -133,7 +133,8 @@ final class ShardMover: @unchecked Sendable {
         return true
     }
 
-    /// Flushes a tablet once before its freeze; returns true when the flush has finished or taken too long.
+    /// Flushes a tablet once before the shard is frozen; returns true when the flush has finished or has taken too
+    /// long.
     private func isFlushed(_ hosted: HostedTablet, _ group: GroupReplica, ahead epoch: Epoch) -> Bool {
         let step = moving.flushStep(
             hosted.shard,
@@ -146,7 +147,7 @@ final class ShardMover: @unchecked Sendable {
         return step == .done
     }
 
-    /// Whether a majority of the owner's replicas has taken a shard over.
+    /// Whether a majority of the owning group's replicas have adopted the shard.
     private func isTaken(_ shard: ShardID, by owner: GroupID) -> Bool {
         guard let group = groups[owner], let tablet = group.tablet(of: shard), !tablet.isReleased,
             let arrival = controller.state.arrivals[shard], tablet.presentEpoch >= arrival.epoch
@@ -162,8 +163,8 @@ final class ShardMover: @unchecked Sendable {
         }
         guard let tablet = former.tablet(of: shard) else { return pending }
         if settings.plantedBugs.contains(.skipsMoveCheck), !tablet.isReleased { return .ready(tablet) }
-        // Keep waiting: a quarantined source will get a snapshot. If the source has stopped, other nodes lead until
-        // this node is replaced.
+        // Keep waiting. If the local source replica is quarantined, it will get a snapshot. If it has stopped, other
+        // nodes act as leader until this node is replaced.
         guard former.quarantine == nil, former.stopReason == nil, tablet.presentEpoch >= epoch else { return pending }
         guard tablet.presentEpoch == epoch, tablet.isFrozen, !tablet.isReleased else {
             return .gone("group \(group) has already released the shard on this node")

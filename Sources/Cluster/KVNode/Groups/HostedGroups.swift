@@ -8,13 +8,17 @@ import KVRequests
 final class HostedGroups: @unchecked Sendable {
     private var replicas: [GroupID: GroupReplica] = [:]
     private var shardMachines: [GroupID: ShardGroupMachine] = [:]
-    /// Groups whose directory a worker is creating.
+    /// The groups whose directories are being created on a worker thread.
     private var opening: Set<GroupID> = []
     /// The replicas in the order of their groups' ids, so that a simulated run repeats exactly.
     private(set) var sorted: [GroupReplica] = []
-    /// The reason, if the shared log has lost acknowledged entries; groups that open later must then stop too.
+    /// Describes how the shared log lost acknowledged entries; nil if none were lost.
+    ///
+    /// Once this is set, any group that opens later must also stop.
     private(set) var logLoss: String?
-    /// Whether a shard move may have work left; while false, ticks and requests skip their checks for moves.
+    /// Whether a shard move may be unfinished.
+    ///
+    /// While this is false, ticks and requests do not check for moving shards.
     var mayHaveMovingShards = true
 
     subscript(id: GroupID) -> GroupReplica? { replicas[id] }

@@ -41,11 +41,12 @@ final class MessageLinks: @unchecked Sendable {
     private var links: [NodeID: Link] = [:]
     /// Batches that arrived before this node had finished its side of the handshake.
     private var early: [NodeID: [(payload: [UInt8], reply: CallCompletion)]] = [:]
-    /// For each disconnected peer, the publish counter's last value before the peer could have missed a message.
+    /// For each disconnected peer, the count of published messages at the last moment when the peer cannot have missed
+    /// any.
     private var publishedBeforeBreak: [NodeID: UInt64] = [:]
     private var searchCount = 0
     private var isDue = false
-    /// Asks for a call of `flush`.
+    /// Called to ask the owner to call `flush`.
     var onDue: () -> Void = {}
     /// Whether this node leads a data group; only such nodes create keyspace notifications.
     var leadsKeys: () -> Bool = { true }
@@ -178,8 +179,9 @@ final class MessageLinks: @unchecked Sendable {
         link.nextReceived = number &+ 1
     }
 
-    /// Buffers a batch that arrived before its link opened; if it is dropped, the sender times out and restarts the
-    /// link.
+    /// Buffers a batch that arrived before its link was opened.
+    ///
+    /// If the batch is dropped, the sender times out and restarts the link.
     private func keepEarly(_ payload: [UInt8], from node: NodeID, _ reply: @escaping CallCompletion) {
         if early[node] == nil {
             _ = home.schedule(afterNanoseconds: Self.earlyNanoseconds) { [weak self] in self?.early[node] = nil }

@@ -6,10 +6,10 @@ import Logging
 
 /// Inspects and prepares a data directory before the node opens it, mainly in order to join a cluster.
 package enum DataDirectory {
-    /// The progress of this data directory in joining a cluster.
+    /// How far the node in this data directory has progressed in joining a cluster.
     ///
-    /// A founder's directory that never took part counts as `fresh`. A host has such a directory if it lost its data
-    /// and was restarted without --join.
+    /// The result is `.fresh` for a founding member that never took part in a cluster. A host is in this state if it
+    /// lost its data and was restarted without --join.
     ///
     /// - Throws: `NodeError` if the directory is damaged or belongs to another node.
     package static func joinProgress(_ settings: NodeSettings, _ fileSystem: any FileSystem) throws -> JoinProgress {
@@ -44,8 +44,8 @@ package enum DataDirectory {
 
     /// Creates and stores the identity with which a node joins, or returns the identity of an earlier attempt.
     ///
-    /// The files of a founder that never took part are removed. This is safe, because it has neither voted nor
-    /// acknowledged anything.
+    /// If the directory belongs to a founding member that never took part in a cluster, its files are removed. This is
+    /// safe, because such a node has neither voted nor acknowledged anything.
     ///
     /// - Throws: `NodeError` if the directory is in use, is damaged, or began to join another cluster.
     package static func beginJoin(
@@ -161,7 +161,9 @@ package enum DataDirectory {
         try fileSystem.synchronizeDirectory(directory)
     }
 
-    /// The hello of a join request; `identity` is nil until the node knows the cluster.
+    /// Builds the handshake message for a join request.
+    ///
+    /// `identity` is nil if the node does not know the cluster yet.
     package static func joinHello(_ settings: NodeSettings, _ identity: NodeIdentity?) -> PeerHello {
         PeerHello(
             cluster: identity?.cluster ?? ClusterID(high: 0, low: 0),
@@ -179,7 +181,7 @@ package enum DataDirectory {
 package enum JoinProgress: Sendable, Equatable {
     /// The node has not started to join.
     case fresh
-    /// The node has stored its incarnation.
+    /// The node has started to join, and has stored its incarnation.
     case begun(NodeIdentity)
     /// The node is a member.
     case done

@@ -22,7 +22,8 @@ struct NodeOpener {
         try fileSystem.createDurableDirectory(directory)
         var locks = [try takeLock(directory)]
         do {
-            // A tool that is given only the log directory must also see that it is in use.
+            // Lock a separate log directory too, so that a tool that opens only that directory can tell that a node is
+            // using it.
             if let separate = settings.logDirectory, separate != directory {
                 try fileSystem.createDurableDirectory(separate)
                 locks.append(try takeLock(separate))
@@ -190,7 +191,7 @@ struct NodeOpener {
         }
     }
 
-    /// Refuses a directory whose node may not start.
+    /// Throws if the node that owns this data directory is not allowed to start.
     private func check(_ identity: NodeIdentity) throws {
         if identity.isRemoved {
             throw NodeError(
@@ -206,7 +207,9 @@ struct NodeOpener {
         }
     }
 
-    /// Opens the disk reserve, and borrows the space that starting needs if the disk is full.
+    /// Opens the disk reserve.
+    ///
+    /// If the disk is full, this releases enough reserved space for the node to start.
     private func openReserve(_ directory: String) throws(FileError) -> DiskReserve {
         // Earlier versions kept the reserve in this single file.
         let former = directory + "/room"
@@ -215,7 +218,7 @@ struct NodeOpener {
         // Deleting a reserve file frees nothing if a snapshot has a hard link to it.
         let needed = reserve.rules.leastBytes / 2
         while reserve.lend(needed), try fileSystem.freeSpace(directory) < needed {}
-        // An earlier version, or another program, may have used the reserve up.
+        // An earlier release or another program may have consumed the reserved disk space.
         if try fileSystem.freeSpace(directory) < reserve.rules.leastBytes / 4 {
             try LogSlack.trim(fileSystem, directory: settings.logDirectory ?? directory + "/log")
         }

@@ -2,7 +2,7 @@ import KVAdminModel
 import KVBase
 import KVService
 
-// The answer to a call of the topic `summary`. docs/formats/peer-call.md
+// The encoding of the answer to a peer call whose topic is `summary`. See docs/formats/peer-call.md.
 
 extension NodeSummary {
     /// The newest format version that this node can read, sent with each request.

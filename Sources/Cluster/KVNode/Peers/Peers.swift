@@ -4,11 +4,12 @@ import KVTransport
 
 /// The results of handshakes: the connected peers, and the refusals in both directions.
 final class Peers {
-    /// Refusals by peers trigger a leadership transfer of group 0 at most once in this period.
+    /// The minimum interval between leadership transfers of group 0 that are caused by peers refusing this node.
     private static let handoverPauseNanoseconds: UInt64 = 10_000_000_000
-    /// If a recovered copy of a member connects from another address, the original gets this long to connect too.
+    /// How long to wait for the original member to connect, after a recovered copy of it has connected from another
+    /// address.
     ///
-    /// Only then does this node conclude that its cluster was replaced.
+    /// Only after this wait does the node conclude that its cluster was replaced.
     private static let originalWaitNanoseconds: UInt64 = 5_000_000_000
 
     /// The hello of each connected member.
@@ -44,11 +45,12 @@ final class Peers {
         unknownCallers.asksToJoin(hello.node, hello.incarnation, now: now)
     }
 
-    /// Records a node of a related cluster, and returns whether that cluster has replaced this cluster.
+    /// Records a node of a related cluster, and returns whether that cluster has replaced the local one.
     ///
-    /// If this node dials a member and reaches a recovered cluster, the replacement is certain. An incoming connection
-    /// could be from a recovery drill on copied data. It counts only if the caller has a member's incarnation, and this
-    /// process has never seen that member running.
+    /// If this node connects to a member's address and reaches a recovered cluster, the replacement is certain. An
+    /// incoming connection is weaker evidence, because it could come from a recovery drill on copied data. Such a
+    /// connection counts only if the caller has a member's incarnation, and this process has never seen that member
+    /// running.
     func noteRelated(
         _ hello: PeerHello,
         _ lineage: Lineage,
@@ -83,7 +85,7 @@ final class Peers {
         return .refused(reason)
     }
 
-    /// Distinguishes a node that was restarted from one that runs twice.
+    /// Decides whether a connecting peer is a restarted node, or a second process with the identity of a running node.
     private func verdict(onProcess hello: PeerHello, now: UInt64) -> PeerVerdict {
         let original = connected[hello.node]
         switch duplicates.judge(hello, connected: original, now: now) {

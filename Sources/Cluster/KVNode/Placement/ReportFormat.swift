@@ -1,7 +1,7 @@
 package import KVBase
 package import KVPlacement
 
-// The answer to a call of the topic `report`. docs/formats/peer-call.md
+// The encoding of the answer to a peer call whose topic is `report`. See docs/formats/peer-call.md.
 
 extension NodeReport {
     /// A bound on a shard's size, so that sums of sizes cannot overflow.

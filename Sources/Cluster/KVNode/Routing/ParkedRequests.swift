@@ -7,11 +7,11 @@ import KVRequests
 struct ParkedRequests {
     /// The event that a request waits for.
     enum Cause: CaseIterable {
-        /// A leader that this node can reach.
+        /// The request waits until this node can reach a leader.
         case leader
-        /// The answers to writes that the same client sent to a former leader.
+        /// The request waits for the answers to earlier writes that the same client sent to a former leader.
         case earlierWrites
-        /// The end of its shard's move.
+        /// The request waits for its shard to finish moving.
         case shard
     }
 
@@ -37,7 +37,9 @@ struct ParkedRequests {
         }
     }
 
-    /// Whether requests wait for this shard, so that later ones must not overtake them.
+    /// Whether any requests are waiting for this shard.
+    ///
+    /// If so, later requests must queue behind them.
     func holds(_ shard: ShardID) -> Bool { heldShards.contains(shard) }
 
     /// Whether requests wait for the leader of this group.

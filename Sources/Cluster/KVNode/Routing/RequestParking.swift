@@ -38,23 +38,25 @@ final class RequestParking: @unchecked Sendable {
     ) -> Bool {
         let shard = cluster.shardMap.shard(of: item.slot)
         let group = cluster.shardMap.owner(of: shard).group
-        // Joined requests share one deadline, or a new leader could receive only some of them.
+        // Requests that belong together share one deadline. Otherwise some could expire, and a new leader would receive
+        // only the rest.
         let isJoined = item.joinsPrevious && !settings.plantedBugs.contains(.partsWaitApart)
         let until = isJoined ? parked.deadlineOfLast(cause, sentWith: origin) ?? until : until
         return parked.add(bytes, item: item, origin: origin, shard: shard, group: group, for: cause, until: until)
     }
 
-    /// Whether a request must queue behind others that wait for a shard.
+    /// Whether a request must queue behind other requests that are waiting for a shard.
     ///
-    /// With one data group, all shards share that queue, so that it cannot separate joined requests.
+    /// If there is only one data group, a request waiting for any shard blocks all shards. This keeps the requests of
+    /// one transaction together.
     func hasQueue(_ shard: ShardID) -> Bool {
         controller.state.hasFurtherGroups ? parked.holds(shard) : parkedCount(.shard) > 0
     }
 
     /// Removes and returns all requests in a queue, so that they can be retried.
     ///
-    /// A request that a leader sent back may be queued behind newer requests. This is common with placement on, so the
-    /// requests are then sorted by arrival.
+    /// If a leader returns a request, the request may be queued behind newer ones. This happens often when placement is
+    /// on, so in that mode the requests are sorted by arrival time.
     func takeInOrder(_ cause: ParkedRequests.Cause) -> [WaitingRequests.Request] {
         var requests = Array(parked.takeAll(cause))
         guard cluster.routesByPlacement else { return requests }
@@ -94,7 +96,7 @@ final class RequestParking: @unchecked Sendable {
         }
     }
 
-    /// Parks a write until a former leader has answered or returned the earlier writes of its client.
+    /// Parks a write until the same client's earlier writes have been answered or sent back by a former leader.
     func follow(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
         guard park(bytes, item: item, origin: origin, for: .earlierWrites, until: origin.deadline) else {
             origin.fail(

@@ -2,7 +2,7 @@ import KVBase
 import KVService
 import Logging
 
-/// Ends waits, watches and subscriptions if this node reaches no leader.
+/// Ends blocking commands, watches and subscriptions if this node cannot reach any leader.
 ///
 /// See docs/design/scripts.md.
 ///

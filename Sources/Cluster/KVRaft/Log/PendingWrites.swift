@@ -36,7 +36,7 @@ struct PendingWrites: Sendable {
         return writes.removeFirst()
     }
 
-    /// Called when the entries from `index` on are overwritten; pending writes then no longer cover them.
+    /// Lowers the last index of the pending writes, because the entries at `index` and above have been overwritten.
     mutating func shorten(to index: LogIndex) {
         for position in writes.indices where writes[position].last >= index { writes[position].last = index - 1 }
     }

@@ -4,7 +4,7 @@ package import KVBase
 package enum ConfigurationRefusal: Error, Sendable, Equatable, CustomStringConvertible {
     /// The change enters a joint configuration, but the group is already in one.
     case alreadyJoint
-    /// The change leaves a joint configuration, but the group is not in one.
+    /// The change tries to exit a joint configuration, but the group is not in one.
     case notJoint
     /// Simple changes are not allowed in a joint configuration.
     case simpleInJoint

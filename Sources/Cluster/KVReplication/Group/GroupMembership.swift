@@ -27,7 +27,7 @@ package struct GroupMembership: Sendable, Equatable {
     package struct Context: Sendable, Equatable {
         /// The nodes of the added replicas.
         package var newcomers: [ReplicaID: NodeID] = [:]
-        /// Nil while placement is off, and in the entry that leaves a joint configuration.
+        /// The change's stamp; nil if placement is off, or if the entry exits a joint configuration.
         package var stamp: Stamp?
 
         package init(newcomers: [ReplicaID: NodeID], stamp: Stamp?) {

@@ -32,7 +32,9 @@ package struct NodeLogOptions: Sendable {
     package var idleMarkNanoseconds: UInt64 = 25_000_000
     /// The delay before retrying to create a segment on a full disk.
     package var retryNanoseconds: UInt64 = 500_000_000
-    /// Times writes and syncs; without a clock, their durations are zero.
+    /// The clock that measures writes and syncs.
+    ///
+    /// If it is nil, all durations are reported as zero.
     package var clock: (any Clock)?
     /// Bugs that a test switched on; empty in production.
     package var plantedBugs: PlantedBugs = []
@@ -43,7 +45,9 @@ package struct NodeLogOptions: Sendable {
 /// One group's entries and hard state, to be made durable together.
 package struct NodeLogWork: Sendable {
     package let group: GroupID
-    /// Consecutive entries, which replace the group's log from their first index on.
+    /// Consecutive entries to append.
+    ///
+    /// They overwrite any entries that the group's log has at or after their first index.
     package let entries: [Entry]
     /// The new term, vote and commit, if they changed.
     package let hardState: HardState?
@@ -77,7 +81,7 @@ package struct NodeLogEvents: Sendable {
     /// Ordinary writes must be refused in between. The rest of the current segment and a few small segments are
     /// reserved for deletions, terms, votes and configurations.
     package var spaceChanged: @Sendable (FileError?) -> Void
-    /// A segment was dropped: `firstIndex` of groups may have grown.
+    /// Called after a segment was dropped, which may have raised the first index of some groups.
     package var dropped: @Sendable () -> Void
 
     package init(
@@ -110,7 +114,8 @@ package struct PinnedLog: Equatable, Sendable {
 /// - After a failure, no further work completes.
 ///
 /// Everything except `open` is called on the home scheduler.
-// SENDABLE: mutable state is confined to the home scheduler; the log thread and workers have their own and post back.
+// SENDABLE: mutable state is confined to the home scheduler. The log thread and the workers keep separate state, and
+// post their results to the home scheduler.
 package final class NodeLog: @unchecked Sendable {
     /// The error that stopped the log; nil while it works.
     package private(set) var failure: LogError?
@@ -120,7 +125,7 @@ package final class NodeLog: @unchecked Sendable {
     package var isDiskFull: Bool { spaceFailure != nil }
     /// Whether the next segment cannot be created because the disk has no free inode.
     package var isOutOfInodes: Bool { spaceFailure?.isOutOfInodes ?? false }
-    /// How many bytes wait or are being written.
+    /// The number of bytes that are queued or being written.
     package private(set) var queuedBytes = 0
     /// How many segments were dropped.
     package private(set) var segmentsDropped = 0
@@ -193,9 +198,10 @@ package final class NodeLog: @unchecked Sendable {
     /// Whether more than `queueBytesMax` bytes are queued.
     package var isOverloaded: Bool { queuedBytes > options.queueBytesMax }
 
-    /// Whether the log must refuse `bytes` of entries on a full disk, to keep room for terms and votes.
+    /// Whether the log must refuse new entries of this size because the disk is full.
     ///
-    /// Pass `areOrdinary` for regular client writes, which may not use the small reserve segments.
+    /// The remaining space is needed to record terms and votes. Set `areOrdinary` for regular client writes, which may
+    /// not use the small reserve segments.
     package func takesNoEntries(_ bytes: Int, areOrdinary: Bool = false) -> Bool {
         guard isDiskFull else { return false }
         let smallCount = segments.smallCount(options.segmentBytes)
@@ -375,10 +381,11 @@ package final class NodeLog: @unchecked Sendable {
 
     // MARK: Room
 
-    /// Reports a full disk, with the bytes needed to flush the memtables; nil means that the disk has room.
+    /// Tells the log whether the disk is full.
     ///
-    /// Flushes have priority, because only flushed entries can be truncated. So the log creates a new segment only if
-    /// that leaves `neededBytes` free. It also retains nothing for slow followers, which get a snapshot instead.
+    /// `neededBytes` is the space needed to flush the memtables, or nil if the disk has room. Flushes have priority,
+    /// because only flushed entries can be truncated. On a full disk, the log therefore creates a segment only if
+    /// `neededBytes` would remain free. The log also retains nothing for slow followers, which get a snapshot instead.
     package func noteFullDisk(_ neededBytes: UInt64?) {
         isShortOfRoom = neededBytes != nil
         preparer.leaveRoom(neededBytes ?? 0)

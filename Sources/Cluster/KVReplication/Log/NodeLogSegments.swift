@@ -13,7 +13,7 @@ struct NodeLogSegments {
         var begunAt: UInt64 = 0
         /// The segment's size in bytes; 0 if it was started before the last restart.
         var capacity: UInt64 = 0
-        /// The last index of each group that has entries here.
+        /// The last index in this segment for each group that has entries in it.
         var lastIndexes: [GroupID: LogIndex] = [:]
     }
 
@@ -65,7 +65,10 @@ struct NodeLogSegments {
         end = max(end, position)
     }
 
-    /// Records a run of entries; older entries from `replaced` on no longer pin their segments.
+    /// Records that a segment holds a group's entries up to index `last`.
+    ///
+    /// If they overwrite older entries, `replaced` is the first overwritten index. Overwritten entries no longer pin
+    /// their segments.
     mutating func note(_ group: GroupID, last: LogIndex, in number: UInt32, replacing replaced: LogIndex?) {
         guard let position = segments.lastIndex(where: { $0.number == number }) else { return }
         if let replaced {

@@ -53,7 +53,7 @@ package struct GroupManifestState: Equatable, Sendable {
     package var truncatedTerm: Term = 0
     /// The index of the last installed snapshot; a log that ends before it is obsolete, not damaged.
     package var installedIndex: LogIndex = 0
-    /// This node's replica id; 0 means that it still has its id from the initial membership.
+    /// The id of this node's replica, or 0 if the replica still uses the id from the group's initial membership.
     package var replica: UInt64 = 0
     /// After a recovery: the log index at which key versions jump to `versionsFrom`.
     ///
@@ -61,7 +61,9 @@ package struct GroupManifestState: Equatable, Sendable {
     package var versionsIndex: LogIndex = 0
     /// The moment of the recovery, in microseconds since 1970.
     package var versionsFrom: UInt64 = 0
-    /// Messages from replica ids below this value are dropped; set by a recovery if placement is on.
+    /// The lowest replica id from which messages are accepted.
+    ///
+    /// A recovery sets this value if placement is on.
     package var peerReplicaMin: UInt64 = 0
     /// After a recovery with placement on: the term from which this replica resumed.
     package var recoveryTerm: Term = 0
@@ -70,7 +72,7 @@ package struct GroupManifestState: Equatable, Sendable {
     /// The live tablets; other directories are left-overs.
     package var tablets: [TabletName] = []
     package var nextNumber: UInt64 = 1
-    /// Shards that left.
+    /// The shards that have left this group.
     package var dropped: [ShardID: Dropped] = [:]
     /// The highest epoch seen for each shard.
     package var highestEpoch: [ShardID: Epoch] = [:]

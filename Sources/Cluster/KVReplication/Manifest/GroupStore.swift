@@ -53,7 +53,8 @@ package final class GroupStore: @unchecked Sendable {
             try fileSystem.createDirectory(directory)
             let path = directory + "/MANIFEST"
             let isNew = !fileSystem.exists(path)
-            // The manifest is durable before the first tablet is created, so tablets without one mean data loss.
+            // The manifest is made durable before the first tablet is created. Tablets without a manifest therefore
+            // indicate data loss.
             if isNew, let name = try fileSystem.list(directory).first(where: { !$0.hasPrefix("MANIFEST") }) {
                 throw Failure.damaged("\(path) is missing although \(directory)/\(name) exists")
             }

@@ -42,7 +42,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     private var heldFiles: [UInt32] = []
     private let state: FileState
 
-    /// How many chunks may wait; the sender's window is smaller.
+    /// The maximum number of queued chunks, which is larger than the sender's window.
     private static let queueMax = 64
 
     /// The file that is being written.
@@ -55,10 +55,12 @@ final class SnapshotReceiver: @unchecked Sendable {
         var manifest: SnapshotManifest?
         /// All files of the snapshot.
         var paths: Set<String> = []
-        /// The expected files, in order; tables also have their name in `ReceivedSSTables`.
+        /// The expected files, in order.
+        ///
+        /// For an SSTable, `table` is the file's name in `ReceivedSSTables`.
         var files: [(file: SnapshotManifest.SentFile, table: String?)] = []
         var next = 0
-        /// The manifest indexes of the files that this node already has.
+        /// The files that this node already has, as indexes into the snapshot manifest's file list.
         var heldFiles: [UInt32] = []
         /// The tables that this node has, with their paths in the snapshot.
         var held: [(table: String, path: String)] = []

@@ -53,7 +53,7 @@ extension Call {
     }
 
     private func raise(_ index: Int, of sketch: inout HyperLogLog, to value: UInt8) throws -> Bool {
-        // The sparse encoding needs a linear scan, so charge for half of its bytes.
+        // Updating a sparse sketch needs a linear scan, so charge half of the sketch's size to the work budget.
         try workspace.spend(sketch.isDense ? 8 : sketch.bytes.count / 2)
         return try sketch.raise(index, to: value)
     }

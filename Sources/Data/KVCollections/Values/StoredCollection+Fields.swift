@@ -8,7 +8,7 @@ struct Field {
     private static let hasExpiry: UInt8 = 1
     private static let hasPage: UInt8 = 2
 
-    /// The value, unless it is in `page`.
+    /// The field's value, unless the value is stored in a separate page.
     var value: Bytes = []
     var page: UInt64?
     /// In milliseconds since 1970; 0 for never.
@@ -67,7 +67,9 @@ extension StoredCollection {
         return old?.isExpired(at: time) ?? true
     }
 
-    /// Computes a field's new value from its old one, which is nil if absent; the field keeps its expiry.
+    /// Replaces a field's value with the closure's result, and keeps the field's expiry.
+    ///
+    /// The closure receives the old value, or nil if the field does not exist.
     func updateField(_ name: Bytes, _ update: (Bytes?) throws -> Bytes) throws {
         var spot = try table.spot(of: name, space)
         let old = try field(at: spot)

@@ -1,4 +1,5 @@
-// Stored errors quote the built-in limits. Before a client sees them, they are reworded to name the setting to raise.
+// Stored error messages mention the built-in limits. Before such an error is sent to a client, its message is rewritten
+// to name the setting that raises the limit.
 
 extension ServiceError {
     /// Whether a higher `limits.atomic_bytes` or `limits.atomic_read_bytes` would have let the request pass.

@@ -184,9 +184,13 @@ package enum ExpireRule: UInt8, Sendable {
     case ifNone = 1
     /// Only if the key has an expiry.
     case ifSome = 2
-    /// Only if the new expiry is later; no expiry counts as infinitely late.
+    /// Only if the new expiry is later than the current one.
+    ///
+    /// A key without an expiry is treated as expiring infinitely late.
     case ifLater = 3
-    /// Only if the new expiry is earlier; no expiry counts as infinitely late.
+    /// Only if the new expiry is earlier than the current one.
+    ///
+    /// A key without an expiry is treated as expiring infinitely late.
     case ifEarlier = 4
     /// Only if the key has an expiry, and the new one is earlier.
     case ifSomeAndEarlier = 5
@@ -201,9 +205,9 @@ package enum ExpireRule: UInt8, Sendable {
 package enum ShardOrder: Equatable, Sendable {
     /// The group stops serving the shard.
     case freeze
-    /// Cancels a move: the group serves the shard again, under the order's epoch.
+    /// Cancels a move, so that the group serves the shard again under the epoch of this `ShardOrder`.
     ///
-    /// `since` is the epoch at which the group acquired the shard.
+    /// The associated value is the epoch at which the group acquired the shard.
     case resume(since: Epoch)
     /// The given group now owns the shard, so the local data is dropped.
     case release(to: GroupID)
@@ -247,12 +251,12 @@ package enum SessionLimits {
     package static let lifeMillisecondsDefault: UInt64 = 60_000
     /// The allowed lifetimes of an idle session.
     package static let lifeMilliseconds: ClosedRange<UInt64> = 1_000...86_400_000
-    /// The longest token in bytes.
+    /// The maximum length of a token, in bytes.
     package static let tokenBytesMax = 255
     /// How long an idempotency token is remembered by default.
     package static let tokenMillisecondsDefault: UInt64 = 86_400_000
     /// How many requests a transaction may have, unless the leader executor runs it.
     package static let transactionRequestsMax = 100_000
-    /// The longest reply to a transaction, unless an `allowance` in its entry raises the limit.
+    /// The maximum size of a transaction's reply, unless an `allowance` command in the same entry raises the limit.
     package static let transactionReplyBytesMax = Limits.valueBytesMax
 }

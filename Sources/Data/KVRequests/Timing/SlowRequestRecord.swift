@@ -2,20 +2,21 @@ package import KVBase
 
 /// A slow-log record: a request that exceeded the configured duration, with the time spent in each stage.
 ///
-/// The protocol server supplies the command and the user, and the leader supplies the stages. A record has both only if
-/// they run on the same node. For each log entry, the leader records only the write that waited longest.
+/// The protocol server supplies the command and the user, and the leader supplies the stage timings. A record is
+/// complete only if the server and the leader are on the same node. For each log entry, the leader records only the
+/// write that waited longest.
 package struct SlowRequestRecord: Sendable, Equatable {
-    /// The time of each stage, in nanoseconds, one after the other.
+    /// The durations of a request's consecutive stages, in nanoseconds.
     package struct Stages: Sendable, Equatable {
-        /// From arrival at the leader until the entry was proposed, or the read's quorum round began.
+        /// The time from arrival at the leader until the write was proposed or the read's heartbeat round began.
         package var queue: UInt64 = 0
-        /// Until the log thread began to write the entry; 0 for reads.
+        /// The time spent waiting for the log thread to start writing the entry; 0 for reads.
         package var propose: UInt64 = 0
-        /// Until the entry was durable on this node; 0 for reads.
+        /// The time spent waiting for the entry to become durable on this node; 0 for reads.
         package var sync: UInt64 = 0
-        /// Until a majority had the entry; for reads, until a majority confirmed the leader.
+        /// The time spent waiting for a majority to store the entry or, for a read, to confirm the leader.
         package var replicate: UInt64 = 0
-        /// Until the request was applied and answered.
+        /// The duration of the last stage, which ends when the request has been applied and answered.
         package var apply: UInt64 = 0
 
         package init() {}

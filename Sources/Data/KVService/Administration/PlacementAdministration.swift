@@ -74,7 +74,7 @@ package struct PlacementStep: Sendable, Equatable {
         case cancel
         /// Shards go to another group on the same nodes.
         case divide
-        /// `target` gains a vote, or `source` loses one.
+        /// The replica on the target node becomes a voter, or the replica on the source node stops being one.
         case vote
         /// `target` takes the leadership over from `source`.
         case lead
@@ -85,7 +85,7 @@ package struct PlacementStep: Sendable, Equatable {
     ///
     /// Nil if an operator requested the step, or if a previous leader of group 0 started it.
     package var goal: PlacementGoal?
-    /// The group that changes.
+    /// The group that this step affects.
     package var group: GroupID
     /// The node that loses a replica, a vote or the leadership.
     package var source: NodeID?
@@ -93,7 +93,7 @@ package struct PlacementStep: Sendable, Equatable {
     package var target: NodeID?
     /// About how many bytes the step sends.
     package var bytes: UInt64 = 0
-    /// How many of the bytes have arrived.
+    /// The number of bytes that the step has copied so far.
     package var arrivedBytes: UInt64 = 0
     /// The step and its reason as one sentence.
     package var text = ""

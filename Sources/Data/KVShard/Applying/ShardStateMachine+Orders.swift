@@ -31,7 +31,8 @@ extension ShardStateMachine {
             batch.deleteRange([TabletRows.internalPrefix], [TabletRows.dataEnd(mark)])
             staged.dropHistory(in: &batch)
         case .adopt(let source, _, _) where command.epoch > mark.epoch:
-            // A node replaces the tablet before it applies this order, so only offline tools get here.
+            // A running node replaces the tablet before applying this `ShardOrder`, so only offline tools reach this
+            // line.
             throw .arrival(shard, from: source)
         default: break
         }
@@ -45,11 +46,12 @@ extension ShardStateMachine {
 /// A log entry that consists of one `ShardOrder`.
 package struct ShardOrderEntry: Sendable, Equatable {
     package let shard: ShardID
-    /// The order's epoch.
+    /// The epoch that was logged with the `ShardOrder`.
     package let epoch: Epoch
     package let order: ShardOrder
 
-    /// Decodes the order in constant time; nil if the payload holds other requests.
+    /// Decodes a `ShardOrder` from an entry's payload in constant time; returns nil if the payload holds other
+    /// requests.
     package init?(_ payload: [UInt8]) {
         let found = payload.withUnsafeBytes { payload -> (EntryCommand, ShardOrder)? in
             var reader = EntryReader(payload)

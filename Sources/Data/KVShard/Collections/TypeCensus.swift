@@ -3,7 +3,9 @@ import KVCollections
 package import KVRequests
 import KVStorage
 
-/// The stored keys and bytes of each type; bytes are those of the rows, before compression.
+/// The number of keys and bytes stored for each type.
+///
+/// Sizes are measured on the uncompressed rows.
 package struct KeyCounts: Sendable, Equatable {
     package var keys: [ValueType: UInt64] = [:]
     package var bytes: [ValueType: UInt64] = [:]

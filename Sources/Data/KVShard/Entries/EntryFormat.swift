@@ -8,9 +8,9 @@ package import KVRequests
 // The requests of one entry take effect together: in memory in one step, and on disk entries are whole or absent.
 
 package enum EntryFormat {
-    /// The longest payload that is proposed, in bytes.
+    /// The maximum size of a proposed entry's payload, in bytes.
     package static let payloadBytesMax = Limits.entryBytesMax
-    /// The longest framing of a request: three varints.
+    /// The maximum size of the three varints that frame a request.
     package static let overheadBytesMax = 5 + 10 + 5
 }
 
@@ -85,7 +85,7 @@ package struct EntryBuilder: Sendable {
         return request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
     }
 
-    /// Adds one step of a shard move; `epoch` is the order's epoch.
+    /// Adds one step of a shard move; `epoch` is the epoch of that `ShardOrder`.
     @discardableResult
     package mutating func append(_ order: ShardOrder, shard: ShardID, epoch: Epoch) -> Int {
         var request: [UInt8] = [Operation.shardOrder.rawValue, 0]

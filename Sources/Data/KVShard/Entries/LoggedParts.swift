@@ -11,7 +11,7 @@ import KVRequests
 /// Earlier entries store the commands in parts, as the pages of a collection that belongs to no key. Snapshots and
 /// backups therefore include them, and they are garbage-collected if the leader never finishes the write.
 package struct LoggedParts {
-    /// The bit that marks a collection id as holding parts.
+    /// The bit that is set in the id of a collection that stores the parts of a large write.
     ///
     /// Ordinary ids are revision numbers, which never get this high.
     static let idMark: UInt64 = 1 << 63

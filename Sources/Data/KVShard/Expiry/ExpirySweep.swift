@@ -54,7 +54,7 @@ package struct ExpirySweep {
     private var waiting: Deque<Removals.Batch> = []
     private var logged: Deque<(index: LogIndex, hashes: [Removals.Hash], cost: Int)> = []
     private var purged: [Removals.Hash] = []
-    /// The cost of `waiting` and `logged`.
+    /// The total cost of all pending removals, whether they are waiting to be proposed or are already in the log.
     private var cost = 0
     /// The recent peak of client bytes in flight.
     private var clientBytes = 0
@@ -84,15 +84,15 @@ package struct ExpirySweep {
 
     /// Records the volume of client writes.
     ///
-    /// The limit on in-flight removals grows with it, so that clients cannot create expiring keys faster than they are
-    /// removed.
+    /// The more that clients write, the more removals may be in flight. This keeps clients from creating expiring keys
+    /// faster than the sweep can remove them.
     package mutating func noteWrites(bytes: Int) { clientBytes = max(clientBytes, bytes) }
 
     package var wantsRound: Bool {
         isRoundDue && !isRunning && cost < min(Self.windowMin + 2 * clientBytes, Self.windowMax)
     }
 
-    /// Starts a round over the shards that have expiries; nil if there are none.
+    /// Starts a sweep of the shards that contain expiring data; returns nil if there are no such shards.
     package mutating func beginRound(over shards: [ShardStateMachine<Tablet>.Seed]) -> Round? {
         let (known, purged) = (exchange(&sweepers, with: [:]), exchange(&self.purged, with: []))
         (isRoundDue, lastRoundTime) = (false, time)

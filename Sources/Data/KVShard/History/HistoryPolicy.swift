@@ -1,9 +1,10 @@
 package import KVRequests
 package import KVStorage
 
-/// Applies the cluster's retention setting to one shard, and decides which `HistoryOrder` its leader logs.
+/// Applies the cluster's retention setting to one shard, and decides which `HistoryOrder` the shard's leader logs.
 ///
-/// A trim is a range deletion, which causes a compaction. To keep trims rare, each frees an eighth of the limit.
+/// Trimming the history uses a range deletion, which causes a compaction. To keep trims rare, each trim frees an eighth
+/// of the retention limit.
 package struct HistoryPolicy: Sendable, Equatable {
     private static let stepsOfLimit: UInt64 = 8
 
@@ -19,12 +20,16 @@ package struct HistoryPolicy: Sendable, Equatable {
         }
     }
 
-    /// The order that switches a shard to this setting; nil if the shard already has this generation or a newer one.
+    /// Returns the `HistoryOrder` that applies this policy to a shard.
+    ///
+    /// Returns nil if the shard already has this generation of the policy, or a newer one.
     package func switchOrder(for extent: HistoryMark) -> HistoryOrder? {
         generation > extent.generation ? HistoryOrder(retention == nil ? .stop : .keep, generation: generation) : nil
     }
 
-    /// Whether the shard's history is too large or too old at `time`; false unless the shard has this `generation`.
+    /// Whether the shard's history is too large or too old at the given time.
+    ///
+    /// Always false if the shard uses a different generation of the retention setting.
     package func isTrimDue(_ extent: HistoryMark, at time: UInt64) -> Bool {
         guard let retention, extent.generation == generation, extent.keptBytes > 0 else { return false }
         let age = time - min(time, extent.oldestTime)
@@ -32,7 +37,7 @@ package struct HistoryPolicy: Sendable, Equatable {
             || age > retention.milliseconds + retention.milliseconds / Self.stepsOfLimit
     }
 
-    /// Finds the order that trims the history to its age and size limits; nil if nothing needs trimming.
+    /// Returns the `HistoryOrder` that trims the history to its age and size limits; nil if nothing needs trimming.
     ///
     /// Times and byte offsets grow from row to row, so a binary search needs at most 64 seeks. Runs on a worker thread.
     ///
@@ -47,8 +52,8 @@ package struct HistoryPolicy: Sendable, Equatable {
         var walk = try HistoryWalk(shard)
         // Invariant: rows up to `low` are trimmed, and rows after `high` are kept.
         var (low, high) = (extent.start, shard.mark.revision)
-        // The default applies if all rows are trimmed. Any row added later is at least as new as the current logged
-        // time.
+        // This initial value is used if all rows are trimmed. Any row added later is at least as new as the current
+        // logged time.
         var firstKept = (offset: extent.addedBytes, time: shard.mark.loggedTime)
         while low < high {
             let middle = high - (high - low) / 2

@@ -2,10 +2,10 @@ package import KVBase
 import KVCollections
 import KVRequests
 
-/// Runs a round of leader executor jobs speculatively, on overlays of a group's shards, and collects the writes.
+/// Runs a round of the leader executor's jobs speculatively on overlays of a group's shards, and collects the writes.
 ///
-/// The next round can reuse the overlays before the previous round's entry is applied, because they hold every row that
-/// the entry changes. Such a *continued* round cannot rebuild an overlay from the store, so it cannot undo a job.
+/// The overlays hold every row that the round's log entry changes. The next round can therefore reuse them before that
+/// entry is applied. Such a *continued* round cannot rebuild an overlay from the store, so it cannot undo a job.
 ///
 /// SAFETY: the overlays keep views into `copies`, which are freed only with this object.
 package final class GroupTrial<Store: RowStore> {
@@ -34,7 +34,7 @@ package final class GroupTrial<Store: RowStore> {
     /// Whether the running job has used several slots.
     package private(set) var spansSlots = false
     private(set) var workBytesLeft = 0
-    /// The running job's last listing, if it stopped before its end.
+    /// The state of the current job's most recent key scan, if that scan stopped before the end of its range.
     var pausedListing: (rest: KeyRange, merge: KeyMerge<Store>)?
     let group: GroupID
     let locate: ShardLocator
@@ -43,10 +43,12 @@ package final class GroupTrial<Store: RowStore> {
     private var overlays: [ShardID: ShardStateMachine<Store>] = [:]
     private var copies: [UnsafeMutableRawBufferPointer] = []
     private var copiedBytes = 0
-    /// `writtenBytes` before the running job.
+    /// The value of `writtenBytes` when the current job started.
     private var jobStart = 0
     private var heldBytes = 0
-    /// The running job's first key, for the error about keys in different groups.
+    /// The first key that the current job used.
+    ///
+    /// The error message names this key if the job's keys are in different groups.
     private var first: (slot: Slot, key: [UInt8])?
 
     package init(
@@ -116,7 +118,7 @@ package final class GroupTrial<Store: RowStore> {
     /// Fails the running job; only the first error is kept.
     func fail(_ error: ServiceError) { if failure == nil { failure = error } }
 
-    /// Undoes the requests of `body` if it returns false, or if the job fails.
+    /// Runs `body`, and rolls back the requests that it made if it returns false or the job fails.
     ///
     /// Failures are rare, so there is no undo log. The overlays are rebuilt from the remaining writes.
     func attempt(_ body: () -> Bool) {
@@ -138,7 +140,7 @@ package final class GroupTrial<Store: RowStore> {
         if workBytesLeft < 0 { fail(limits.tooMuchWork) }
     }
 
-    /// Throws if `bytes` more would exceed the running job's write limit.
+    /// Throws if writing this many additional bytes would exceed the current job's write limit.
     func requireRoom(for bytes: Int) throws(ServiceError) {
         if writtenBytes + bytes - jobStart > limits.writtenBytesMax { throw failing(with: limits.tooLarge) }
     }
@@ -195,7 +197,7 @@ package final class GroupTrial<Store: RowStore> {
 
     /// Runs a single-slot request, and returns whether it changed anything.
     ///
-    /// Unless `isKept`, the change is undone.
+    /// If `isKept` is false, the change is then undone.
     @discardableResult
     func run(_ encoded: UnsafeRawBufferPointer, isKept: Bool = true, _ body: (borrowing Reply) -> Void) -> Bool {
         let bytes = keep(encoded)

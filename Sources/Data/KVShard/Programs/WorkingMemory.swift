@@ -4,7 +4,7 @@ package import KVRequests
 ///
 /// It applies only to requests that other replicas do not re-execute.
 package struct WorkingMemory: Sendable {
-    /// The bound for one request.
+    /// The memory limit for one request, in bytes.
     package var bytesMax = Int.max
 
     package init() {}

@@ -54,6 +54,8 @@ package protocol RowStore: AnyObject, Sendable {
     /// Thread-safe.
     func recall(_ key: RememberedKey) -> [UInt8]?
 
+    /// Returns a consistent read view of the current rows.
+    ///
     /// Thread-safe.
     func snapshot() -> Snapshot
 
@@ -86,7 +88,7 @@ extension RowStore {
 package enum RowPresence: Sendable, Equatable {
     case found
     case absent
-    /// Not known without reading a block.
+    /// The lookup cannot be answered without reading a block from disk.
     case needsDisk
 }
 

@@ -99,7 +99,7 @@ struct GRPCFailure: Error, Equatable {
             .requestInfo(requestID: requestID, servingData: ""),
         ]
         if waits { details.append(.retryInfo(delay: .milliseconds(Int(Self.retryMilliseconds)))) }
-        // A message without required fields can always be packed.
+        // Packing cannot fail, because this Protobuf message has no required fields.
         if let hint, let packed = try? Google_Protobuf_Any(message: hint) { details.append(.any(packed)) }
         return RPCError(GoogleRPCStatus(code: code, message: message, details: details))
     }

@@ -5,7 +5,7 @@ import KVRequests
 // Converts messages about collections to the commands that `KVCollections` runs.
 
 extension RequestReader {
-    /// The most elements that one request carries or asks for.
+    /// The maximum number of elements that one request may send or ask for.
     static let elementsMax = 10_000
     /// How many elements a page has if the request names no limit.
     static let pageElementsDefault = 100
@@ -173,7 +173,7 @@ extension RequestReader {
         let first = batch.items.count
         if plan.isChecked { key.withUnsafeBytes { batch.check($0, plan.condition, tag: tag) } }
         batch.collection(command.name, [Array(key)] + command.arguments, tag: tag)
-        // Joining fails only for keys of different slots.
+        // Combining the requests into a transaction fails only if their keys are in different slots.
         if plan.isChecked { _ = batch.joinAsTransaction(from: first, flags: .allOrNothing, tag: tag) }
         return .elements(plan)
     }

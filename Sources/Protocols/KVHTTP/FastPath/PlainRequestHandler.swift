@@ -8,11 +8,11 @@ import Synchronization
 
 /// Answers a `PlainRequest` on the connection's event loop without a task, and passes other requests to Hummingbird.
 ///
-/// It directly follows the decoder, and writes each response in one piece, bypassing the encoder and the other
-/// handlers. It therefore notifies `IdleConnection` and `StalledReader` itself.
+/// This handler directly follows the decoder. It writes each response in one piece, bypassing the encoder and the other
+/// handlers, so it must notify `IdleConnection` and `StalledReader` itself.
 ///
-/// It handles a request only if the request arrived in one read and no other is in flight. It thus never has to wait
-/// for a slow body or to order responses. Further input is held until the response is written.
+/// A request is handled here only if it arrived in one read and no other request is in flight. The handler thus never
+/// has to wait for a slow body or to put responses in order. Further input is held until the response is written.
 ///
 /// SENDABLE: only the channel's event loop uses the state, except for `request`, which is constant while a reply is
 /// pending.
@@ -43,7 +43,9 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
     private let stalledReader: StalledReader
     private let idleConnection: IdleConnection
     private var context: ChannelHandlerContext?
-    /// Writing to this context bypasses the encoder.
+    /// The encoder's own context in the channel pipeline.
+    ///
+    /// Bytes written to this context bypass the encoder.
     private var encoder: ChannelHandlerContext?
 
     /// The parts of an incomplete request.
@@ -59,7 +61,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
     private var isReleasing = false
     private var isReadHeld = false
 
-    /// The number of requests that were passed on and are not answered yet.
+    /// The number of requests that were passed to Hummingbird and have not been answered yet.
     private var passed = 0
     /// Whether a request that went to Hummingbird will close the connection.
     private var isLast = false
@@ -200,7 +202,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         batch.removeAll(keepingAtMost: Self.keptBytesMax)
     }
 
-    /// Passes the body to `use` as one contiguous buffer.
+    /// Calls the closure with the request body in one contiguous buffer.
     private func withBody(_ use: (UnsafeRawBufferPointer) -> Void) {
         var whole = ByteBuffer()
         for case .body(var part) in gathered {

@@ -119,7 +119,7 @@ private struct BatchPlan {
     func batch(_ settings: RequestBatch) -> RequestBatch {
         var batch = requests
         batch.redirects = settings.redirects
-        // Joining cannot fail, because all keys are in one slot.
+        // Combining the requests into a transaction cannot fail, because all keys are in one slot.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
         return batch
     }

@@ -110,7 +110,9 @@ extension HTTPServerContext {
         return json(.ok, fields: ["slowRequests": requests.map(\.report)])
     }
 
-    /// Adds a slow data request to the slow log; `/v1/commands` reports its commands individually instead.
+    /// Adds a data request to the slow log if the request was slow.
+    ///
+    /// Requests to `/v1/commands` are skipped, because that route reports each command separately.
     func noteIfSlow(
         _ method: HTTPRequest.Method,
         _ endpoint: Endpoint,

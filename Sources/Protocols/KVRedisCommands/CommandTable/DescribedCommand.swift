@@ -50,7 +50,7 @@ enum DescribedCommand {
         }
     }
 
-    /// The names of the declared ACL categories and of those that follow from the flags, sorted.
+    /// The sorted names of the command's ACL categories, both declared and implied by its flags.
     var categories: [String] {
         var found: Set<ACLCategory> = [command.flags.contains(.fast) ? .fast : .slow]
         var isHelp = false
@@ -76,7 +76,8 @@ enum DescribedCommand {
     private struct KeySpecification {
         var flags: [String]
         var index: Int
-        /// Relative to the first key; a negative number counts from the end.
+        /// The position of the last key, relative to the first key; a negative number counts from the end of the
+        /// arguments.
         var last = 0
         var step = 1
         /// Whether the argument at `index` is the number of keys that follow it.

@@ -107,7 +107,7 @@ private let writeFlat: Blocking.ElementWriter = { reply, output, isRESP3 in
 
 struct BlockingCommands: CommandHandlers {
     let session: RedisSession
-    /// False inside a transaction or a script.
+    /// Whether the command may block; false inside a transaction or a script.
     let mayWait: Bool
 
     fileprivate func pop(

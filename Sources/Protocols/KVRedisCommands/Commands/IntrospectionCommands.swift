@@ -13,7 +13,7 @@ struct IntrospectionCommands: CommandHandlers {
         }
     }
 
-    /// Looks up the names after the subcommand, such as `get` or `config|get`.
+    /// Looks up the commands that are named in the arguments, such as `get` or `config|get`.
     private func namedCommands(_ arguments: Arguments) -> [DescribedCommand?] {
         (2..<arguments.count).map { argument in
             let bytes = arguments[argument]

@@ -169,9 +169,9 @@ struct ScriptingCommands: CommandHandlers {
         }
     }
 
-    /// Fetches or stores the scripts that a queued command needs, because EXEC cannot wait for that.
+    /// Fetches or stores the scripts that a command in MULTI needs, because EXEC cannot wait for scripts.
     ///
-    /// Returns true if it takes over sending the QUEUED reply.
+    /// Returns true if this method will send the QUEUED reply, in which case the caller must not send it.
     func prepareScripts(forQueued name: String, _ arguments: Arguments) -> Bool {
         var queued: ScriptStore.Completion { replyLater { $0.writeSimple("QUEUED") } }
         if name.hasPrefix("evalsha"), scriptStore.leased(arguments.digest(1)) == nil {
@@ -219,12 +219,14 @@ struct ScriptingCommands: CommandHandlers {
         }
     }
 
-    /// SCRIPT at EXEC: answers from this listener's cache, and changes the stored scripts after the commit.
+    /// Runs a SCRIPT command as part of EXEC.
+    ///
+    /// The reply comes from this listener's cache. The stored scripts are changed only after the transaction commits.
     fileprivate func scriptInTransaction(_ arguments: Arguments) throws(RESPError) {
         let store = scriptStore
         if arguments.matches(1, "LOAD") {
             let script = try shared.scripts.check([UInt8](arguments[2]))
-            // The script was stored when it was queued, but a SCRIPT FLUSH may have come since.
+            // Store the script again: a SCRIPT FLUSH may have removed it since this command was queued.
             shared.scripts.keep(script, sentAt: shared.settings.now())
             afterCommit { store.loadInTurn(script, store.logFailure) }
             reply { output, _ in output.writeBulk(script.digest) }
@@ -248,7 +250,7 @@ struct ScriptingCommands: CommandHandlers {
     private func flushCache(_ arguments: Arguments) throws(RESPError) {
         let isKnown = arguments.count == 2 || arguments.matches(2, "SYNC") || arguments.matches(2, "ASYNC")
         guard isKnown, arguments.count <= 3 else { throw .line("ERR SCRIPT FLUSH only support SYNC|ASYNC option") }
-        // All users share the script cache.
+        // Only administrators may flush the script cache, because all users share it.
         guard shared.authenticator?.control.isRequired != true || service.isAdministrator else {
             throw .line("NOPERM only administrators may run this command")
         }

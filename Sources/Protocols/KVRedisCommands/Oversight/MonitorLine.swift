@@ -2,7 +2,9 @@ import KVBase
 
 /// Formats a command for MONITOR: `+1700000000.123000 [0 127.0.0.1:50000] "set" "a" "1"`.
 enum MonitorLine {
-    /// A line shows this many bytes of arguments, and says how many it leaves out.
+    /// The maximum number of argument bytes in one line.
+    ///
+    /// A truncated line reports how many bytes were omitted.
     static let argumentBytesMax = 16 << 10
     private static let hexDigits = Array("0123456789abcdef".utf8)
 

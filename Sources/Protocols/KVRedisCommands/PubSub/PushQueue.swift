@@ -3,7 +3,9 @@ import NIOCore
 /// Push messages, encoded once for both RESP2 and RESP3.
 struct Pushes {
     private var bytes = ByteBuffer()
-    /// The offset of each array, where RESP3 replaces `*` with `>`.
+    /// The start offset of each array.
+    ///
+    /// For RESP3 clients, the `*` at each offset is replaced with `>`.
     private var starts: [Int] = []
 
     init() {}
@@ -47,12 +49,14 @@ struct PushQueue: SessionPart {
         nonmutating _modify { yield &session.pushesState }
     }
 
-    /// If this many bytes of output wait, they are sent before the event loop's turn ends.
+    /// If at least this many bytes of output are pending, they are sent without waiting for the end of the event loop's
+    /// turn.
     private static let earlyWriteBytes = 64 << 10
 
     func push(_ pushes: Pushes) {
         guard !session.isClosing, !session.hasOverflowed, hasRoomForPush else { return }
-        // Each subscriber gets its own copy of a large message, so the limit for all clients is checked first.
+        // Each subscriber gets its own copy of a large message, so first check the limit on the unread bytes of all
+        // clients.
         if pushes.byteCount >= Self.earlyWriteBytes,
             shared.unreadBytes.isExceeded
         {
@@ -89,12 +93,15 @@ struct PushQueue: SessionPart {
         session.replies.head < min(sequence, session.blocking.blockedSequence ?? .max)
     }
 
-    /// Whether the client keeps up; if not, it is disconnected.
+    /// Whether the client has few enough unread bytes to receive another push.
+    ///
+    /// If it has too many, reading this property disconnects it.
     private var hasRoomForPush: Bool {
         let limit = shared.settings.pushBytesMax
         let buffered = session.replies.outputBytes + state.heldPushes.readableBytes
         guard session.backlog.unreadBytes + buffered + session.replies.stashedBytes > limit else { return true }
-        // The count can be too high, because it is reset only when the transport becomes writable again.
+        // Recount the unread bytes. The cached count can be too high, because it is reset only when the transport
+        // becomes writable again.
         session.transport?.recountUnread()
         guard session.backlog.unreadBytes + buffered + session.replies.stashedBytes > limit else { return true }
         shared.messages.slowSubscribers.add()

@@ -132,7 +132,8 @@ struct Subscriber: CommandHandlers {
         replyWhenSettled(holdingCommands: false, confirmations.write)
     }
 
-    /// The subscriptions that the arguments name, or all of this kind if they name none.
+    /// The subscriptions listed in the arguments or, if none are listed, all of the client's subscriptions of this
+    /// kind.
     func subscriptions(toEnd kind: Subscription.Kind, _ arguments: Arguments) -> [Subscription] {
         let listening = startListening()
         var asked = (1..<max(1, arguments.count)).map { Subscription(kind, Array(arguments[$0])) }
@@ -151,7 +152,9 @@ struct Subscriber: CommandHandlers {
         replyWhenSettled(holdingCommands: false, confirmations.write)
     }
 
-    /// Answers inside a transaction, and changes the subscriptions only if it takes effect.
+    /// Replies to a subscribe or unsubscribe command inside a transaction.
+    ///
+    /// The subscriptions change only if the transaction commits.
     func plan(_ asked: [Subscription], _ kind: Subscription.Kind, isOn: Bool) {
         let listening = startListening()
         var planned = exchange(&listening.planned, with: nil) ?? listening.subscriptions
@@ -162,7 +165,8 @@ struct Subscriber: CommandHandlers {
             session.onLoop {
                 guard !session.isClosed else { return }
                 guard isOn else { return unsubscribe(from: asked) }
-                // The subscription is already confirmed, so a failure can only close the connection.
+                // The client has already been told that it is subscribed, so the only way to report a failure is to
+                // close the connection.
                 do { try subscribe(to: asked) } catch { session.abandon() }
             }
         }
@@ -187,7 +191,8 @@ struct Subscriber: CommandHandlers {
         noteListening()
     }
 
-    /// Checks a name's length, and that the user may read at least some of its messages.
+    /// Checks the length of a channel name or pattern, and that the user may read at least some of the matching
+    /// messages.
     private func allowedSubscription(
         _ kind: Subscription.Kind,
         _ name: UnsafeRawBufferPointer
@@ -207,7 +212,8 @@ struct Subscriber: CommandHandlers {
 
     /// Whether the user may subscribe to a channel.
     ///
-    /// Channels whose messages are key names are open to everyone, because each message is checked on delivery.
+    /// Anyone may subscribe to a channel that publishes key names, because permissions are checked for each message on
+    /// delivery.
     func maySee(channel: UnsafeRawBufferPointer) -> Bool {
         channel.elementsEqual(Invalidation.channel.utf8)
             || KeyspaceChannel.subject(of: channel, message: nil).map(service.mayRead) ?? true
@@ -225,12 +231,14 @@ struct Subscriber: CommandHandlers {
 
     // MARK: Disconnecting
 
-    // Subscribers, tracking clients and monitors cannot detect a missing message, so they are disconnected if they
-    // would miss one. That happens if their node is cut off or their user loses a permission.
+    // Subscribers, tracking clients and monitors cannot detect a lost message. They are therefore disconnected whenever
+    // they would miss one: when their node is cut off, or when their user loses a permission.
 
     var expectsPushes: Bool { isSubscriber || session.tracking.tracker != nil }
 
-    /// If the node is cut off from the cluster, closes after the pending replies and returns true.
+    /// Returns true if the node is cut off from the cluster.
+    ///
+    /// In that case, the connection is closed once its pending replies are sent.
     @discardableResult
     func closeIfCutOff() -> Bool {
         guard shared.messages.hub.isCutOff else { return false }

@@ -5,16 +5,20 @@ import Synchronization
 
 /// A script or a library, with its digest and its flags.
 final class CachedScript: Sendable {
-    /// The longest source.
+    /// The maximum size of a script's source code, in bytes.
     static let bytesMax = 256 << 10
 
     let source: [UInt8]
     let digest: String
     let code: Script
     let flags: ScriptFlags
-    /// Whether a run had to go to the leader for its keys, so that later runs go straight there.
+    /// Whether this script has ever been moved to the leader because of the keys that it uses.
+    ///
+    /// If so, later runs go directly to the leader.
     let needsLeader = Atomic(false)
-    /// Whether a run moved to the leader because it was too long; ignored if long scripts can use a thread.
+    /// Whether this script has ever been moved to the leader because it did too much work.
+    ///
+    /// The flag is ignored if the thread for long scripts is enabled.
     let isLong = Atomic(false)
     /// The expected size of the script's next answer, estimated from recent answers.
     let answerBytes = Atomic(0)
@@ -86,7 +90,7 @@ final class ScriptCache: Sendable {
 
     var digests: [String] { state.withLock { Array($0.scripts.keys) } }
 
-    /// Checks the syntax of a script and keeps it, unless it is known.
+    /// Checks a script's syntax and caches the script, unless it is already cached.
     func compile(_ source: [UInt8], sentAt: UInt64 = 0) throws(RESPError) -> CachedScript {
         if source.count <= CachedScript.bytesMax, let known = find(Self.digest(source), sentAt: sentAt) { return known }
         let script = try check(source)

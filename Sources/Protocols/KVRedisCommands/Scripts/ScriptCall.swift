@@ -133,7 +133,8 @@ final class ScriptCall: @unchecked Sendable {
     private func read(_ keys: [[UInt8]]) {
         var batch = RequestBatch()
         for (index, key) in keys.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(index)) } }
-        // Read from one snapshot, because a run that ends with an error has no commit to validate its reads.
+        // Read all keys from one snapshot. Reads are normally validated at commit, but a script that fails never
+        // commits.
         batch.joinLast(keys.count)
         // If the values exceed a quarter of the reply budget, the script moves to the leader. The leader needs less
         // memory, because it runs one script at a time and reads keys on demand.
@@ -146,7 +147,9 @@ final class ScriptCall: @unchecked Sendable {
         }
     }
 
-    /// Runs the script when `ScriptPace` allows it; until then, `charge` accounts for the values in `view`.
+    /// Runs the script as soon as `ScriptPace` allows.
+    ///
+    /// While the script waits, the `charge` argument keeps memory reserved for the values in the key view.
     private func run(_ view: KeyView, charge: ReplyCharge? = nil) {
         session.loop.scripts.run { [self] in
             charge?.end()
@@ -198,7 +201,7 @@ final class ScriptCall: @unchecked Sendable {
         var batch = RequestBatch()
         guard let count = view.commit(to: &batch) else { return succeed() }
         if let move = placement.move(forChangedBytes: count) { return moveToLeader(move) }
-        // Joining cannot fail, because all keys are in one slot.
+        // Combining the requests into a transaction cannot fail, because all keys are in one slot.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
         if session.subscriber.isListening { session.tracking.trackWrites(to: view.keysSet) }
         submit(batch) { [self] replies in
@@ -237,7 +240,8 @@ final class ScriptCall: @unchecked Sendable {
             LoopContext(eventLoop, shared),
             user: session.service.principal
         )
-        // SENDABLE: only the thread touches the host, until it hands the host back to the event loop.
+        // SENDABLE: only the long-script thread uses the `ScriptHost`, until that thread hands it back to the event
+        // loop.
         nonisolated(unsafe) let host = ScriptHost(
             order,
             translator,
@@ -252,8 +256,8 @@ final class ScriptCall: @unchecked Sendable {
                 // Check for cancellation after `endWatch`, so that a script never takes effect after KILL has answered
                 // OK.
                 if let line = script.cancellationLine { return fail(line) }
-                // A run that timed out is not retried. If it hit another limit, it may still succeed at the leader,
-                // which counts bytes differently.
+                // A script that timed out is not retried. A script that hit any other limit may still succeed on the
+                // leader, which counts bytes differently.
                 conclude(outcome, of: host, on: view, isLast: host.isOutOfTime)
             }
         }
@@ -290,7 +294,9 @@ final class ScriptCall: @unchecked Sendable {
         sendToLeader(of: move.key)
     }
 
-    /// Sends the script to the leader of a key's group, at first without its source.
+    /// Sends the script to the leader of a key's group.
+    ///
+    /// The first attempt omits the script's source code.
     private func sendToLeader(of key: [UInt8], withSource hasSource: Bool = false) {
         let offer = room.offer()
         if let bytes = room.shortfall(of: offer) {

@@ -45,7 +45,8 @@ struct ClientStatistics: SessionPart {
     /// It takes a lock only if the client has buffered data or a transaction.
     func noteBurst() {
         state.commandAt = session.dispatcher.current.startedAt
-        // These commands may produce no output, so schedule the flush that stops their timers.
+        // These commands may produce no output, so schedule a flush explicitly. The flush ends their latency
+        // measurement.
         if session.replies.isEmpty || session.dispatcher.replyMode != .on { session.markDirty() }
         let usage = info.usage
         usage.command.store(session.dispatcher.current.command, ordering: .relaxed)
@@ -115,7 +116,9 @@ struct ClientStatistics: SessionPart {
         }
     }
 
-    /// The first key, pattern or channel; never another argument, which could be a value or a password.
+    /// The command's first key, pattern or channel.
+    ///
+    /// No other argument is ever returned, because it could be a value or a password.
     @inline(never)
     private func subject(_ index: Int, _ arguments: Arguments) -> KeyStart {
         guard shared.table.entries[index].flags.contains(.transaction) else {

@@ -4,7 +4,9 @@ import Synchronization
 
 /// Counts a listener's error replies by their first word, for INFO errorstats.
 final class ErrorCounts: Sendable {
-    /// Further words are counted as `other`, because scripts can invent any number of them.
+    /// The maximum number of distinct error prefixes.
+    ///
+    /// Further prefixes are counted as `other`, because scripts can invent any number of them.
     private static let wordsMax = 128
     private let counts = Mutex<[String: UInt64]>([:])
 
@@ -40,7 +42,7 @@ final class ErrorCounts: Sendable {
 
     func removeAll() { counts.withLock { $0 = [:] } }
 
-    /// Each word with its count, in alphabetical order.
+    /// Each error prefix, such as `ERR`, with its count, in alphabetical order.
     var all: [(word: String, count: UInt64)] {
         counts.withLock { $0.map { ($0.key, $0.value) } }.ordered { $0.0 < $1.0 }
     }

@@ -8,7 +8,7 @@ import Synchronization
 /// Formats the node's status as INFO, with the sections and names that Redis exporters expect.
 struct InfoWriter: Sendable {
     let status: NodeStatus
-    /// Nil except on the cluster listener.
+    /// The cluster map; nil unless the client is connected to the Redis Cluster listener.
     let map: ClusterMap?
     let shared: RESPShared
     let port: String
@@ -143,7 +143,8 @@ struct InfoWriter: Sendable {
 
     /// The node's role, followed by one line for each group.
     ///
-    /// Every node accepts writes, and so reports itself as master. On the cluster listener, only leaders do.
+    /// Every node accepts writes, and so reports itself as master. On the Redis Cluster listener, only leaders report
+    /// themselves as master.
     private var replication: [(String, String)] {
         var lines =
             map?.replication

@@ -14,7 +14,7 @@ final class TrackedKeys {
     private let outlet: MessageOutlet
     private var trackers: [ObjectIdentifier: Tracker] = [:]
     private var broadcasters: [Tracker] = []
-    /// The trackers that expect events of their own writes.
+    /// The trackers that are waiting for key events caused by their own client's writes (NOLOOP).
     private var writers: [ObjectIdentifier: Tracker] = [:]
     private var readers: [[UInt8]: [Tracker]] = [:]
     private var own = (items: 0, bytes: 0)
@@ -83,7 +83,8 @@ final class TrackedKeys {
     func trim(sharedBy loopCount: Int) {
         isTrimAsked = false
         while hasTooMuch(sharedBy: loopCount) {
-            // A dictionary's first key gets slower to find as keys are removed, so candidates are gathered in bulk.
+            // Collect many eviction candidates at a time, because finding a dictionary's first key gets slower as keys
+            // are removed.
             if candidates.isEmpty { candidates = Array(readers.keys.prefix(readers.count / 64 + 1)) }
             guard let key = candidates.popLast() else { break }
             invalidate(key, sparing: [])
@@ -122,9 +123,10 @@ final class TrackedKeys {
         }
     }
 
-    /// Queues an invalidation for each client that has read the key, and stops tracking the key for them.
+    /// Queues an invalidation for each client that has read the key, and stops tracking the key for those clients.
     ///
-    /// Clients in `spared` are skipped and stay tracked, because they may have cached their own write.
+    /// The clients listed in the `spared` parameter are skipped and stay tracked, because they may have cached their
+    /// own write.
     private func invalidate(_ key: [UInt8], sparing spared: [Tracker]) {
         guard let all = readers.removeValue(forKey: key) else { return }
         var kept: [Tracker] = []

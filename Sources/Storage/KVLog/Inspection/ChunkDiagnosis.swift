@@ -32,8 +32,8 @@ extension LogInspection {
         let file = try fileSystem.open(path, .read)
         defer { file.close() }
         let reader = try LogSegmentReader(file, number: number)
-        // The header with the file's start position may be damaged. A huge `start` disables the check of each chunk's
-        // durable position.
+        // The header that stores the file's start position may be damaged. Use a huge start position, which disables
+        // the check of each chunk's durable position.
         reader.start = 1 << 62
         result.resumesAt = try reader.resume(from: offset + 1)
         let blockEnd = (offset / UInt64(LogFormat.blockBytes) + 1) * UInt64(LogFormat.blockBytes)

@@ -22,7 +22,7 @@ struct CompactionPlan {
 }
 
 extension CompactionPlan {
-    /// Replaces one table in its level.
+    /// Creates a plan that replaces one table without moving it to another level.
     init(inPlace file: SSTableFile, level: Int, isTrivialMove: Bool = false) {
         self.init(
             inputLevel: level,

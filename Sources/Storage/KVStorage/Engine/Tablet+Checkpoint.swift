@@ -9,7 +9,7 @@ package struct CheckpointTicket: Sendable {
 }
 
 extension Tablet {
-    /// Marks this moment for a checkpoint: seals the active memtable.
+    /// Seals the active memtable, so that a checkpoint can capture the tablet as it is now.
     ///
     /// No I/O. Home scheduler only.
     /// - Throws: `memtablesFull`: try again later.

@@ -54,7 +54,9 @@ extension Tablet {
         return state.garbage.tablesToSurvey(state.version, sequence: lastSequence, bytesMin: garbageBytesMin)
     }
 
-    /// Samples the tables that are due, to estimate their garbage; runs as the tablet's compaction job.
+    /// Estimates the amount of garbage by sampling the tables that are due for a survey.
+    ///
+    /// This runs as the tablet's compaction job.
     func surveyGarbage() {
         let files = background.withLock { tablesToSurvey($0) }
         guard !files.isEmpty else { return }

@@ -17,8 +17,8 @@ extension Tablet {
         _ body: (GetResult) -> R
     ) throws(StorageError) -> R {
         let key = ByteView(key)
-        // Take the view before the sequence. Otherwise, a compaction in between could drop a version that this read
-        // needs.
+        // Load the view before the sequence number. In the opposite order, a compaction between the two loads could
+        // drop a version that this read needs.
         let view = currentView
         let sequence = snapshot?.sequence ?? visible.load(ordering: .acquiring)
         let seekTag = EntryTag.seek(sequence)

@@ -39,7 +39,7 @@ extension Tablet {
 
     /// Applies a recovered batch.
     ///
-    /// Only for `TabletLogProvider.openLog`, during which no background job runs.
+    /// Call this only from `TabletLogProvider.openLog`, when no background job is running.
     package func replay(_ batch: StagedBatch, mark: TabletMark) throws(StorageError) {
         if !active.fits(bytes: batch.memtableBytes) || active.used >= options.memtableBytes {
             try sealWhileRecovering(room: batch.memtableBytes)
@@ -47,12 +47,10 @@ extension Tablet {
         apply(batch, mark: mark)
     }
 
-    /// Seals the active memtable.
+    /// Seals the active memtable, which the workers will flush once the tablet is open.
     ///
-    /// The workers flush it once the tablet is open.
-    ///
-    /// If the tablet was reopened with smaller memtables, the log may not fit into them. They are then flushed on this
-    /// thread.
+    /// If the tablet was reopened with a smaller memtable size, the replayed log may not fit in memory. In that case,
+    /// the sealed memtables are flushed on this thread.
     private func sealWhileRecovering(room: Int) throws(StorageError) {
         while background.withLock({ state in
             guard state.sealed.count >= options.sealedHardMax else { return false }

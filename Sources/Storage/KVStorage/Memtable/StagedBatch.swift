@@ -44,7 +44,7 @@ package struct StagedBatch {
     /// How many bytes the operations take.
     package var byteCount: Int { bytes.count }
     package var isEmpty: Bool { count == 0 }
-    /// The most space that the operations can need in a memtable.
+    /// The maximum space that the operations can occupy in a memtable.
     package var memtableBytes: Int { Memtable.worstCase(entries: count, bytes: payloadBytes) }
 }
 

@@ -1,11 +1,12 @@
 import KVEnvironment
 
-/// Compresses a table's blocks on an idle helper thread, in parallel with building them.
+/// Compresses a table's blocks on an idle helper thread while further blocks are being built.
 ///
-/// 1. Blocks are grouped into pieces. A helper compresses them, or the writing thread does once the queue is full.
+/// 1. Blocks are grouped into pieces for a helper. If the queue is full, the writing thread compresses pieces itself.
 /// 2. Blocks keep their order, and the output is identical whichever thread compresses them.
 ///
-/// One thread adds and takes blocks. It never waits for a helper that has not started, so a busy pool costs nothing.
+/// Only the writing thread adds and takes blocks. That thread never waits for a helper that has not started, so a busy
+/// pool costs nothing.
 // SENDABLE: `gate` guards the queue and the phases. A piece's phase determines which thread owns its bytes. At most one
 // helper runs at a time.
 final class BlockPipeline: @unchecked Sendable {

@@ -6,9 +6,9 @@ package enum BlockCodec: Equatable, Sendable {
     case none
     /// zstd at this level (−7 … 19); a block that would shrink by less than 12 % is stored as it is.
     case zstd(level: Int)
-    /// zstd at level 1 if it compresses enough better to justify slower reads, otherwise at level −1.
+    /// Uses zstd level 1 if the space saved justifies the slower reads, and level −1 otherwise.
     ///
-    /// `LevelTrial` decides.
+    /// `LevelTrial` makes the choice.
     case zstdByTrial
 
     /// The zstd level; for `zstdByTrial`, the higher of its two levels.

@@ -1,7 +1,7 @@
-/// Chooses between two zstd levels for the data blocks of one table, by compressing some of them both ways.
+/// Chooses between two zstd levels for a table's data blocks, by compressing sample blocks at both levels.
 ///
-/// The dense level adds Huffman coding, which makes a block up to three times as slow to read. Text and JSON shrink
-/// by a quarter in return, but data that is close to random shrinks much less.
+/// The dense level adds Huffman coding, which makes a block up to three times as slow to read. Text and JSON shrink by
+/// a quarter in return, but data that is close to random shrinks much less.
 struct LevelTrial {
     static let fastLevel = -1
     static let denseLevel = 1

@@ -13,7 +13,7 @@ final class RangeTombstoneSet: Sendable {
     struct Fragment: Sendable {
         let start: [UInt8]
         let end: [UInt8]
-        /// Descending.
+        /// The sequence numbers of the deletions that cover this fragment, newest first.
         let sequences: [UInt64]
     }
 
@@ -29,7 +29,7 @@ final class RangeTombstoneSet: Sendable {
 
     func adding(_ tombstone: RangeTombstone) -> RangeTombstoneSet { RangeTombstoneSet(tombstones + [tombstone]) }
 
-    /// The newest deletion at or before `sequence` that covers `key`; 0 if there is none.
+    /// The sequence number of the newest deletion that covers `key` and is visible at `sequence`; 0 if there is none.
     func newestCovering(_ key: ByteView, at sequence: UInt64) -> UInt64 {
         guard let index = fragmentIndex(covering: key) else { return 0 }
         return fragments[index].sequences.first { $0 <= sequence } ?? 0

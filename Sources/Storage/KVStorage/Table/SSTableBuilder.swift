@@ -19,7 +19,7 @@ struct SSTableMetadata: Equatable, Sendable {
     ///
     /// It is empty if no row expires, and nil if it is unknown.
     var expirySteps: Range<UInt64>?
-    /// The size of its longest value; 0 if that is below `longValueBytesMin`, or unknown.
+    /// The size of the table's longest value; 0 if the size is unknown or below `longValueBytesMin`.
     var longValueBytes = 0
 
     static let longValueBytesMin = 16 << 10
@@ -68,7 +68,9 @@ final class SSTableBuilder {
     private var sequenceMin = UInt64.max
     private var sequenceMax: UInt64 = 0
 
-    /// Starts a table; idle threads of `helpers` compress blocks in parallel.
+    /// Starts a table.
+    ///
+    /// Idle threads in the `helpers` pool compress its blocks in parallel.
     init(
         _ file: any File,
         _ settings: Settings,
@@ -77,7 +79,8 @@ final class SSTableBuilder {
     ) throws(StorageError) {
         self.settings = settings
         self.compressor = compressor
-        // Only a fixed zstd level uses helper threads. `zstdByTrial` must see the blocks in order to choose its level.
+        // Helper threads are used only with a fixed zstd level. `zstdByTrial` chooses its level from the blocks, and so
+        // must process them sequentially.
         if case .zstd = settings.codec, let helpers {
             pipeline = BlockPipeline(settings.codec, compressor, helpers: helpers)
         } else {

@@ -2,12 +2,12 @@ import CMemory
 import KVBase
 import KVEnvironment
 
-/// An open table: its index and filter in memory, its data blocks through the shared cache.
+/// An open table, which keeps its index and filter in memory and reads data blocks through the shared cache.
 ///
 /// Thread-safe.
 ///
-/// Every block is checked against its checksum, seeded with the table's uid and the block's offset, before a byte of
-/// it is used.
+/// Every block's checksum is verified before the block is used. The checksum is seeded with the table's uid and the
+/// block's offset.
 final class SSTableReader: Sendable {
     let path: String
     let uid: UInt64
@@ -90,7 +90,7 @@ final class SSTableReader: Sendable {
         return index.count + filter.count + fences.count * 2 * MemoryLayout<UInt64>.size + pages
     }
 
-    /// The newest entry of `key` at or before the sequence of `seekTag`.
+    /// Finds the newest entry for `key` whose sequence number is at most the one in `seekTag`.
     func find(_ key: ByteView, _ hash: UInt64, _ seekTag: UInt64, memoryOnly: Bool) throws(StorageError) -> Lookup {
         guard BloomFilter.mayContain(filter.base, filterLines, filterProbes, hash) else {
             cache.countFilterNegative()

@@ -13,7 +13,7 @@ func directories(above path: String, countMax: Int) -> [String] {
 extension FileSystem {
     /// Creates a tool's output directory.
     ///
-    /// - Throws: if the directory is not empty, or is inside a data directory. A starting node would delete it there.
+    /// - Throws: if the directory is not empty, or is inside a data directory, where a node would delete it at startup.
     func makeNewDirectory(_ directory: String) throws(ToolFailure) {
         for above in directories(above: directory, countMax: 8) where exists(above + "/node.yaml") {
             throw ToolFailure(

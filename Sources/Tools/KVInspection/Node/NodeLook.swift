@@ -17,7 +17,9 @@ struct NodeLook {
     var notes: [String] = []
     var fileCount = 0
     var byteCount: UInt64 = 0
-    /// The tablets' totals; their findings are added to the node's.
+    /// The totals over all tablets.
+    ///
+    /// Problems found in the tablets are added to the node's findings.
     var tables = InspectionReport()
     /// The directories of the tablets that were read.
     var tabletsRead: Set<String> = []
@@ -67,7 +69,7 @@ struct NodeLook {
         }
     }
 
-    /// The most extra passes over a running node's files.
+    /// The maximum number of additional passes over a running node's files.
     private static let looksMax = 4
 
     /// Checks whether a running node holds the lock, in which case the files may change during the inspection.

@@ -1,7 +1,9 @@
 import KVRequests
 
 extension CollectionElement {
-    /// The element's JSON fields, named as in `kvctl export`; `bytes` makes the field for a member or a value.
+    /// The element's JSON fields, with the same names as in `kvctl export`.
+    ///
+    /// The `bytes` closure converts a member or a value to a JSON field.
     func fields(as type: ValueType, bytes: (String, [UInt8]) -> (String, JSONValue)) -> [(String, JSONValue)] {
         var fields = [bytes("member", member)]
         if type.hasValues { fields.append(bytes("value", value)) }

@@ -12,7 +12,7 @@ package enum ToolExit: Int32, Sendable {
     case damage = 9
 }
 
-/// An error that ends a command before its verdict.
+/// An error that stops a command before it can produce a `Verdict`.
 package struct ToolFailure: Error, Equatable, Sendable, CustomStringConvertible {
     package let exit: ToolExit
     /// One line that names the failed operation and the remedy.

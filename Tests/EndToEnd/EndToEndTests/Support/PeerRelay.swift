@@ -10,12 +10,13 @@ import Synchronization
 final class PeerRelay: Sendable {
     /// How to corrupt frames that carry log entries.
     ///
-    /// One such frame in `every` is corrupted.
+    /// With `every: n`, every nth such frame is corrupted.
     enum Harm: Sendable {
         case none
         /// Flips a bit, which breaks the frame's checksum.
         case flippedBit(every: Int)
-        /// Changes an entry's payload and fixes the frame's checksum, so that only the entry's checksum detects it.
+        /// Corrupts an entry's payload and recomputes the frame's checksum, so that only the entry's checksum reveals
+        /// the damage.
         case damagedEntry(every: Int)
     }
 

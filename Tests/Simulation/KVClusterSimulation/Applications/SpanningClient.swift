@@ -49,7 +49,7 @@ final class SpanningClient {
         batch.joinAcrossSlots(from: 0, tag: 0)
         caller.send(batch) { [self] outcome in
             defer { work() }
-            // A source may have another type.
+            // The transaction may fail because a source key is not a set.
             guard let sets = try? outcome.reply?.parts.map({ Set(try $0.get().words ?? []) }) else { return }
             if !sets[3].isEmpty { caller.count(.union) }
             if sets[0].union(sets[1]) != sets[3] { caller.report("a stored union has its sources' members", "\(sets)") }

@@ -119,8 +119,8 @@ final class PlacementWatch {
             replicas.placed(id, of: group, on: placement.node)
         }
         for (id, placement) in before.sorted(by: { $0.key < $1.key }) where placements[id] == nil {
-            // Skip this check with placement off. Replicas are then removed only with their node, and weaker rules
-            // apply.
+            // Skip this check if placement is off. In that mode a replica is removed only together with its node, and
+            // weaker rules apply.
             if state.placement != nil { replicas.givenUp(id, of: group) }
             emit(.replicaGone(group, from: placement.node))
         }

@@ -7,7 +7,9 @@ extension InteractionScenario {
     /// A message or a local event that is waiting to be delivered to a replica.
     enum Envelope {
         case message(Message)
-        /// A proposal that a follower passes on. The core leaves that to its host.
+        /// A proposal that a follower forwards to the leader.
+        ///
+        /// The Raft core leaves forwarding to its host.
         case proposal(from: ReplicaID, to: ReplicaID, ProposedEntry)
         /// A request to transfer leadership to `target`, forwarded by a follower.
         case transfer(target: ReplicaID, to: ReplicaID, term: Term)
@@ -182,8 +184,8 @@ extension InteractionScenario {
             if term == node.core.term { transfer(at: node, to: target) }
         case .persisted(_, let task):
             node.persisted(task.ticket)
-            // If the leader has applied its own removal since this write, its acknowledgement comes from an unknown
-            // peer.
+            // If the leader has removed itself from the group since this write, Raft treats the leader's own
+            // acknowledgement as coming from an unknown peer.
             if task.own != nil, !node.core.configuration.contains(node.replica) {
                 throw RaftError.unknownPeer(node.replica)
             }

@@ -5,7 +5,7 @@ import KVShard
 // Compares this replica's state with the majority's, using digests that are sent with heartbeats.
 
 extension GroupReplica {
-    /// As leader: the nodes whose state is known to differ from the majority's.
+    /// The nodes whose state is known to differ from that of the majority; empty unless this replica is the leader.
     package var differingNodes: [NodeID] {
         guard isLeader else { return [] }
         return health.differing.keys.compactMap { membership.node(of: $0) }.ordered()
@@ -18,9 +18,9 @@ extension GroupReplica {
         if isOrder || index % ReplicaHealth.interval == 0 { noteState(at: index) }
     }
 
-    /// Samples the state of an idle group, whose last entries would otherwise never be compared.
+    /// Samples the state of an idle group, so that its last entries are also compared between replicas.
     ///
-    /// All replicas become idle at the same index.
+    /// The samples are comparable because all replicas become idle at the same index.
     func noteHealthAtRest(_ index: LogIndex) {
         if !isQuarantined, index > health.newest?.index ?? 0 { noteState(at: index) }
     }
@@ -56,7 +56,7 @@ extension GroupReplica {
         }
     }
 
-    /// Reads the parts that the sender's `addHealth` filled in.
+    /// Reads the health information that the sender attached to a message with `addHealth`.
     func readHealth(_ message: Message) {
         switch message.payload {
         case .heartbeat(let heartbeat) where message.from == core.leader:
@@ -81,18 +81,18 @@ extension GroupReplica {
         }
     }
 
-    /// The digest in a message as a sample, or nil if it cannot be compared.
+    /// Converts the digest in a message to a sample; returns nil if the digest cannot be compared.
     ///
-    /// A digest from another term is ignored, because its sender's state may have changed since.
+    /// A digest from another term is ignored, because the sender's state may have changed since that term.
     private func comparable(_ state: Message.StateDigest, in message: Message) -> ReplicaHealth.Sample? {
         guard state.index > 0, message.term == core.term, !isQuarantined, core.configuration.contains(message.from)
         else { return nil }
         return ReplicaHealth.Sample(index: state.index, digest: state.digest)
     }
 
-    /// As leader: compares the newest local digest with the followers' digests.
+    /// If this replica is the leader, compares its newest digest with the followers' digests.
     ///
-    /// Followers may have reported a digest for that index before the leader had applied it.
+    /// A follower may have reported its digest for an index before the leader applied that index.
     func judgeOwnState() {
         if core.role == .leader { judgeStandings() }
         guard !isQuarantined, core.role == .leader, let newest = health.newest else { return }

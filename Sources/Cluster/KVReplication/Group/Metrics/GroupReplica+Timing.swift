@@ -6,7 +6,7 @@ import KVShard
 // Measures request latency by stage. The clock is read once per entry and stage, never per request.
 
 extension GroupReplica {
-    /// An entry with callers was proposed.
+    /// Starts timing a newly proposed entry that has callers waiting for it.
     func clockProposal(_ filled: Proposals.Filling, index: LogIndex, term: Term) {
         guard host.timings.isTiming else { return }
         entryClock.propose(
@@ -18,13 +18,13 @@ extension GroupReplica {
         )
     }
 
-    /// Entries are about to be applied.
+    /// Records the commit time of the entries that are about to be applied.
     func clockCommit() {
         guard let last = effects.entriesToApply.last?.index, entryClock.isOpen(last) else { return }
         entryClock.commit(through: last, now: host.clock.monotonicNanoseconds)
     }
 
-    /// An entry was applied and its callers were answered.
+    /// Records the timings of an entry after it was applied and its callers were answered.
     func clockApplied(_ entry: Entry) {
         guard entryClock.isOpen(entry.index),
             let (stages, requests) = entryClock.apply(

@@ -61,7 +61,9 @@ struct PendingReads {
             }
         }
 
-        /// Calls `body` with each read until it returns false; returns the number of reads visited.
+        /// Passes each read to `body`, and stops when `body` returns false.
+        ///
+        /// Returns the number of reads visited.
         @discardableResult
         private func visitWhile(
             prefetchingIn shards: ShardGroupMachine? = nil,
@@ -79,7 +81,9 @@ struct PendingReads {
             }
         }
 
-        /// Calls `body` with each read until it returns false; keeps the visited reads and returns the rest.
+        /// Passes each read to `body`, and stops when `body` returns false.
+        ///
+        /// The visited reads stay in this batch. Any remaining reads are returned as a new batch.
         mutating func serve(
             prefetchingIn shards: ShardGroupMachine? = nil,
             _ body: (RoutedRequest, Origin) -> Bool
@@ -94,7 +98,7 @@ struct PendingReads {
     }
 
     private var filling = Batch()
-    /// This turn's reads that asked to be served from the lease.
+    /// The reads from this turn that asked to use the leader's lease instead of a heartbeat round.
     private var leased = Batch()
     private var rounds: [UInt64: Batch] = [:]
     private var confirmed: Deque<(index: LogIndex, batch: Batch)> = []
@@ -119,7 +123,9 @@ struct PendingReads {
     /// Whether lease reads are waiting.
     var isFillingLeased: Bool { !leased.items.isEmpty }
 
-    /// Confirms the lease reads, to be served once `index` is applied; returns their number.
+    /// Marks the lease-based reads as confirmed, and returns how many there are.
+    ///
+    /// They are served once `index` is applied.
     mutating func confirmLeased(at index: LogIndex, now: UInt64) -> Int {
         leased.began = now
         leased.confirmed = now
@@ -130,7 +136,7 @@ struct PendingReads {
         return count
     }
 
-    /// Moves the lease reads to the next round, because no lease is held.
+    /// Makes the lease-based reads wait for the next heartbeat round, because the leader does not hold a lease.
     mutating func leasedJoinRound() {
         leased.visit { filling.add($0, origin: $1) }
         leased = Batch()

@@ -61,7 +61,9 @@ package final class DiskReserve: Sendable {
     /// Marks a placeholder whose space is not yet allocated.
     private static let temporarySuffix = ".tmp"
 
-    /// Opens the reserve in `directory`, adopting existing placeholders; `look` creates the rest.
+    /// Opens the reserve in `directory`, and adopts any existing placeholder files.
+    ///
+    /// The missing placeholders are created later, by the `look()` method.
     /// - Throws: if the disk's space cannot be queried.
     package init(_ fileSystem: any FileSystem, directory: String) throws(FileError) {
         self.fileSystem = fileSystem
@@ -83,7 +85,7 @@ package final class DiskReserve: Sendable {
         self.state = Mutex(state)
     }
 
-    /// The reserve's size and the disk's state at the last `look`.
+    /// The reserve's size and the disk's state as of the last call to `look()`.
     package var rules: ReserveRules { state.withLock { $0.rules } }
 
     /// Whether the disk is too full for ordinary writes.
@@ -100,16 +102,16 @@ package final class DiskReserve: Sendable {
         }
     }
 
-    /// Releases enough of the reserve for a job that writes up to `bytes` and creates a few files.
+    /// Releases enough reserved space for a job that writes up to the given number of bytes and creates a few files.
     ///
-    /// If the job `wasRefused` by the disk, the reported free space is treated as zero.
+    /// Set `wasRefused` if the disk has already refused the job. The reported free space is then treated as zero.
     /// - Returns: whether anything was released.
     @discardableResult
     package func lend(_ bytes: UInt64, wasRefused: Bool = false) -> Bool {
         // If the free space is unknown, let the job try anyway.
         guard let space = try? fileSystem.space(parentDirectory(of: directory)) else { return false }
         let hasLentFiles = lendInodes(space)
-        // If the job failed for lack of inodes, it may not need more bytes.
+        // A job that failed for lack of inodes does not necessarily need more disk space.
         guard space.freeBytes < bytes || wasRefused && !hasLentFiles else { return hasLentFiles }
         state.withLock { $0.wasLent = true }
         return give(bytes - (wasRefused ? 0 : space.freeBytes)) || hasLentFiles
