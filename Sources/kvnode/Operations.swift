@@ -26,7 +26,7 @@ final class Operations: OperationsService {
         self.log = log
     }
 
-    /// Calls `body` for every change of `part`, in order.
+    /// Observes the part of the configuration that `part` selects, and calls `body` for each change, in order.
     ///
     /// `body` runs under a lock, so it should only store values.
     func follow<Part: Equatable & SendableMetatype>(

@@ -47,7 +47,9 @@ struct ConsensusService: Service {
     }
 
     /// Listens for peers and starts the node.
-    /// - Throws: `StartError` if the address cannot be bound, after closing the node.
+    /// - Throws: `StartError` if the address cannot be bound.
+    ///
+    /// In that case, the node is closed first.
     func start() async throws {
         let address = configuration.peer.listen
         do {
@@ -61,7 +63,8 @@ struct ConsensusService: Service {
             await stop()
             throw StartError("peer", address, error)
         }
-        // Measures periodically on the home loop, which also owns the transport, so that scrapes never wait.
+        // Collect the metrics periodically, so that a scrape never has to wait for them. This runs on the home
+        // scheduler, which owns both the node and the transport.
         let refresh = { @Sendable [node, metrics, transport] in
             node.measure { metrics.update($0, transport.statistics) }
         }

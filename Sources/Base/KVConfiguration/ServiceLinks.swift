@@ -21,14 +21,15 @@ struct ServiceLinks {
         }
     }
 
-    /// Whether a variable was made for one of these Services.
+    /// Whether Kubernetes or Docker generated this environment variable for one of the known Services.
     func made(_ variable: String, _ text: String) -> Bool {
         names.contains { name in
             guard variable.hasPrefix(name + "_") else { return false }
             let rest = variable.dropFirst(name.count + 1)
             switch rest {
             case "PORT", "SERVICE_HOST", "SERVICE_PORT": return true
-            // Docker also adds the linked container's name, as /this/other, and its variables.
+            // Docker also sets `NAME` to the link's name, in the form `/this/other`, and passes on the linked
+            // container's environment variables.
             case "NAME": return text.hasPrefix("/")
             default: return rest.hasPrefix("SERVICE_PORT_") || rest.hasPrefix("ENV_") || Self.isPort(rest)
             }

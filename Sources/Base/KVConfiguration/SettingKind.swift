@@ -3,7 +3,7 @@ import KVBase
 /// A parsed value, or the reason why parsing failed.
 enum Parsed<Value> {
     case right(Value)
-    /// An error message; `nearest` suggests a valid text.
+    /// Parsing failed with this error message; `nearest` is a similar valid input to suggest to the user.
     case wrong(String, nearest: String?)
 }
 
@@ -162,7 +162,7 @@ struct Unit: Sendable {
     let synonyms: [String]
 }
 
-/// In bytes.
+/// The units for sizes; each factor converts its unit to bytes.
 let sizeUnits = [
     Unit(name: "B", factor: 1, synonyms: ["byte", "bytes"]),
     Unit(name: "KiB", factor: 1 << 10, synonyms: ["k", "kb"]),
@@ -171,7 +171,7 @@ let sizeUnits = [
     Unit(name: "TiB", factor: 1 << 40, synonyms: ["t", "tb"]),
 ]
 
-/// In milliseconds.
+/// The units for durations; each factor converts its unit to milliseconds.
 let durationUnits = [
     Unit(name: "ms", factor: 1, synonyms: ["msec", "millis", "milliseconds"]),
     Unit(name: "s", factor: 1000, synonyms: ["sec", "secs", "second", "seconds"]),
@@ -204,7 +204,7 @@ private func format(_ number: Int, _ units: [Unit]) -> String {
 }
 
 extension SettingValue: CustomStringConvertible {
-    /// The value in the syntax of variables and flags.
+    /// The value as it would be written in an environment variable or a command-line flag.
     var description: String {
         switch self {
         case .flag(let value): value ? "true" : "false"

@@ -62,7 +62,7 @@ package struct Metric: Hashable, Sendable {
         case bytes
     }
 
-    /// The name as it is exposed, unit and `_total` included.
+    /// The metric's full name in a scrape, including the unit suffix and any `_total` suffix.
     package let name: String
     package let kind: Kind
     package let unit: Unit

@@ -16,7 +16,7 @@ package final class MetricRegistry: Sendable {
         var count = 0
     }
 
-    /// How many instruments there may be in all.
+    /// The maximum number of instruments across all metrics.
     package let instrumentsMax: Int
     /// Whether protocol servers count and time requests; if false, their metrics stay at zero.
     package let countsRequests: Bool
@@ -30,8 +30,8 @@ package final class MetricRegistry: Sendable {
         self.countsRequests = countsRequests
     }
 
-    /// The counter with these label values, made when first asked for.
-    /// - Precondition: the metric is a counter and `values` fits its labels.
+    /// Returns the counter with these label values, and creates it on first use.
+    /// - Precondition: the metric is a counter, and there is one value for each of its labels.
     package func counter(_ metric: Metric, _ values: String...) -> Counter {
         guard case .counter(let counter) = instrument(metric, values) else {
             preconditionFailure("\(metric.name) is not a counter")
@@ -39,8 +39,8 @@ package final class MetricRegistry: Sendable {
         return counter
     }
 
-    /// The gauge with these label values, made when first asked for.
-    /// - Precondition: the metric is a gauge and `values` fits its labels.
+    /// Returns the gauge with these label values, and creates it on first use.
+    /// - Precondition: the metric is a gauge, and there is one value for each of its labels.
     package func gauge(_ metric: Metric, _ values: String...) -> Gauge {
         guard case .gauge(let gauge) = instrument(metric, values) else {
             preconditionFailure("\(metric.name) is not a gauge")
@@ -48,8 +48,8 @@ package final class MetricRegistry: Sendable {
         return gauge
     }
 
-    /// The histogram with these label values, made when first asked for.
-    /// - Precondition: the metric is a histogram and `values` fits its labels.
+    /// Returns the histogram with these label values, and creates it on first use.
+    /// - Precondition: the metric is a histogram, and there is one value for each of its labels.
     package func histogram(_ metric: Metric, _ values: String...) -> Histogram {
         guard case .histogram(let histogram) = instrument(metric, values) else {
             preconditionFailure("\(metric.name) is not a histogram")
@@ -72,7 +72,7 @@ package final class MetricRegistry: Sendable {
         }
     }
 
-    /// The instrument, made when first asked for.
+    /// Returns the instrument with these label values, and creates it on first use.
     func instrument(_ metric: Metric, _ values: [String]) -> Instrument {
         precondition(
             values.count == metric.labels.count,

@@ -6,9 +6,9 @@ package enum OperationOutcome: Int, Sendable, CaseIterable {
     case notFound
     /// The condition did not hold.
     case conditionFailed
-    /// It was refused or failed and had no effect.
+    /// The operation had no effect, because it was refused or failed.
     case failed
-    /// It may or may not have taken effect.
+    /// The operation may or may not have taken effect.
     case unknown
 
     package var label: String {

@@ -2,8 +2,8 @@ import KVBase
 
 // Assigns and removes replicas when nodes join or leave while placement is on.
 //
-// Group 0 itself makes the changes that involve no choice of node, and the placement driver makes the rest. So a
-// cluster in which every node holds every group needs no driver.
+// If a change requires choosing a node, the placement driver makes it. Group 0 makes all other changes itself. A
+// cluster in which every node hosts every group therefore needs no driver.
 
 extension ControllerState {
     /// Assigns the first replicas to a node that has just joined.
@@ -21,7 +21,7 @@ extension ControllerState {
         for group in groups.keys.ordered() {
             guard let (id, before) = replica(of: group, on: old) else { continue }
             markLeaving(id, of: group)
-            // If the old replica was still replacing an earlier replica, the new replica replaces that earlier replica.
+            // Replacements do not form chains: if B has not finished replacing A when C replaces B, then C replaces A.
             place(group, on: new, isVoter: before.isVoter, replacing: before.isArriving ? before.replaces ?? id : id)
         }
         if old != new { nodes[old]?.isLeaving = true }
@@ -34,7 +34,7 @@ extension ControllerState {
         }
     }
 
-    /// Marks a node as leaving, and withdraws its data replicas that are still arriving or do not vote.
+    /// Marks a node as leaving, and withdraws those of its data replicas that are learners or are still being added.
     mutating func beginLeaving(_ id: NodeID) -> Outcome {
         let before = self
         if let old = nodes[id]?.replaces, old != id, let own = replica(of: .controller, on: id),

@@ -139,7 +139,7 @@ extension ControllerState {
 
     /// Cancels the addition of a replica; returns false if no voter would remain.
     ///
-    /// If it was replacing another replica, that replica is kept if possible.
+    /// If the new replica was meant to replace an old one, the old replica is kept if possible.
     mutating func withdraw(_ id: ReplicaID, of group: GroupID) -> Bool {
         guard let new = groups[group]?[id] else { return false }
         if let oldID = new.replaces, let old = groups[group]?[oldID], nodes[old.node]?.incarnation == old.incarnation,
@@ -153,7 +153,9 @@ extension ControllerState {
         return true
     }
 
-    /// Undoes a replica move by starting the opposite move, because the group may already have carried it out.
+    /// Undoes a replica move by starting a move in the opposite direction.
+    ///
+    /// The original move cannot simply be cancelled, because the group may already have completed it.
     mutating func reverse(_ new: ReplicaID, to old: ReplicaID, of group: GroupID) {
         markLeaving(new, of: group)
         groups[group]?[old]?.isLeaving = false

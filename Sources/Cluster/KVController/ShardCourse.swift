@@ -2,7 +2,7 @@ package import KVBase
 
 /// The state of a shard on one replica.
 package struct ShardHolding: Sendable, Equatable {
-    /// The epoch of its tablet.
+    /// The epoch of the group's tablet for this shard.
     package var epoch: Epoch
     /// Whether the tablet refuses requests because the shard is moving or has moved away.
     package var isFrozen: Bool

@@ -84,9 +84,10 @@ extension Situation {
             "the group is already in zone \(host.zoneName), on \(Words.list("node", neighbours)). Choose a node in another zone"
     }
 
-    /// Explains why the other nodes cannot take a node's data; nil if they can.
+    /// Explains why a node's data cannot be moved to the other nodes; nil if it can.
     ///
-    /// If all remaining nodes already hold a group, a removal may reduce its number of replicas, but a drain may not.
+    /// If every remaining node already hosts a group, that group would lose a replica. This is allowed when the node is
+    /// being removed, but not when it is only being drained.
     package func refusalOfEmptying(_ node: NodeID, isRemoval: Bool) -> String? {
         var layout = Layout(self)
         guard state.placement != nil, let host = layout.hostIndexes[node] else { return nil }

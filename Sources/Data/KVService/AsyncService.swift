@@ -26,7 +26,7 @@ extension KeyValueService {
         try await one { batch in key.withUnsafeBytes { batch.get($0, tag: 0, consistency: consistency) } }
     }
 
-    /// Reads length, version and expiry.
+    /// Reads a value's length, version and expiry, but not the value itself.
     package func head(_ key: [UInt8], consistency: Consistency = .linearizable) async throws(ServiceError) -> OwnedReply
     {
         try await one { batch in key.withUnsafeBytes { batch.head($0, tag: 0, consistency: consistency) } }

@@ -48,8 +48,8 @@ package protocol KeyValueService: ChangeService {
 
     /// Sends a request to every shard.
     ///
-    /// `completion` is called once, on any thread, with whether all shards replied `done` rather than `absent`, or with
-    /// the first failure. A failure does not undo the request in other shards.
+    /// `completion` is called once, on any thread. It receives true if all shards replied `.done`, false if any replied
+    /// `.absent`, or the first failure. A failure does not undo the request in other shards.
     func submit(_ request: ShardRequest, completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void)
 
     func status(completion: @escaping @Sendable (NodeStatus) -> Void)
@@ -59,7 +59,7 @@ package protocol KeyValueService: ChangeService {
     /// `completion` is called once, on any thread.
     func slowRequests(completion: @escaping @Sendable ([SlowRequestRecord]) -> Void)
 
-    /// Adds a request that a protocol server measured to the slow log.
+    /// Adds a request to the slow log, with the duration that a protocol server measured.
     func noteSlow(_ request: ServedRequest)
 
     /// Counts and hashes this node's own tablets, each at one applied index. Reads all data, off the request path.
@@ -79,12 +79,15 @@ package protocol KeyValueService: ChangeService {
     /// This node's view of which shard and group own each slot.
     var shardLayout: ShardLayout { get }
 
-    /// Runs a command as soon as one of its keys has data; clients are served in order of arrival.
+    /// Runs a blocking command as soon as one of its keys has data; clients are served in order of arrival.
     ///
-    /// `completion` is called once, on any thread, with the reply, or with nil after a timeout or `withdraw`.
+    /// `completion` is called once, on any thread. It receives the reply, or nil if the wait timed out or was cancelled
+    /// with `withdraw`.
     func block(_ request: BlockingRequest, completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void)
 
-    /// Ends the wait of a client; if an element is already on its way, the client still gets it.
+    /// Cancels a blocked client's wait.
+    ///
+    /// If an element is already being popped for the client, the client still receives it.
     func withdraw(_ client: UInt64)
 
     /// Immediately unblocks the command identified by `claim`, and puts back any elements popped for it.
@@ -117,7 +120,7 @@ extension KeyValueService {
         _ start: @escaping @Sendable (ReplyCharge?) -> Void
     ) { start(nil) }
 
-    /// Whether all members are known to understand collections; until then, no key holds one.
+    /// Whether all members are known to support collections; until they do, no collection can be stored.
     package var hasCollections: Bool { featureLevel >= FeatureLevel.collections }
 
     /// Counts the keys of all shards and databases.

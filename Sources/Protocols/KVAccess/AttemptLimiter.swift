@@ -9,7 +9,7 @@ struct AttemptLimiter {
         var burst = 10
         /// The time after which one failure is forgotten, in nanoseconds.
         var interval: UInt64 = 2_000_000_000
-        /// The most addresses and names that are remembered.
+        /// The maximum number of addresses and user names to track.
         var entriesMax = 8_192
     }
 
@@ -59,7 +59,7 @@ struct AttemptLimiter {
         return max(0, known.count - Int(clamping: passed))
     }
 
-    /// Evicts expired entries, or the older half if that is not enough.
+    /// Evicts expired entries; if the table is still full, also evicts the older half of the remaining entries.
     private mutating func forget(_ now: UInt64) {
         failures = failures.filter { count($0.key, now) > 0 }
         guard failures.count >= settings.entriesMax else { return }

@@ -2,17 +2,17 @@ import KVBase
 import KVDigest
 import KVRequests
 
-/// Keeps each user's idempotency keys and session numbers apart from those of other users.
+/// Gives each user a separate namespace for idempotency keys and session numbers.
 ///
-/// They are hashed with the user's name (SHA-256), so nobody can construct one that collides with another user's. On a
-/// cluster without log-ins everybody is `default`, whose keys and numbers are logged unchanged.
+/// Each key or number is hashed together with the user's name (SHA-256), so nobody can construct a collision with
+/// another user. If login is off, every client is the user `default`, whose keys and numbers are logged unchanged.
 package enum Ownership {
     /// The form of a user's idempotency key that is stored in the log.
     package static func token(_ token: [UInt8], of user: String) -> [UInt8] {
         user == "default" ? token : digest(of: user, token)
     }
 
-    /// The form of a user's session number that is stored in the log; never 0.
+    /// Maps a user's session number to the number that is stored in the log, which is never 0.
     package static func session(_ number: UInt64, of user: String) -> UInt64 {
         guard user != "default" else { return number }
         var bytes: [UInt8] = []

@@ -8,7 +8,7 @@ import NIOCore
 /// Non-browser clients and the origins in `http.cors_origins` are not checked. A browser sends `Sec-Fetch-Site` only
 /// over HTTPS and to loopback addresses, so each rule has a fallback for requests without that header.
 struct BrowserGuard {
-    /// A link on another site may lead to these paths: they change nothing and reveal no key.
+    /// The paths that other websites may link to, because these paths change nothing and reveal no keys.
     private static let linkablePaths = HTTPServerContext.openPaths.union(["/", "/status", "/metrics", "/openapi.json"])
     /// These paths write although their method is GET.
     private static let writingPaths: Set<String> = ["/put", "/delete"]

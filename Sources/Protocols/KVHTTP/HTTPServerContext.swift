@@ -13,7 +13,8 @@ import NIOCore
 struct HTTPServerContext: HTTPResponder {
     typealias Context = HTTPContext
 
-    /// Within a request, this is the client's session, which checks permissions.
+    /// The store; while a request is handled, this is the client's session, which wraps the store and checks
+    /// permissions.
     var service: any KeyValueService
     /// Nil if this server never requires a login.
     let authenticator: Authenticator?
@@ -195,7 +196,9 @@ struct HTTPServerContext: HTTPResponder {
         self.text(status, text + "\n", contentType: "application/json")
     }
 
-    /// Responds with a JSON document, and copies its bytes only once, because it may be long.
+    /// Builds a response from a JSON document.
+    ///
+    /// The document may be large, so its bytes are copied only once.
     func json(_ status: HTTPResponse.Status, _ document: JSONText) -> Response {
         var bytes = ByteBufferAllocator().buffer(capacity: document.utf8.count + 1)
         bytes.writeBytes(document.utf8)

@@ -132,7 +132,7 @@ private struct Listpack {
         finishEntry(from: start)
     }
 
-    /// Appends the entry's size, which is read backwards.
+    /// Appends the entry's size, which lets a reader traverse the listpack backwards.
     private mutating func finishEntry(from start: Int) {
         let size = body.count - start
         let width = PackedEntries.widthOfSize(size)

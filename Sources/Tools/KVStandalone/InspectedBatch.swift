@@ -19,7 +19,7 @@ package struct InspectedOperation: Equatable, Sendable {
 
 /// A batch in a tablet's journal.
 package struct InspectedBatch: Equatable, Sendable {
-    /// The sequence of its first operation.
+    /// The sequence number of the batch's first operation.
     package var firstSequence: UInt64
     /// The tablet's mark after this batch.
     package var mark: TabletMark

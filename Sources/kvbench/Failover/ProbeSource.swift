@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Increments each of a series of keys once, at a fixed rate, so that lost and duplicated writes can be detected.
+/// Sends increments at a fixed rate, each to a new key, so that lost and duplicated writes can be detected.
 final class ProbeSource: RequestSource {
     enum Outcome: UInt8 {
         case underWay
@@ -25,7 +25,9 @@ final class ProbeSource: RequestSource {
     private let begin: UInt64
     private let interval: Double
 
-    /// Sends `rate` requests per second from `begin` on, to keys with the prefix `name`.
+    /// Creates a probe that starts at the time `begin` and sends `rate` requests per second.
+    ///
+    /// Its keys have `name` as their prefix.
     init(name: String, rate: Double, begin: UInt64) {
         self.name = name
         self.begin = begin

@@ -19,7 +19,9 @@ actor MirrorWriter {
     private let target: KVClient
     private let inFlightMax: Int
     private let keyFormat: KeyFormat
-    /// Whether `--follow` is set, in which case a later event repairs a value that changed during its copy.
+    /// Whether `--follow` is set.
+    ///
+    /// If so, a value that changes while it is being copied is corrected later, when its change event arrives.
     private let isFollowing: Bool
     private(set) var keysWritten = 0
     private(set) var keysDeleted = 0
@@ -36,7 +38,7 @@ actor MirrorWriter {
         try await perform(actions.filter { $0.value == .copy }, concurrencyMax: min(inFlightMax, Self.copiesMax))
     }
 
-    /// Deletes the target's keys that match both the query and `isGone`.
+    /// Deletes every key in the target cluster that matches the query and for which `isGone` returns true.
     func sweep(_ query: ScanQuery, deletingIf isGone: @Sendable ([UInt8]) -> Bool) async throws {
         var query = query
         query.keysOnly = true

@@ -14,7 +14,9 @@ struct OutputOptions: ParsableArguments {
         try OutputChoice.$current.withValue(outputChoice) { try finish(Result(catching: body)) }
     }
 
-    /// Prints a failure in the chosen format, and throws the exit code unless it is 0.
+    /// Ends a command by printing its failure, if any, in the chosen format.
+    ///
+    /// An exit code other than 0 is thrown as an `ExitCode`.
     func finish(_ outcome: Result<CtlExit, any Error>) throws {
         switch outcome {
         case .success(.ok): return

@@ -4,7 +4,8 @@ import SystemPackage
 
 /// A progress line on standard error, which is redrawn on a terminal.
 ///
-/// Without a terminal, it prints only if `isAwaited` is set, because cron and scripts treat such output as a failure.
+/// Without a terminal, nothing is printed unless the caller passes `isAwaited`. The reason is that cron and scripts
+/// treat output on standard error as a failure.
 struct ProgressLine {
     private let unit: String
     /// The input's size in bytes if known.

@@ -21,7 +21,7 @@ struct LeftOut {
 
     private(set) var entries: [Entry] = []
 
-    /// Returns whether the reason is new.
+    /// Records a skipped item; returns true if it is the first item with this reason.
     mutating func add(_ name: String, because reason: String) -> Bool {
         let hasRoom = entries.count < Self.reasonsMax || entries.contains { $0.reason == reason }
         let reason = hasRoom ? reason : "other reasons"

@@ -65,8 +65,8 @@ struct EditedLine {
         cursor = characters.count
     }
 
-    /// Completes the word before the cursor as far as all candidates agree.
-    /// - Returns: the candidates if there are several and nothing was added.
+    /// Extends the word before the cursor to the longest common prefix of its completions.
+    /// - Returns: the completions, if there are several and the word could not be extended.
     mutating func complete(_ candidates: (String) -> [String]) -> [String] {
         let before = String(characters[..<cursor])
         let found = candidates(before)

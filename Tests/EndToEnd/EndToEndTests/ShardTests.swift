@@ -79,8 +79,8 @@ extension EndToEnd {
                 let connections = try ports.mapValues { try RESPConnection(port: $0) }
                 let apart: Set = [try #require(ports[1]), try #require(ports[2])]
                 let areApart = Poll.until(60) {
-                    // A transfer is refused if the target already leads or lags, so ignore errors and check the nodes'
-                    // state.
+                    // A transfer is refused if the target lags or is already the leader. Ignore errors, and check the
+                    // nodes' state instead.
                     for id in ["1", "2"] {
                         _ = try? cluster.kvctl("member", "transfer-leader", "--group", id, "--to", id)
                     }

@@ -29,7 +29,7 @@ extension EndToEnd {
                         // Let the replicas catch up first, or a lagging replica might need a snapshot after the
                         // restart.
                         try Self.waitForEqualReplicas(cluster)
-                        // Restart to reset the snapshot counters, which adding node 4 has raised.
+                        // Adding node 4 increased the snapshot counters, so restart the cluster to reset them.
                         try cluster.script("stop")
                         try Self.start(cluster)
                     }

@@ -105,7 +105,7 @@ private enum StoredValue: Equatable, Decodable, CustomStringConvertible {
     case number(Int64)
     case bytes([UInt8])
     case list([StoredValue])
-    /// No stored reply is an error, so an error is always a difference.
+    /// An error reply, which never matches a recorded reply, because none of those is an error.
     case error(String)
 
     init(_ answer: RESPConnection.Answer) {

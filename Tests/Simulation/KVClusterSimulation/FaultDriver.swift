@@ -209,13 +209,13 @@ final class FaultDriver: @unchecked Sendable {
     /// Describes a scan that missed or repeated a key, if any.
     var lostAnchors: String? { options.faults.contains(.moves) ? shards.scanner.violation : nil }
 
-    /// The hosts that need not catch up: wiped hosts, which must be refused, and non-members.
+    /// The hosts that are not expected to catch up: non-members, and wiped hosts, which the cluster must refuse.
     var absentHosts: Set<NodeID> {
         guard options.faults.contains(.membership) else { return wiped.union(lost) }
         return wiped.union(Set(cluster.hosts.map(\.id)).subtracting(members.members))
     }
 
-    /// Hosts whose log is damaged, so that they refuse to start.
+    /// The hosts that refuse to start because their log is damaged.
     private var lost: Set<NodeID> { options.faults.contains(.bitFlip) ? disks.lost : [] }
 
     /// The totals, including membership changes.

@@ -10,7 +10,7 @@ package enum UnfitOrderRun {
     package struct Outcome: Sendable {
         /// The error code of each command, or nil if the command succeeded.
         package var answers: [ServiceError.Code?] = []
-        /// Why groups stopped.
+        /// The reason for each group that stopped during the run.
         package var stops: [String] = []
     }
 

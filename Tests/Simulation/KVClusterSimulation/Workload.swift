@@ -44,13 +44,15 @@ struct Workload {
 
     var isIdle: Bool { clients.allSatisfy(\.isIdle) && expiringClients.allSatisfy(\.isIdle) }
 
-    /// Whether every request to a node that is still running has an answer.
+    /// Whether all requests have been answered, except those sent to a node that has since stopped.
     var isAnswered: Bool {
         clients.allSatisfy(\.answers.debtors.isEmpty) && expiringClients.allSatisfy(\.answers.debtors.isEmpty)
             && applications?.caller.answers.debtors.isEmpty != false
     }
 
-    /// The final checks that need a running cluster, in their order; the cluster must come to rest after each.
+    /// The final checks that need a running cluster, in the order in which to run them.
+    ///
+    /// The caller must wait for the cluster to settle after each check.
     var audits: [(_ hosts: @escaping () -> [SimulatedCluster.Host], _ wait: ApplicationWorkload.Wait) throws -> Void] {
         [applications?.audit, changes?.audit].compactMap { $0 }
     }

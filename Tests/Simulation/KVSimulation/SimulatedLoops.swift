@@ -1,6 +1,6 @@
 import KVEnvironment
 
-/// Parallel loops in one thread: the jobs of a round run one after the other, in a random order.
+/// Simulates parallel event loops on one thread, by running the jobs of each round sequentially in random order.
 package final class SimulatedLoops: ParallelLoops {
     package let count: Int
     private let randomness: SeededRandomness

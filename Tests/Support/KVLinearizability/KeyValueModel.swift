@@ -58,7 +58,9 @@ package struct KeyValueModel: SequentialModel {
 
     package init() {}
 
-    /// Gets count as reads, and so do writes that were refused or found no key.
+    /// Whether an operation only observed the key.
+    ///
+    /// This is true of a `get`, and of a write that was refused or found no key.
     package func isRead(_ call: Call, _ result: Result) -> Bool {
         switch result {
         case .value, .absent, .conditionFailed, .notANumber: true

@@ -1,6 +1,6 @@
-/// A whole set.
+/// The linearizability model of a set with all its members.
 ///
-/// It has no SPOP, because a pop without an answer could have removed any member.
+/// SPOP is not modelled, because an unanswered SPOP could have removed any member.
 package struct SetModel: CollectionModel {
     /// SADD, SREM, SISMEMBER, SCARD, SMEMBERS and DEL.
     package enum Call: Hashable, Sendable {

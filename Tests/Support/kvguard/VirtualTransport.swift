@@ -1,7 +1,7 @@
 import KVBase
 import KVTransport
 
-/// One node's links to its peers, which lose nothing and always take the same time.
+/// One node's simulated connections to its peers, with no message loss and a constant latency.
 // SENDABLE: the program has one thread.
 final class VirtualTransport: PeerTransport, @unchecked Sendable {
     private let node: NodeID

@@ -7,7 +7,7 @@ final class CountingFileSystem: FileSystem {
     private let inner = PosixFileSystem()
     /// Completed syncs of files whose name ends with `.log`.
     let logSyncs = Atomic<Int>(0)
-    /// Writes to log files.
+    /// The number of writes to log files.
     let logWrites = Atomic<Int>(0)
 
     func open(_ path: String, _ mode: OpenMode) throws(FileError) -> any File {

@@ -63,9 +63,9 @@ public struct ClusterVerdict: Sendable, Equatable {
         self.notes = notes
     }
 
-    /// The peers that ready nodes report.
+    /// The peers reported by the nodes that are ready, or by all nodes if none is ready.
     ///
-    /// A new node knows only its configured peers, which may be stale.
+    /// Ready nodes are preferred because a new node knows only the peers in its configuration, which may be outdated.
     private static func peers(_ statuses: [NodeStatus]) -> [NodeStatus.Peer] {
         let serving = statuses.filter(\.isReady)
         return (serving.isEmpty ? statuses : serving).flatMap(\.peers)

@@ -6,18 +6,18 @@ enum ClientLimits {
     static let replyLineBytesMax = 64 * 1024
     /// The longest bulk string in a reply: the largest key and value, plus headroom for future formats.
     static let replyBulkBytesMax = Limits.valueBytesMax + Limits.keyBytesMax + 64 * 1024
-    /// The most elements in one array or map of a reply; each map entry counts as two.
+    /// The maximum number of elements in one array or map of a reply; each map entry counts as two.
     ///
     /// This leaves ample room for a scan page of 10,000 rows.
     static let replyElementsMax = 1 << 20
-    /// The deepest nesting of aggregates; Redis itself needs 5 (CLUSTER SHARDS).
+    /// The maximum nesting depth of arrays and maps in a reply; Redis needs 5 levels for CLUSTER SHARDS.
     static let replyDepthMax = 16
     /// The size limit of a whole reply, enough for four values of the maximum size.
     static let replyBytesMax = 4 * replyBulkBytesMax
-    /// The longest HTTP body.
+    /// The maximum size of an HTTP body.
     ///
-    /// A scan page holds about 4 MiB. It is sent both as base64 (1.4 times the size) and as escaped text (up to 6
-    /// times).
+    /// A scan page holds about 4 MiB of data, which is sent both as base64 (1.4 times the size) and as escaped text (up
+    /// to 6 times).
     static let httpBodyBytesMax = 64 * 1024 * 1024
     /// The maximum number of change streams waiting at one node, which matches the server's limit.
     static let watchesMax = 10_000

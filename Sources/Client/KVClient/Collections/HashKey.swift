@@ -48,7 +48,9 @@ public struct HashKey: Sendable {
         try await target.write("HINCRBY", [field.storedBytes, amount.argument]).integer()
     }
 
-    /// Lets a field expire after `timeToLive`, at least a millisecond; returns whether the field exists.
+    /// Sets a field to expire after `timeToLive`, and returns whether the field exists.
+    ///
+    /// `timeToLive` must be at least one millisecond.
     @discardableResult
     public func expire(_ field: some BytesConvertible, after timeToLive: Duration) async throws(ClientError) -> Bool {
         guard timeToLive.milliseconds > 0 else { throw .timeToLiveTooShort(timeToLive) }

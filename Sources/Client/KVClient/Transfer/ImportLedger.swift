@@ -38,7 +38,7 @@ struct ImportLedger {
     struct Mark: Equatable {
         /// How many records from the start of the input were acknowledged or refused.
         var records: UInt64 = 0
-        /// The line of the last settled record.
+        /// The line number of the last record before the checkpoint.
         var line: UInt64 = 0
         /// The chained checksum of the settled records.
         var checksum: UInt32 = 0

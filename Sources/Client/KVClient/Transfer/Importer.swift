@@ -27,7 +27,7 @@ public final class Importer: Sendable {
     private let progress: @Sendable (ImportProgress) -> Void
     private let mailbox = Mailbox<ImportRun.Event>()
 
-    /// An import over these endpoints.
+    /// Creates an import that sends its records to these endpoints.
     ///
     /// `progress` is called about every 100 ms, on the import's thread.
     public init(

@@ -76,7 +76,8 @@ final class MemberList: @unchecked Sendable {
         if node.replaces != nil { return .catchingUp }
         let isCatchingUp = replicas.contains { replica in
             guard cluster.isPlaced else { return replica.role != (node.isVoter ? "voter" : "learner") }
-            // Ignore replicas that the placement driver moves here, because such moves are not membership changes.
+            // Ignore replicas that the placement driver is moving to this member, because such moves are not membership
+            // changes.
             let placement = controller.state.groups[replica.ids.group]?[replica.ids.replica]
             return placement?.isArriving == true && placement?.replaces == nil
         }
@@ -119,7 +120,9 @@ final class MemberList: @unchecked Sendable {
         return configuration.isLearner(replica) ? "learner" : "planned"
     }
 
-    /// Whether the member is disconnected; a host with the same id but another data directory does not count.
+    /// Whether the member is disconnected.
+    ///
+    /// It also counts as disconnected if the connected host has the member's id but a different data directory.
     func isAway(_ id: NodeID) -> Bool {
         guard id != settings.node else { return false }
         return controller.state.nodes[id].map {
@@ -128,7 +131,7 @@ final class MemberList: @unchecked Sendable {
             ?? false
     }
 
-    /// Whether a host with another data directory asks to join under a member's id.
+    /// Whether a host is asking to join with this member's id, but with a different data directory than the member had.
     func hasNewIncarnation(_ id: NodeID) -> Bool {
         let known = controller.state.nodes[id]?.incarnation
         return peers.unknownCallers.hasOtherIncarnation(of: id, than: known, now: clock.monotonicNanoseconds)
@@ -141,10 +144,11 @@ final class MemberList: @unchecked Sendable {
         cluster.isPlaced && (isAway(node) || controller.state.nodes[node]?.replaces == leaving)
     }
 
-    /// Refuses a change while a shard is moving, or while a member other than `node` has an unfinished change.
+    /// Refuses a membership change while a shard is moving, or while a member other than `node` has an unfinished
+    /// change.
     ///
-    /// With placement on, automatic moves block nothing, because group 0 itself prevents conflicts between shard moves
-    /// and replica changes.
+    /// If placement is on, automatic moves are not a reason to refuse. Group 0 then prevents conflicts between shard
+    /// moves and replica changes itself.
     func refusalOfConcurrentChange(besides node: NodeID?) -> ServiceError? {
         let state = controller.state
         let hasSpareNode = state.voters.count > state.placement?.replicas ?? .max

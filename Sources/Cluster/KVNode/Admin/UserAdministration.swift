@@ -64,7 +64,7 @@ final class UserAdministration: @unchecked Sendable {
 
     /// Refuses to remove the last administrator if this node's configuration requires authentication.
     ///
-    /// Group 0 makes this check only if its own state requires authentication.
+    /// Group 0 has the same check, but applies it only if the replicated state requires authentication.
     private func lockOut(by command: AccessCommand) -> ServiceError? {
         guard access.isRequiredByConfiguration, controller.access.hasAdministrator else { return nil }
         var after = controller.access

@@ -53,7 +53,7 @@ final class ChangeServer: @unchecked Sendable {
     @discardableResult
     func changes(_ query: ChangeQuery, completion: @escaping ChangeService.ChangeCompletion) -> ChangeWait {
         let open = OpenChangeQuery(query, at: self, feed: changeFeed, completion)
-        // Always deferred, because the caller may be the completion of another query.
+        // Never run the query inline, because this may be called from the completion handler of another query.
         home.execute { [self] in
             do throws(ServiceError) { try checkChangeQuery(query) } catch {
                 return completion(.failure(ChangeFailure(error)))
@@ -84,7 +84,9 @@ final class ChangeServer: @unchecked Sendable {
         return Set(filter.keys.map { cluster.shardMap.shard(of: Slot(key: $0)) }).ordered()
     }
 
-    /// Answers all open queries and held reads, because the node stops or the stream is off.
+    /// Fails all open queries, and resumes the reads that were waiting for changes.
+    ///
+    /// Called when the node stops or the change stream is turned off.
     func endWatches(with error: ServiceError) {
         for query in changeFeed.sortedQueries { query.fail(ChangeFailure(error)) }
         stopFollowing()
@@ -143,7 +145,8 @@ final class ChangeServer: @unchecked Sendable {
         func continues(_ part: ShardChanges) -> Bool {
             read.eventsMax > 0 && !part.isCompacted && changeFeed.tails[part.shard] != nil
         }
-        // A waking query copies its position from the tails, so wake the queries before advancing the tails.
+        // A query that wakes up takes its position from the caches of recent changes (`tails`). Wake the queries before
+        // those caches advance, or they would skip the new changes.
         let woken =
             parts.allSatisfy(continues) ? wakeQueries(for: parts) : changeFeed.sortedQueries.filter { $0.wake() }
         let share = Self.tailBytesMax / cluster.shardMap.shardCount

@@ -12,8 +12,8 @@ struct DesiredReplicas {
 
     /// The replicas that must run on the node, sorted by group.
     ///
-    /// This includes a founding replica that is already leaving, because it votes from the start and its group may need
-    /// that vote.
+    /// A replica that the group was created with is included even if it is already leaving. Such a replica is a voter
+    /// from the start, so the group may need its vote.
     var replicas: [(group: GroupID, replica: ReplicaID)] {
         var found: [(group: GroupID, replica: ReplicaID)] = []
         for (group, placements) in state.groups {

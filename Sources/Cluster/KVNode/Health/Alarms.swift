@@ -70,7 +70,7 @@ final class Alarms: @unchecked Sendable {
         home.perform { [self] in health.disks = disks }
     }
 
-    /// Why this node has not met all founding members, for the alarm text.
+    /// Explains why this node has not yet connected to all of the cluster's initial members; used in the alarm text.
     private var unmet: String {
         let missing = cluster.unmetFounders
         // Show only the first refusal, because the members refuse for the same reason.

@@ -2,9 +2,10 @@ import KVReplication
 import KVRequests
 
 extension Router {
-    /// A large GET that has waited this long moves to the memory queue, where clients take turns.
+    /// How long a GET of a large value may wait in its group's queue, which sends only one large value per scheduler
+    /// turn.
     ///
-    /// A group's own queue sends only one large value per turn.
+    /// After this time, the GET moves to the memory queue, which serves clients round-robin.
     private static let queueNanosecondsMax: UInt64 = 100_000_000
 
     var replyBudget: ReplyBudget? { memory?.budget }

@@ -12,7 +12,7 @@ struct DuplicateProcesses {
     enum Judgement: Equatable {
         /// No other process is connected as this node.
         case alone
-        /// The connected process may be dead, so the new process must try again.
+        /// The new process must retry later, because it is not yet known whether the connected process is still alive.
         case waits
         /// The new process is a copy of a running node.
         case copy
@@ -28,7 +28,7 @@ struct DuplicateProcesses {
         /// The process that is already connected under the same id.
         var original: PeerHello
         var calledAt: UInt64
-        /// How long the caller has been trying while `original` was connected, in nanoseconds.
+        /// How long this process has kept trying to connect while the original process was connected, in nanoseconds.
         var calledFor: UInt64 = 0
         var isCopy = false
     }
@@ -39,7 +39,9 @@ struct DuplicateProcesses {
     /// connection.
     private static let stepNanosecondsMax: UInt64 = 1_000_000_000
     private static let memoryNanoseconds: UInt64 = 30_000_000_000
-    /// Bounds the table, because callers can claim any id.
+    /// The maximum number of connecting processes to track.
+    ///
+    /// A limit is needed because a process can claim any id.
     private static let countMax = 64
 
     /// How long two processes must coexist before the newer process counts as a copy.
@@ -51,7 +53,9 @@ struct DuplicateProcesses {
     /// `idleNanoseconds` is the time after which the transport closes a silent connection.
     init(idleNanoseconds: UInt64) { proofNanoseconds = 2 * idleNanoseconds + 1_000_000_000 }
 
-    /// Judges a connecting process; `connected` is the hello of the process that already uses the same node id.
+    /// Decides whether a connecting process is a duplicate.
+    ///
+    /// `connected` is the handshake message of the process that is already connected with the same node id, if any.
     mutating func judge(_ hello: PeerHello, connected: PeerHello?, now: UInt64) -> Judgement {
         callers = callers.filter { now < $0.value.calledAt + Self.memoryNanoseconds }
         let key = Key(node: hello.node, process: hello.process)
@@ -67,13 +71,14 @@ struct DuplicateProcesses {
         var caller = known ?? Caller(hello: hello, original: connected, calledAt: now)
         caller.calledFor += min(now - caller.calledAt, Self.stepNanosecondsMax)
         caller.calledAt = now
-        // Older versions all send process id 0, so marking one as a copy would also lock out its restarts.
+        // All processes of older versions report the process id 0. If such a process were marked as a copy, the real
+        // node would also be refused after a restart.
         caller.isCopy = caller.calledFor >= proofNanoseconds && hello.process != 0
         if callers[key] != nil || callers.count < Self.countMax { callers[key] = caller }
         return caller.isCopy ? .copy : .waits
     }
 
-    /// The nodes that run twice, with the addresses of the original and the copy.
+    /// The nodes for which two processes are running, with the addresses of the original process and of the copy.
     func copies(now: UInt64) -> [(node: NodeID, original: String, copy: String)] {
         callers.values.filter { $0.isCopy && now < $0.calledAt + Self.memoryNanoseconds }
             .ordered { ($0.hello.node.rawValue, $0.hello.process) < ($1.hello.node.rawValue, $1.hello.process) }

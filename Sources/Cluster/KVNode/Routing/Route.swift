@@ -50,7 +50,7 @@ enum Route: Equatable {
         var replica = Replica.open
         var leader = Leader.unknown
         var isStaleRead = false
-        /// A node that can answer a stale read if the replica is elsewhere.
+        /// A node that can answer a stale read if this node has no replica of the group.
         var staleSource: NodeID?
         var isForwarded = false
         /// Whether the request has already waited in a queue and is now being retried.
@@ -62,11 +62,13 @@ enum Route: Equatable {
         var hasShardQueue = false
         /// Whether earlier requests are waiting for a leader; with placement on, only the same group's requests count.
         var hasLeaderQueue = false
-        /// Whether this is a write, and a former leader has not answered all writes of the same client.
+        /// Whether this is a write from a client whose earlier writes still await answers from a former leader.
         var wouldOvertakeWrites = false
     }
 
-    /// Chooses the route; the order of the rules keeps each client's writes in order.
+    /// Chooses the route of a request.
+    ///
+    /// The rules must be checked in this sequence, or a client's writes could be reordered.
     @inline(__always)
     static func decide(_ facts: Facts) -> Route {
         if facts.isRetired { return .refuseRetired }

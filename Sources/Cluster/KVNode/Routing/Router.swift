@@ -172,7 +172,8 @@ final class Router: @unchecked Sendable {
 
     /// Gathers the inputs of `Route.decide`.
     ///
-    /// Every request passes here, so each lookup is guarded by a flag that is usually false.
+    /// This runs for every request, so it skips each lookup unless a cheap flag, which is usually false, says that the
+    /// lookup is needed.
     @inline(__always)
     private func facts(
         for request: RoutedRequest,
@@ -236,13 +237,14 @@ final class Router: @unchecked Sendable {
         )
     }
 
-    /// Reserves arrival numbers for a batch, and returns the first.
+    /// Reserves `count` consecutive numbers that record the arrival order of a batch's requests, and returns the first
+    /// number.
     func takeArrivals(_ count: Int) -> UInt64 {
         defer { nextArrival += UInt64(count) }
         return nextArrival
     }
 
-    /// Whether the router can do without ticks, because no request is waiting for a retry or a timeout.
+    /// Whether no request is waiting for a retry or a timeout, in which case the router needs no timer ticks.
     var isIdle: Bool {
         parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0 && proxies.count == 0 && gate.isEmpty
     }
@@ -358,7 +360,8 @@ final class Router: @unchecked Sendable {
         for (node, requests) in proxies.takeFilled(leaders.leader(of:)) { outbox.add(.requests(requests), to: node) }
     }
 
-    /// Holds back each client's new writes until the group has answered or returned that client's forwarded writes.
+    /// Holds back a client's new writes until the group has answered or sent back every write already forwarded for
+    /// that client.
     func expectRefusals(from group: GroupID) {
         sendForwarded()
         proxies.expectRefusals(from: group)
@@ -399,7 +402,8 @@ final class Router: @unchecked Sendable {
             return memory.read(proxies.bytes(id, item), item, replyBytes: bytes, for: origin.sink, origin.tag, at: self)
         }
         if reply.error?.code == .notLeader || reply.error?.code == .unavailable {
-            // The target no longer leads or is stopping, and executed nothing. Even a write is safe to retry.
+            // The target node executed nothing, because it is stopping or is no longer the leader. Even a write is
+            // therefore safe to retry.
             return proxies.noteReturned(id, position)
         }
         guard let (origin, item) = proxies.answer(id, position) else { return }
@@ -409,8 +413,8 @@ final class Router: @unchecked Sendable {
         } else if reply.error?.code == .tooLarge && item.operation == .get
             || reply.error?.code == .unknownOutcome && !item.isWrite && clock.monotonicNanoseconds < origin.deadline
         {
-            // Retry a GET whose reply did not fit into its batch's replies, or a read that the leader treated as a
-            // write.
+            // Retry in two cases: a GET whose reply was too large to send with the rest of its batch, and a read that
+            // the leader treated as a write.
             proxies.bytes(id, item).withUnsafeBytes { route($0, item: item, origin: origin, isRetry: true) }
             turnEnd.ask()
         } else if reply.error?.code == .moving {
@@ -459,7 +463,9 @@ final class Router: @unchecked Sendable {
         }
     }
 
-    /// Fails a batch of cursor lookups, which no other node could answer; returns false for any other batch.
+    /// If the batch consists of SCAN cursor lookups, fails them and returns true; otherwise returns false.
+    ///
+    /// Such lookups cannot be retried elsewhere, because only the node that issued a cursor knows it.
     private func failPositions(_ batch: OutgoingProxies.Batch) -> Bool {
         guard batch.group == .scanPositions else { return false }
         for origin in batch.origins {
@@ -529,9 +535,9 @@ final class Router: @unchecked Sendable {
         return true
     }
 
-    /// Whether a batch must wait for a higher feature level.
+    /// Whether a batch must wait for the cluster's feature level to rise.
     ///
-    /// Reads change nothing, so they wait only if they could be forwarded to an older node.
+    /// Reads change nothing, so they wait only if they could be forwarded to a node that runs an older release.
     private func mustWait(_ batch: borrowing RequestBatch) -> Bool {
         guard batch.featureLevel > cluster.featureLevel, !settings.plantedBugs.contains(.logsCollectionsEarly) else {
             return false

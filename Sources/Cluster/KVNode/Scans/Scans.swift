@@ -140,12 +140,14 @@ final class Scans: @unchecked Sendable {
         }
     }
 
-    /// Reads these keys at their leaders, which then log the current time if they also find the keys expired.
+    /// Sends a read of each overdue key to the leader of its group.
+    ///
+    /// If the leader also finds that the key has expired, it writes the current time to the log.
     private func logTime(for overdue: [ShardID: [UInt8]], _ completion: @escaping @Sendable () -> Void) {
         home.perform { [self] in
             var asked: Set<GroupID> = []
             var batch = RequestBatch()
-            // One key is enough for a whole group.
+            // One read per group is enough, because all shards of a group share the same logged time.
             for (shard, key) in overdue.ordered(by: { $0.key < $1.key })
             where asked.insert(cluster.shardMap.owner(of: shard).group).inserted {
                 key.withUnsafeBytes { batch.head($0, tag: UInt64(shard.rawValue)) }

@@ -20,7 +20,7 @@ package struct NodeSettings: Sendable {
 
     /// This node's id.
     package var node: NodeID
-    /// A name that tells this cluster from another with the same hosts; part of the cluster id.
+    /// A name that distinguishes this cluster from others on the same hosts; it is one input to the cluster id.
     package var clusterName: String
     /// The answer to this node's join request; nil if the node is a founder or has already joined.
     package var join: JoinAnswer?
@@ -33,15 +33,17 @@ package struct NodeSettings: Sendable {
     /// The placement settings that the node starts with.
     package var placement = PlacementSettings()
     package var dataDirectory: String
-    /// Nil means `log` in the data directory.
+    /// The directory of the Raft log; nil selects the subdirectory `log` of the data directory.
     package var logDirectory: String?
     package var logSegmentBytes: UInt64
     package var group: GroupSettings
-    /// The bounds of each tablet; paths are filled in by the node.
+    /// The settings for every tablet; the node adds each tablet's paths.
     package var tablet: TabletSettings
-    /// How many bytes the block cache of all tablets takes at most.
+    /// The maximum size in bytes of the block cache, which all tablets share.
     package var blockCacheBytes: Int
-    /// How many bytes the indexes and filters of open tables take at most; nil for a share of `blockCacheBytes`.
+    /// The maximum number of bytes for the indexes and filters of open tables.
+    ///
+    /// If this is nil, the limit is derived from `blockCacheBytes`.
     package var indexBytes: Int?
     /// How many bytes of recent log entries all groups together keep in memory.
     package var logBytesInMemory = Int.max
@@ -59,11 +61,13 @@ package struct NodeSettings: Sendable {
     package var keyspaceFlags: KeyspaceFlags = []
     /// Whether pub/sub messages may go through a third node when two members cannot connect directly.
     package var relaysMessages = true
-    /// How many requests may be on their way to other nodes.
+    /// The maximum number of forwarded requests that may be in flight to other nodes.
     package var proxiedRequestsMax: Int
     /// The byte limit for forwarded requests in flight; the same limit applies to each queue of waiting requests.
     package var waitingBytesMax = Int.max
-    /// The memory for large results; nil if requests never wait for memory.
+    /// The memory budget for large results, in bytes.
+    ///
+    /// If this is nil, there is no budget and requests never wait for memory.
     package var replyBytesMax: Int?
     /// How many bytes of large values one atomic write may read and write, if `replyBytesMax` is set.
     package var touchedBytesMax = Int.max
@@ -79,13 +83,15 @@ package struct NodeSettings: Sendable {
     package var addresses: [String: String]
     /// Bugs that a test switched on; empty in production.
     package var plantedBugs: PlantedBugs { group.plantedBugs }
-    /// How fast tables are read to find damage, in bytes a second; 0 for never.
+    /// The rate at which tables are scanned for corruption, in bytes per second; 0 turns the scan off.
     package var checkedBytesPerSecond: UInt64 = 4 << 20
     /// The program's version, for `status`.
     package var softwareVersion: String
     /// The highest feature level that this node supports; tests lower it to imitate an older version.
     package var featureLevel = PeerProtocol.featureLevel
-    /// The level to which the cluster rises automatically; higher levels are enabled on first use.
+    /// The feature level that the cluster enables automatically.
+    ///
+    /// A higher level is enabled only when one of its features is first used.
     package var usualFeatureLevel = PeerProtocol.usualFeatureLevel
     /// A move is aborted if its shard stays frozen for longer than this.
     package var moveFreezeNanosecondsMax: UInt64 = 2_000_000_000

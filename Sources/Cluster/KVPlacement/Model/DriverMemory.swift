@@ -21,9 +21,9 @@ struct DriverMemory: Sendable {
     var failedTargets: [GroupID: [NodeID]] = [:]
     /// Requested leadership transfers, which are assumed to have succeeded until their deadline.
     var handovers: [GroupID: (target: NodeID, until: UInt64)] = [:]
-    /// For each unmet goal, the time since which it has made no progress.
+    /// For each goal that is not reached yet, the time at which progress toward it stopped.
     var unmetSince: [PlacementGoal: UInt64] = [:]
-    /// Since when each group has had no leader.
+    /// For each group without a leader, the time since which it has had none.
     var leaderlessSince: [GroupID: UInt64] = [:]
     /// The groups that moved since the driver was last idle.
     var moved: Set<GroupID> = []
@@ -31,7 +31,9 @@ struct DriverMemory: Sendable {
     private var attempts: [Attempt: (count: Int, retryAt: UInt64)] = [:]
     private var liveHolders: [NodeID] = []
 
-    /// Removes expired entries; a change of the live nodes ends all cooldowns and retry delays.
+    /// Removes expired entries.
+    ///
+    /// If the set of live nodes has changed, this also ends all cooldowns and retry delays.
     mutating func beginRound(liveHolders: [NodeID], restNanoseconds: UInt64, now: UInt64) {
         if liveHolders != self.liveHolders { endRests() }
         self.liveHolders = liveHolders
@@ -42,7 +44,7 @@ struct DriverMemory: Sendable {
 
     /// Starts the cooldown of the groups that moved; called when the driver becomes idle.
     ///
-    /// Starting it after each move would be too early, because a group may have to move several times.
+    /// The cooldown cannot start right after a move, because a group may have to move several times in a row.
     mutating func cameToRest(now: UInt64) {
         for group in moved { restingSince[group] = now }
         (moved, failedTargets) = ([], [:])

@@ -3,10 +3,10 @@ enum Shares {
     /// How far a node's load may be from its share, as a fraction of the share.
     static let tolerance = 0.1
 
-    /// For each zone, the fraction of all groups that each of its nodes should hold, from 0 to 1.
+    /// Returns one fraction from 0 to 1 per zone: the share of all groups that a node in that zone should host.
     ///
-    /// The fractions are as equal as the zones allow. With three replicas in three zones, each zone holds one whole
-    /// copy, so the nodes of a larger zone hold less.
+    /// The fractions are as equal as the zones allow. With three replicas in three zones, each zone holds one complete
+    /// copy of the data, so each node of a larger zone holds less.
     static func parts(zoneSizes sizes: [Int], replicas: Int) -> [Double] {
         guard sizes.reduce(0, +) > replicas else { return sizes.map { _ in 1 } }
         // Every group has `level` or `level + 1` replicas in each zone that has that many nodes.

@@ -162,8 +162,8 @@ extension RaftCore {
         }
         if response.readRound > tracker[position].confirmedRead, response.readRound <= leaderReads.started {
             tracker[position].confirmedRead = response.readRound
-            // Count the response toward the lease only if the follower withholds its vote for the full lease duration.
-            // It may have other settings or run an older version.
+            // Count the response toward the lease only if the follower promises not to vote for at least the leader's
+            // lease duration. A follower with different settings or an older version may promise less.
             if response.leaseNanoseconds >= settings.leaseNanoseconds {
                 tracker[position].promisedRead = response.readRound
             }

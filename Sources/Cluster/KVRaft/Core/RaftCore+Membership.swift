@@ -19,9 +19,9 @@ extension RaftCore {
 
     /// After a restart, commits all configuration entries in the log except the newest.
     ///
-    /// They must be committed, because a leader proposes a change only after applying the previous change. A crash can
-    /// lose the commit index that showed this. The replica would then ask for votes from replicas that may have been
-    /// deleted.
+    /// Those entries are known to be committed, because a leader proposes a change only after applying the previous
+    /// change. However, a crash can lose the latest commit index. Without this step, the replica could then ask for
+    /// votes from replicas that have been deleted.
     mutating func commitEarlierChanges() {
         guard settings.validatesChanges, let implied = log.configurations.dropLast().last else { return }
         log.commit(through: implied)
@@ -44,7 +44,8 @@ extension RaftCore {
             entry.kind == .configuration && entry.index > log.applied && entry.index <= log.applying,
             "configuration entry \(entry.index) outside \(log.applied)…\(log.applying)"
         )
-        // Applying a change to an empty configuration would diverge from the group; see RestoredState.founding.
+        // A replica with an empty configuration must not apply a change, because its result would differ from the rest
+        // of the group. See `RestoredState.founding`.
         guard !tracker.configuration.voters.isEmpty else { throw .configurationRefused(.noVoterToStartFrom) }
         let change = try decodeChange(entry.payload)
         var changed: Configuration

@@ -48,11 +48,16 @@ extension Message {
         package var term: Term = 0
     }
 
-    /// Names the candidate's last entry, which a voter compares with its own.
+    /// A request for a vote.
+    ///
+    /// It identifies the candidate's last log entry, so that a voter can check whether the candidate's log is up to
+    /// date.
     package struct VoteRequest: Sendable, Equatable {
         package var lastIndex: LogIndex
         package var lastTerm: Term
-        /// Whether this election is a leadership transfer; if so, voters respond even though they have a live leader.
+        /// Whether this election is part of a leadership transfer.
+        ///
+        /// If so, voters consider the request even if they have recently heard from a leader.
         package var isTransfer = false
         package var commit = KnownCommit()
     }
@@ -66,7 +71,7 @@ extension Message {
 // MARK: Replication
 
 extension Message {
-    /// Entries that a follower accepts if its log holds the previous entry.
+    /// Log entries for a follower, which accepts them only if its log matches `previousIndex` and `previousTerm`.
     package struct Append: Sendable, Equatable {
         package var previousIndex: LogIndex
         package var previousTerm: Term
@@ -112,7 +117,7 @@ extension Message {
     }
 
     package struct Heartbeat: Sendable, Equatable {
-        /// Never above the index that the follower acknowledged.
+        /// The leader's commit index, capped at the last index that the follower has acknowledged.
         package var commit: LogIndex
         /// The number of the latest read round; the follower echoes it to confirm the sender's leadership.
         package var readRound: UInt64
@@ -121,7 +126,7 @@ extension Message {
 
         /// The newest state on which a majority agrees.
         package var agreedState = StateDigest()
-        /// Whether the leader accepts only removals because disks are full.
+        /// Whether disks are full, so that the leader refuses all writes except those that remove data.
         package var refusesWrites = false
         /// The encoded list of replicas that cannot take over leadership, because they lag or do not respond.
         package var standings: [UInt8] = []

@@ -24,7 +24,7 @@ struct Progress: Sendable {
     let replica: ReplicaID
     /// The highest index known to be durable on the replica.
     var match: LogIndex = 0
-    /// The first index to send next.
+    /// The index of the next entry to send to the replica.
     var next: LogIndex
     var state: ReplicationState = .probe
     /// In the `snapshot` state, the minimum index of the snapshot in flight.
@@ -44,7 +44,8 @@ struct Progress: Sendable {
     var sentCommit: LogIndex = 0
     /// The latest read round that the replica confirmed in this term.
     var confirmedRead: UInt64 = 0
-    /// Like `confirmedRead`, but counts only responses that promise not to vote for the whole lease duration.
+    /// Like `confirmedRead`, but counts only responses in which the replica promises to grant no votes until the
+    /// leader's lease ends.
     var promisedRead: UInt64 = 0
     /// Whether the replica asked for a snapshot to replace its applied state, although its log is intact.
     var isRebuilding = false
@@ -119,9 +120,9 @@ struct Progress: Sendable {
         return true
     }
 
-    /// Records that the append after `rejected` was refused, and that the logs may match at `hint`.
+    /// Records that the follower refused an append whose preceding entry has the index `rejected`.
     ///
-    /// Returns false if the refusal is stale.
+    /// `hint` is an index at which the two logs may match. Returns false if the refusal is stale.
     mutating func refused(at rejected: LogIndex, hint: LogIndex) -> Bool {
         if state == .replicate {
             guard rejected > match else { return false }

@@ -30,7 +30,7 @@ package struct NodeIdentity: Equatable, Sendable {
     package var isRemoved = false
     /// The cluster id in the log's files, which differs from `cluster` after a recovery.
     package var logCluster: ClusterID
-    /// The incarnation of each peer that this node has connected with.
+    /// The incarnation (the id of the data directory) of each peer that this node has been connected to.
     package var peers: [NodeID: Incarnation] = [:]
 
     /// A hash of the cluster's original name; nil if the node joined later, or an older version wrote the file.
@@ -41,8 +41,8 @@ package struct NodeIdentity: Equatable, Sendable {
 
     /// Whether the directory was restored from a backup, and the node has not yet connected to every member.
     ///
-    /// Until then it does not take part in Raft. Clearing `isFormed` would not work for this, because an unformed
-    /// directory counts as empty and may be discarded.
+    /// While this is true, the node does not take part in Raft. Setting `isFormed` to false would not work instead,
+    /// because such a directory counts as empty and may be discarded.
     package var isNewlyRestored: Bool {
         get { peers[node] != nil }
         set { peers[node] = newValue ? incarnation : nil }
@@ -84,7 +84,7 @@ package struct NodeIdentity: Equatable, Sendable {
 
     /// Why `node.yaml` cannot be parsed.
     package struct Malformed: Error, Equatable, Sendable, CustomStringConvertible {
-        /// The problem and its line.
+        /// What is wrong with the file, and on which line.
         package let description: String
     }
 
@@ -160,7 +160,7 @@ package struct NodeIdentity: Equatable, Sendable {
 }
 
 extension String {
-    /// Where the last line that starts with `prefix` begins.
+    /// Finds the last line with this prefix, and returns the index of the line's first character.
     fileprivate func range(ofLast prefix: String) -> Index? {
         var found: Index?
         var start = startIndex

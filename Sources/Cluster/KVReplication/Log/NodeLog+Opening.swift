@@ -3,10 +3,12 @@ package import KVEnvironment
 package import KVLog
 package import KVRaft
 
-/// The truncation point in a group's manifest; the tablets hold all entries through it.
+/// The truncation point in a group's manifest; all entries up to and including this point are flushed to the tablets.
 package struct ManifestTruncation: Equatable, Sendable {
     package var point: TruncationPoint
-    /// Whether the point comes from an installed snapshot; a log that ends earlier is then obsolete, not damaged.
+    /// Whether the truncation point comes from an installed snapshot.
+    ///
+    /// If so, a log that ends before the point is obsolete, not damaged.
     package var isInstalled: Bool
 
     package init(_ point: TruncationPoint, isInstalled: Bool = false) {
@@ -18,7 +20,9 @@ package struct ManifestTruncation: Equatable, Sendable {
 /// The state of a node's log when it was opened.
 package struct RecoveredLog: Sendable {
     package struct Group: Sendable, Equatable {
-        /// Term, vote and commit; after a truncation or a snapshot, the commit may be past the last entry.
+        /// The term, vote and commit index.
+        ///
+        /// After a truncation or a snapshot, the commit index may be beyond the log's last entry.
         package var hardState: HardState
         /// Where the log begins.
         package var truncation: TruncationPoint
@@ -44,9 +48,10 @@ package struct RecoveredLog: Sendable {
 extension NodeLog {
     /// Opens or creates the log in `directory`, replays it, starts a new segment and returns the recovered state.
     ///
-    /// `truncations` come from the groups' manifests. A group's log may end before its truncation point, or have
-    /// another term there. If the point comes from a snapshot, the installation was interrupted, and the group's
-    /// entries are discarded. Otherwise entries were lost, possibly acknowledged ones.
+    /// `truncations` holds the truncation point from each group's manifest. A group's log may disagree with that point,
+    /// by ending before it or by having a different term at its index. If the point comes from a snapshot, this means
+    /// that installing the snapshot was interrupted, and the group's entries are discarded. Otherwise it means that
+    /// entries were lost, possibly after they were acknowledged.
     /// - Throws: `damaged` if the log cannot be trusted (every group on this node stops voting), `foreign`,
     ///   `unsupportedVersion`, `file`, `segmentUnavailable`.
     package static func open(
@@ -93,7 +98,8 @@ extension NodeLog {
             preparer: preparer,
             bypassesCache: true
         )
-        // The log thread rolls segments itself, because each must begin with the groups' states.
+        // The writer must not start new segments automatically. The log thread starts them, because every segment must
+        // begin with the state of all groups.
         writer.rollsByItself = false
         writer.waitsForRoom = true
         let states = replay.groups.mapValues { GroupLogState(hardState: $0.hardState, truncation: $0.truncation) }
@@ -166,7 +172,8 @@ extension NodeLog {
     }
 }
 
-/// Lets the preparer's callback refer to the log, which is created after the preparer.
+/// Lets the callback of the segment preparer refer to the `NodeLog`, which does not exist yet when the preparer is
+/// created.
 // SENDABLE: written once, before `open` returns; read on the home scheduler, later.
 private final class WeakNodeLog: @unchecked Sendable {
     weak var log: NodeLog?

@@ -25,7 +25,9 @@ enum HyperLogLogFormat {
     static let rankMax = 64 - indexBits + 1
 
     static let denseSize = headerSize + registerCount * 6 / 8
-    /// A sparse value that would grow past this becomes dense; it is Redis's default for `hll-sparse-max-bytes`.
+    /// The maximum size in bytes of a sparse value; a larger value is converted to the dense encoding.
+    ///
+    /// This matches Redis's default for `hll-sparse-max-bytes`.
     static let sparseSizeMax = 3_000
 }
 

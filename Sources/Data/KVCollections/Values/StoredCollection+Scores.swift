@@ -70,7 +70,7 @@ extension StoredCollection {
         return candidates.lowerBound
     }
 
-    /// How many members come before this score and member.
+    /// The number of members that sort before the pair (`score`, `member`).
     func rank(of score: SortableScore, _ member: Bytes = []) throws -> Int {
         try tree.rank(of: score.entry(member), space)
     }

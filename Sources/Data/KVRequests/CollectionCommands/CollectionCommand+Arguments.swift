@@ -41,7 +41,9 @@ extension CollectionCommand {
         return destination
     }
 
-    /// The most elements that the command returns or copies from one key; `Int.max` if the arguments set no limit.
+    /// The maximum number of elements that the command returns or copies from one key.
+    ///
+    /// This is `Int.max` if the arguments set no limit.
     func elementsReached(by arguments: [UnsafeRawBufferPointer]) -> Int {
         func count(at index: Int) -> Int? { decimal(arguments[index]).map { Int(clamping: $0.magnitude) } }
         let last = arguments.count - 1

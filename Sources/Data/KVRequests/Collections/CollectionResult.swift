@@ -1,6 +1,6 @@
 import KVBase
 
-/// A whole result as a tree, for callers off the hot path.
+/// The complete result of a collection command, decoded into a tree for callers that are not performance-critical.
 package enum CollectionResult: Equatable, Sendable {
     case null
     case ok

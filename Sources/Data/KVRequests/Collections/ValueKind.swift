@@ -9,7 +9,7 @@ package enum ValueType: UInt8, Sendable, CaseIterable {
     case sortedSet = 4
     case stream = 5
 
-    /// The name in all protocols, which is the one that Redis's TYPE returns.
+    /// The type's name as Redis's TYPE command returns it; all other protocols use the same name.
     package var name: String {
         switch self {
         case .string: "string"
@@ -28,7 +28,7 @@ package enum ValueType: UInt8, Sendable, CaseIterable {
     }
 }
 
-/// The part of a key's row that says how to read its bytes.
+/// The fields in a key's row that describe how the value is encoded.
 package struct ValueKind: Equatable, Sendable {
     package var type: ValueType
     /// Whether the elements of the collection are in rows of their own.

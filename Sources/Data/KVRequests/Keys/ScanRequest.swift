@@ -66,7 +66,7 @@ package struct ScanPage: Sendable, Equatable {
     package var rows: [Row]
     /// Whether more keys may exist; the next page starts just after the last row's key.
     package var hasMore: Bool
-    /// Counts this page against the node's memory budget until it is released.
+    /// Counts this page against the node's memory budget for as long as the charge is held.
     package var charge: ReplyCharge?
 
     package init(rows: [Row], hasMore: Bool) {

@@ -90,7 +90,9 @@ package struct WriteScale {
         }
     }
 
-    /// The most bytes of stored elements that a command returns or copies, capped at the maximum reply size.
+    /// Estimates the maximum total size of the stored elements that a command returns or copies.
+    ///
+    /// The result is capped at the maximum reply size.
     private static func weighElements(
         of request: CollectionRequest,
         _ stored: (UnsafeRawBufferPointer) -> Stored
@@ -116,7 +118,7 @@ package struct WriteScale {
             case .spread(let count, let elementBytes): (min(wanted, count), elementBytes, Limits.atomicBytesMax)
             case .assumed(let guess): (wanted, guess, Limits.valueBytesMax)
             }
-        // A single short element makes a small reply, and small replies are not charged.
+        // A single short element makes a small reply, and small replies do not count against the memory budget.
         guard count > 1 || bytes > elementBytesMin else { return 0 }
         return min(min(count, weightMax) * max(bytes, elementBytesMin), weightMax)
     }

@@ -5,20 +5,21 @@
 package struct Reply {
     /// How a request ended.
     package enum Outcome: UInt8, Sendable {
-        /// A write took effect with `version`.
+        /// A write took effect, and `version` is the version that it produced.
         ///
-        /// `value` is the previous value, if it was requested and existed.
+        /// `value` is the previous value, if the request asked for it and the key existed.
         case done = 0
-        /// A get or head found the key.
+        /// A `get` or `head` request found the key.
         ///
-        /// The reply has `version`, `expiresAt` and the value's length in `integer`. A get also sets `value`.
+        /// The reply sets `version` and `expiresAt`, and stores the value's length in `integer`. The reply to a `get`
+        /// also sets `value`.
         case found = 1
-        /// A get, head, expire or delete found no key.
+        /// A `get`, `head`, `expire` or `delete` request did not find the key.
         case absent = 2
-        /// The result is in `integer`: the new value after an increment, the new length after an append, or 1 or 0
-        /// after an expire.
+        /// The result is a number, stored in `integer`.
         ///
-        /// `version` is set if the key changed.
+        /// It is the new value for `increment`, the new length for `append`, and 1 or 0 for `expire`. If the key
+        /// changed, `version` is set too.
         case number = 3
         /// The condition failed and nothing changed.
         ///
@@ -27,7 +28,9 @@ package struct Reply {
         case conditionFailed = 4
         /// The request failed; only `error` is meaningful.
         case failed = 5
-        /// A command on collections ran: `value` holds `ResultToken`s. If `integer` is not 0, more follow (`readOn`).
+        /// A collection command ran, and `value` holds its result as a sequence of `ResultToken`s.
+        ///
+        /// If `integer` is not 0, the result is incomplete; fetch the rest with `readOn`.
         case result = 6
     }
 
@@ -81,9 +84,9 @@ package protocol ReplySink: AnyObject, Sendable {
     /// The home scheduler polls this until the sink is ready.
     func demand(for tag: UInt64, bytes: Int) -> ReplyDemand
 
-    /// Holds a charge until the future reply for `tag` has been sent.
+    /// Keeps the memory reservation `charge` until the reply for `tag` has been sent.
     ///
-    /// Called on the home scheduler.
+    /// Called on the home scheduler, before the reply is delivered.
     func keep(_ charge: ReplyCharge, for tag: UInt64)
 }
 

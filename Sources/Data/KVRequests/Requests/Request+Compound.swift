@@ -218,7 +218,9 @@ extension Operation {
         (rawValue <= Self.check.rawValue && self != .readOn) || self == .collectionWrite
     }
 
-    /// Whether a session or an idempotency token can deduplicate the operation: a key write or a transaction.
+    /// Whether a session or an idempotency token can deduplicate the operation.
+    ///
+    /// This is true for writes to a key, and for transactions.
     package var mayBeOnce: Bool {
         isWrite && (rawValue < Self.check.rawValue || self == .transaction || self == .collectionWrite)
     }

@@ -41,7 +41,9 @@ package struct RequestBatch: Sendable {
         package var usesCollections = false
         /// The lowest feature level at which every node can decode the request; 0 if all releases can.
         package var featureLevel: UInt8 = 0
-        /// Whether this read has already waited for the leader's time to be logged; never set for a get or a head.
+        /// Whether this read has already waited for the leader to log the current time.
+        ///
+        /// This is never set for a `get` or `head` request.
         package var hasWaitedForTime = false
     }
 
@@ -69,13 +71,13 @@ package struct RequestBatch: Sendable {
         featureLevel = 0
     }
 
-    /// Adds a read of value, version and expiry.
+    /// Adds a request that reads a key's value, version and expiry.
     package mutating func get(_ key: UnsafeRawBufferPointer, tag: UInt64, consistency: Consistency = .linearizable) {
         begin(.get, [], key, tag, consistency)
         end()
     }
 
-    /// Adds a read of length, version and expiry.
+    /// Adds a request that reads a value's length, version and expiry, but not the value itself.
     package mutating func head(_ key: UnsafeRawBufferPointer, tag: UInt64, consistency: Consistency = .linearizable) {
         begin(.head, [], key, tag, consistency)
         end()

@@ -1,6 +1,6 @@
 import KVBase
 
-/// A slow request as its protocol server measured it, from arrival to reply.
+/// A slow request, with the time from its arrival to its reply as measured by the protocol server.
 package struct ServedRequest: Sendable, Equatable {
     package enum Transport: String, Sendable { case resp, http, grpc }
 

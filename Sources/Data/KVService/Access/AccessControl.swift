@@ -20,7 +20,9 @@ package final class AccessControl: Sendable {
     private let isOn: Atomic<Bool>
     private let isDemanded: Bool
 
-    /// Starts without users; `isDemanded` requires authentication regardless of the cluster's setting.
+    /// Creates an instance with no users.
+    ///
+    /// If `isDemanded` is true, clients must authenticate regardless of the cluster's setting.
     package init(isDemanded: Bool = false) {
         self.isDemanded = isDemanded
         isOn = Atomic(isDemanded)

@@ -52,13 +52,13 @@ extension ShardStateMachine {
         collections.hasUsedHash = false
     }
 
-    /// The memory used by the requests run with `trial`, in bytes.
+    /// The memory used by the requests that `trial` has executed speculatively, in bytes.
     var trialBytes: Int { arena.count + batch.byteCount + collections.byteCount }
 
     /// Like `trialBytes`, but counts each row, page and reply only once.
     var trialHeldBytes: Int { arena.count + collections.pages.byteCount }
 
-    /// The bytes read by the requests run with `trial`.
+    /// The number of bytes that requests have read while running speculatively in `trial`.
     var trialWork: Int { collections.workBytes + arena.count }
 
     /// Stages a request as the entry's next command, passes its reply to `body`, and returns whether anything changed.

@@ -3,9 +3,10 @@ import KVCollections
 import KVRequests
 import KVStorage
 
-/// The changes that one entry's commands on collections have staged in one shard.
+/// The changes to a shard's collections that are staged while one log entry is applied.
 ///
-/// Their rows enter the batch only at the end of the entry, so a row that many commands change is written once.
+/// The changed rows are added to the write batch only at the end of the entry. A row is therefore written once, even if
+/// many commands change it.
 struct CollectionStage {
     /// The read limit, in bytes, for applying an entry on the home scheduler.
     ///
@@ -33,7 +34,9 @@ struct CollectionStage {
     var hasLongRoot = false
     /// Whether a staged change depends on the shard's chained hash.
     var hasUsedHash = false
-    /// Whether a command may read any key, so that the writes to all keys must be tracked.
+    /// Whether a command may read keys that its arguments do not name.
+    ///
+    /// If so, the writes to all keys must be tracked.
     var readsUnnamedKeys = false
 
     mutating func goBack(to earlier: CollectionStage, keepsPages: Bool) {
@@ -42,7 +45,7 @@ struct CollectionStage {
     }
 }
 
-/// One shard's part of an entry, as a worker prepared it.
+/// The changes that one log entry makes to one shard, computed in advance by a worker.
 struct PreparedEntry: Sendable {
     let mark: TabletMark
     let batch: WriteBatch

@@ -11,9 +11,9 @@ extension ShardReader {
     private static var homeWorkBytesMax: Int { 128 << 10 }
     /// Replies longer than this are sent in parts, and the first part has about this size.
     private static var partBytes: Int { 1 << 20 }
-    /// The size of each part after the first.
+    /// The size of the second and later parts of a long reply.
     ///
-    /// It is smaller because encoding a part blocks the event loop for other clients.
+    /// They are smaller than the first part, because the event loop cannot serve other clients while it encodes a part.
     private static var laterPartBytes: Int { 256 << 10 }
 
     /// Runs a read command.

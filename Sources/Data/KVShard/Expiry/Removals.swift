@@ -9,7 +9,7 @@ package struct Removals: Sendable {
         package let shard: ShardID
         let rowKey: [UInt8]
         let version: UInt64
-        /// Whether its previous purge changed nothing.
+        /// Whether the previous purge of this hash changed nothing.
         package let isStuck: Bool
     }
 
@@ -20,9 +20,9 @@ package struct Removals: Sendable {
     }
 
     package static let batchCostMax = 32 << 10
-    /// The removal cost that counts as one lookup in the search budget.
+    /// How many units of removal cost count as one lookup in the budget of the search for expired rows.
     ///
-    /// This makes long keys use up the budget sooner.
+    /// Long keys cost more to remove, so they use up that budget sooner.
     static let costPerWork = 64
     static let purgeCost = 128
     /// The number of purge commands to log together for a hash that still has expired fields after a purge.

@@ -34,7 +34,7 @@ final class PrefaceCheck: ChannelDuplexHandler, RemovableChannelHandler {
         guard received.readableBytes >= Self.preface.count else { return }
         let whole = received
         received = ByteBuffer()
-        // Set first, because the library may write its response before this handler is removed.
+        // Set the flag first, because the gRPC library may write its response before this handler is removed.
         isPassed = true
         release(context)
         context.fireChannelRead(Self.wrapInboundOut(whole))

@@ -35,7 +35,7 @@ extension Kv_V1_ReadElementsResponse: ElementsResponse {
             guard let page = try CollectionPage(reply) else { return }
             (count, cursor, elements) = (page.count, page.cursor, page.elements.map { Kv_V1_Element($0) })
         case .member(let member):
-            // A set answers with 0 or 1, and the other types with null or the value.
+            // For a set, the reply is 0 or 1. For other types, it is the value, or null if the element does not exist.
             let result = try CollectionResult(reply)
             guard result != .null, result != .integer(0) else { return }
             elements = [

@@ -2,10 +2,11 @@ import KVRequests
 import NIOCore
 import Synchronization
 
-/// Tracks a pipeline's requests in flight and its unwritten answers.
+/// Tracks a pipeline's requests in flight, and the answers that have not been sent yet.
 ///
-/// Their total is limited to `countMax`, so the stream's reader must call `room` before it submits. The writer takes
-/// all available answers. Either side can ask to be woken when it has work again. Thread-safe.
+/// At most `countMax` of these may exist in total, so the task that reads the stream must call `room(orWake:)` before
+/// it submits requests. The task that writes to the stream takes all available answers together. Either task can ask to
+/// be woken when it has work again. Thread-safe.
 final class PipelineSink: ReplySink {
     /// Called once, on any thread, when the waiting side should try again.
     typealias Wake = @Sendable () -> Void
@@ -69,9 +70,9 @@ final class PipelineSink: ReplySink {
 
     // MARK: The reader's side
 
-    /// Returns how many requests may be submitted, or 0 if reading should end.
+    /// Returns how many more requests may be submitted, or 0 if the caller should stop reading requests.
     ///
-    /// If there is no room yet, it returns nil and calls `wake` later.
+    /// If too many requests are unanswered, this returns nil and calls `wake` later.
     func room(orWake wake: Wake?) -> Int? {
         state.withLock { state in
             if state.isStopped { return 0 }
@@ -198,7 +199,7 @@ final class PipelineSink: ReplySink {
 
     /// Takes all available answers, or calls `wake` later if there are none.
     ///
-    /// The caller must have written the answers that it took before.
+    /// The caller must have finished sending the answers from its previous call.
     func ready(orWake wake: Wake?) -> Ready {
         let (ready, reader) = state.withLock { state -> (Ready, Wake?) in
             all.remove(state.leavingBytes)

@@ -2,7 +2,7 @@ import KVBase
 import KVJSON
 import KVRequests
 
-// The JSON of the change stream, the same in server-sent events and in pages.
+// Encodes the change stream as JSON. Server-sent events and paged responses use the same format.
 
 extension ChangeEvent {
     func writeFields(to json: inout JSONText) {

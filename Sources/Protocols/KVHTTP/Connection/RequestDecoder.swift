@@ -15,7 +15,7 @@ final class RequestDecoder: ByteToMessageDecoder {
 
     private let idleConnection: IdleConnection
     private var decoder = makeDecoder()
-    /// Whether the request that is arriving offers another protocol.
+    /// Whether the incoming request offers an upgrade to another protocol.
     private var isOffering = false
     /// Whether NIO's decoder has stopped after an upgrade offer.
     private var hasStopped = false
@@ -33,7 +33,9 @@ final class RequestDecoder: ByteToMessageDecoder {
         return HTTPRequestDecoder(limitConfiguration: limits)
     }
 
-    /// The next handler must call this as soon as it receives a part.
+    /// Records that a part of a request was decoded.
+    ///
+    /// The next handler in the pipeline must call this as soon as it receives the part.
     func decoded(_ part: HTTPServerRequestPart) {
         hasDecoded = true
         switch part {
@@ -81,10 +83,10 @@ enum ProtocolChange {
 }
 
 extension HTTPRequestHead {
-    /// The change of protocol that the request asks for.
+    /// The protocol change that the request asks for.
     ///
-    /// It is `offered` only if NIO's decoder is certain to stop. Replacing a running decoder would start the new one in
-    /// the middle of a request.
+    /// The result is `.offered` only if NIO's decoder is certain to stop after this request. If a decoder that is still
+    /// running were replaced, the new decoder would start in the middle of a request.
     var protocolChange: ProtocolChange {
         if method == .CONNECT { return .demanded }
         guard headers.contains(name: "upgrade") else { return .none }

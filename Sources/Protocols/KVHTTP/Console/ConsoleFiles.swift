@@ -3,14 +3,17 @@ import HTTPTypes
 import Hummingbird
 import NIOCore
 
-/// The console's page at `/`, and its other files under `/console/`. docs/use/console.md
+/// Serves the console's page at `/`, and its other files under `/console/`.
 ///
-/// They hold no data, so they are served before a login.
+/// The files contain no user data, so they need no login. See docs/use/console.md.
 enum ConsoleFiles {
     static let folder = "/console/"
     private static let page = "index.html"
 
-    /// The page may load only its own files and call only its own node, and no string can become markup or code.
+    /// The console's Content Security Policy.
+    ///
+    /// The page may load only its own files and contact only the node that served it. Trusted Types prevent strings
+    /// from being interpreted as markup or code.
     static let policy =
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none';"
         + " form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
@@ -33,7 +36,8 @@ enum ConsoleFiles {
 
     /// Responds with the requested console file; nil if there is none.
     ///
-    /// At `/`, only browsers get the console. Other clients get an error, which they may rely on.
+    /// At `/`, only browsers get the console. Other clients still get an error response, because they may depend on
+    /// that behavior.
     static func response(to request: Request, path: String) -> Response? {
         guard request.method == .get || request.method == .head else { return nil }
         let name: String

@@ -8,7 +8,7 @@ enum JSONValue: Equatable {
     case array([JSONValue])
     case object([String: JSONValue])
 
-    /// The deepest nesting of arrays and objects.
+    /// The maximum nesting depth of arrays and objects.
     static let depthMax = 16
 
     /// - Throws: 400 with the position of the syntax error.

@@ -13,7 +13,7 @@ extension HTTPServerContext {
         "type", "member", "start", "stop", "min", "max", "offset", "limit", "cursor", "reverse",
     ]
 
-    /// Finds and runs one of these routes; nil if the path belongs to another route.
+    /// Runs the collection route that matches the request; returns nil if the path is not a collection route.
     func collectionRoute(
         _ request: Request,
         _ context: HTTPContext,
@@ -125,7 +125,7 @@ extension HTTPServerContext {
         return try RequestFields(try JSONValue(body), "the body", limits)
     }
 
-    /// Converts a read's query parameters to the JSON fields that the same read has in a batch.
+    /// Converts the query parameters of a read to the equivalent JSON fields of a batch operation.
     private func fields(of target: Target) throws(HTTPFailure) -> RequestFields {
         var members: [String: JSONValue] = [:]
         for name in Self.readParameters {

@@ -149,7 +149,7 @@ extension ByteBuffer {
         }
     }
 
-    /// CLUSTER SHARDS: for each master, its slots, itself and its replicas.
+    /// Writes the reply to CLUSTER SHARDS, which lists each master with its slots and replicas.
     fileprivate mutating func writeShards(_ map: ClusterMap, isRESP3: Bool) {
         writeArrayHead(map.masters.count)
         for master in map.masters {

@@ -141,7 +141,7 @@ struct ConnectionCommands: CommandHandlers {
     }
 
     fileprivate func resetConnection(_ arguments: Arguments) throws(RESPError) {
-        // Earlier commands still run as the previous user.
+        // Submit the pending commands first, so that they still run as the previous user.
         session.pipeline.submitBatch()
         session.subscriber.stopListening()
         session.isRESP3 = false
@@ -160,7 +160,7 @@ struct ConnectionCommands: CommandHandlers {
         reply { output, _ in output.writeSimple("RESET") }
     }
 
-    /// AUTH [user] password; without a user it is `default`.
+    /// Handles `AUTH [user] password`; if the user name is omitted, the user named "default" is assumed.
     fileprivate func authenticate(_ arguments: Arguments) throws(RESPError) {
         guard arguments.count <= 3 else { throw .syntax }
         let name = arguments.count == 3 ? arguments.text(1) : "default"

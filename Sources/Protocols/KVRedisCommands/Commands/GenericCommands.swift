@@ -388,7 +388,9 @@ struct GenericCommands: CommandHandlers {
         try transfer(try key(arguments, 1), as: arguments[1], to: target, .onlyIfAbsent)
     }
 
-    /// Moves or copies a key to the database `target`; `destination` has the prefix of the selected database.
+    /// Moves or copies a key to the database `target`.
+    ///
+    /// The key `destination` must have the prefix of the currently selected database.
     private func transfer(
         _ source: UnsafeRawBufferPointer,
         as destination: UnsafeRawBufferPointer,

@@ -5,7 +5,7 @@ import KVService
 import NIOCore
 
 extension CommandGroup {
-    /// Commands that publish messages and subscribe to them, over all nodes.
+    /// The pub/sub commands; a message reaches subscribers on all nodes.
     static let pubSub = CommandGroup(
         "pubsub",
         category: .pubsub,

@@ -74,7 +74,7 @@ struct Databases: CommandHandlers {
     /// The sorted positions of the arguments that need the database's prefix; empty if the command is malformed.
     private func storedKeyIndices(_ index: Int, _ arguments: Arguments) -> [Int] {
         let command = shared.table.commands[index]
-        // A script's keys get no prefix, because each command that the script calls adds it.
+        // Do not add the database prefix to a script's keys. Each command that the script calls adds the prefix itself.
         guard !command.flags.contains(.script), var indices = try? command.keyIndices(in: arguments) else { return [] }
         if command.keys.movable?.keyLayout == .sort {
             let patterns = SortKeys(count: arguments.count - 1) { arguments[$0 + 1] }.patterns

@@ -4,7 +4,7 @@ import KVRequests
 struct ScanOptions: Sendable {
     var pattern: GlobPattern?
     var count = 10
-    /// The page size, capped because an event loop handles the page.
+    /// The page size, which is capped so that processing one page cannot stall the event loop.
     var limit: Int { min(count, 10_000) }
     /// The types that pass the TYPE filter; empty if the filter names an unknown type.
     var types = ValueType.allCases

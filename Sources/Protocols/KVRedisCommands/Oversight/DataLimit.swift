@@ -22,7 +22,7 @@ final class DataLimit: Sendable {
     private let state = Mutex(State())
 
     var isExceeded: Bool { exceeded.load(ordering: .relaxed) }
-    /// 0 for no limit.
+    /// The maximum size of the data in bytes, or 0 for no limit.
     var bytesMax: UInt64 { state.withLock { $0.bytesMax } }
 
     /// Reads a size as Redis writes it, such as `100mb`; nil if it is malformed or too large.

@@ -7,12 +7,12 @@ extension RESPError {
     )
 }
 
-/// The replies to one command that subscribes or unsubscribes: one for each name.
+/// The replies to one subscribe or unsubscribe command, which gets a separate reply for each channel or pattern.
 struct Confirmations: Sendable {
     private let word: String
     private var rows: [(name: [UInt8]?, count: Int)] = []
 
-    /// `before` holds the subscriptions without this command's changes.
+    /// Builds the replies from `before`, the subscriptions that the client had before this command.
     init(_ asked: [Subscription], _ kind: Subscription.Kind, isOn: Bool, _ before: Subscriptions) {
         word = (kind == .pattern ? "p" : kind == .shardChannel ? "s" : "") + (isOn ? "subscribe" : "unsubscribe")
         var count = before.confirmedCount(for: kind)

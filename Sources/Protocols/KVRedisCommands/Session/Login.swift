@@ -5,7 +5,7 @@ import KVService
 import NIOCore
 import Synchronization
 
-/// Checks passwords, and limits a client that has not authenticated.
+/// Checks passwords, and restricts what a client may do before it has authenticated.
 struct Login: SessionPart {
     struct State {
         fileprivate var isAuthenticating = false

@@ -10,9 +10,9 @@ package struct LogGap: Equatable, Sendable {
 }
 
 extension LogInspection {
-    /// Passes every intact record of a file to `body`, including those after damage.
+    /// Passes every intact record of a file to `body`, including records that follow a damaged range.
     ///
-    /// Records after damage may be spurious, because a value's bytes can look like a record. Sequences count only the
+    /// Such records may be spurious, because a value's bytes can look like a record. Sequence numbers count only the
     /// records that were read. Reading stops at `limit`, if given.
     /// - Returns: the unreadable ranges.
     /// - Throws: if the file cannot be read, or `body` throws.

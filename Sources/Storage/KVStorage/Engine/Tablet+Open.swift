@@ -6,7 +6,7 @@ extension Tablet {
     /// Creates an empty tablet in `options.directory`, durably.
     ///
     /// Call it from a storage thread.
-    /// - Throws: `file`, also if a tablet already exists there.
+    /// - Throws: `StorageError.file` if a file operation fails, or if the directory already holds a tablet.
     package static func create(_ options: TabletOptions, mark: TabletMark = TabletMark()) throws(StorageError) -> Tablet
     {
         guard !exists(options.fileSystem, options.directory) else {

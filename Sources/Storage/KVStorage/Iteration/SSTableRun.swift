@@ -35,7 +35,7 @@ final class SSTableRun {
         try retreat(&cursor)
     }
 
-    /// The first entry at or after (key, tag).
+    /// Moves the cursor to the first entry at or after (`key`, `tag`).
     func seek(_ key: ByteView, _ tag: UInt64, _ cursor: inout BlockCursor) throws(StorageError) {
         cursor.close()
         try open(firstTable(notBefore: key))
@@ -51,7 +51,7 @@ final class SSTableRun {
         if !cursor.isValid { try advance(&cursor) }
     }
 
-    /// The last entry before (key, tag).
+    /// Moves the cursor to the last entry before (`key`, `tag`).
     func seekBefore(_ key: ByteView, _ tag: UInt64, _ cursor: inout BlockCursor) throws(StorageError) {
         cursor.close()
         let table = firstTable(notBefore: key)

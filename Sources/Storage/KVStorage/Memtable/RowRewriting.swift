@@ -45,9 +45,9 @@ struct RowRewriting {
         return count + spare
     }
 
-    /// Whether a new value of `count` bytes may overwrite an existing version.
+    /// Whether a new value of `count` bytes may overwrite an existing version of a row.
     ///
-    /// `sequence` and `room` are that version's sequence number and capacity.
+    /// `sequence` is the existing version's sequence number, and `room` is its capacity in bytes.
     mutating func replaces(sequence: UInt64, room: Int, withValueOf count: Int) -> Bool {
         guard sequence > pinnedSequence, count <= room, overwrittenBytes < overwrittenBytesMax else { return false }
         overwrittenBytes += count + KeyList.nodeHeader + KeyList.rowHeader

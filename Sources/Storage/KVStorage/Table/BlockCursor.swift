@@ -1,10 +1,10 @@
-/// Walks a block of entries both ways, building each key in a buffer of its own.
+/// Iterates forwards or backwards over a block's entries, and reconstructs each full key in a private buffer.
 ///
-/// A struct that lives in its holder's raw memory.
+/// The cursor's owner stores this struct in raw memory.
 ///
-/// Invariant: `isValid` implies that `entry` was parsed whole inside the block and `key` is its full key.
+/// Invariant: if `isValid` is true, `entry` lies entirely inside the block and `key` is the entry's full key.
 ///
-/// SAFETY: the holder keeps the block alive while the cursor is on it, and calls `destroy` once.
+/// SAFETY: the owner keeps the block alive while the cursor points into it, and calls `destroy` once.
 struct BlockCursor {
     private var layout: BlockLayout?
     private var entry = BlockEntry()
@@ -60,7 +60,7 @@ struct BlockCursor {
         while isValid, entry.end < layout.limit { next() }
     }
 
-    /// The first entry at or after (key, tag).
+    /// Moves the cursor to the first entry at or after (`key`, `tag`).
     mutating func seek(_ key: ByteView, _ tag: UInt64) {
         guard let layout else { return }
         guard let restart = BlockSearch.lastRestartBefore(layout, key, tag, &entry) else { return fail() }
@@ -68,7 +68,7 @@ struct BlockCursor {
         while isValid, isBefore(key, tag) { next() }
     }
 
-    /// The last entry before (key, tag).
+    /// Moves the cursor to the last entry before (`key`, `tag`).
     mutating func seekBefore(_ key: ByteView, _ tag: UInt64) {
         seek(key, tag)
         if isCorrupt { return }
@@ -89,7 +89,7 @@ struct BlockCursor {
     mutating func previous() {
         guard let layout, isValid else { return }
         let target = position
-        // The last restart before the entry.
+        // Binary-search for the last restart point before the target entry.
         var low = 0
         var high = layout.restartCount &- 1
         while low < high {
@@ -116,7 +116,7 @@ struct BlockCursor {
         keyLength = 0
         if offset >= layout.limit {
             isValid = false
-            // A block without entries has one restart, at 0.
+            // An empty block still has one restart point, at offset 0.
             if offset > layout.limit { fail() }
         } else {
             load(layout)

@@ -35,7 +35,9 @@ package final class StepPool: WorkerPool, @unchecked Sendable {
     }
 }
 
-/// A tablet that a tool writes: everything happens in the tool's one thread.
+/// A tablet written by an offline tool.
+///
+/// All work, including flushes and compactions, runs on the tool's only thread.
 package struct OfflineTablet {
     package let tablet: Tablet
     /// Queues the tablet's background work.

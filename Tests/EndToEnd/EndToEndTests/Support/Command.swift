@@ -3,7 +3,7 @@ import Testing
 
 /// The exit code and output of a finished program.
 struct Command {
-    /// How it ended: the exit code, or the signal's number negated.
+    /// The program's exit code, or the negated signal number if a signal killed it.
     let code: Int32
     let output: [UInt8]
     let errors: String

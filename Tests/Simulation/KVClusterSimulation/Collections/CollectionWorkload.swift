@@ -2,11 +2,11 @@ import KVLinearizability
 import KVRequests
 import KVSimulation
 
-/// Generates the collection requests of all clients of a run, and records their histories.
+/// Generates the collection requests for all clients in a simulation run, and records their histories.
 ///
-/// Some hash fields, sets and sorted sets are checked against models. These keys also get requests that must have no
-/// visible effect: transactions that roll back, programs that abort, and replacement by a copy. Other keys get
-/// `UnmodelledCommands`.
+/// Some hash fields, sets and sorted sets are checked against models. Their keys also receive requests that must have
+/// no visible effect: transactions that roll back, programs that abort, and replacing a key with a copy of itself. All
+/// other keys receive `UnmodelledCommands`.
 final class CollectionWorkload {
     /// A request that a client is about to send.
     struct Draft {

@@ -3,7 +3,7 @@ package import KVNode
 package import KVRequests
 import KVService
 
-// Requests of clients and operators. Each method lets time pass until the answer has come.
+// Requests from clients and operators. Each method advances simulated time until the answer arrives.
 
 extension PlacedCluster {
     // SENDABLE: the simulator runs in one thread.
@@ -19,8 +19,9 @@ extension PlacedCluster {
         return try waitFor("node \(id) answers", seconds: 30) { answer.value }
     }
 
-    /// Asks the leader of group 0, and throws its refusal: `try placed.order { $0.change(.remove(id), completion: $1)
-    /// }`.
+    /// Sends a request to the leader of group 0, and throws if the leader refuses it.
+    ///
+    /// Example: `try placed.order { $0.change(.remove(id), completion: $1) }`.
     @discardableResult
     package func order<Value>(
         _ request: @escaping @Sendable (Node, @escaping @Sendable (Result<Value, ServiceError>) -> Void) -> Void
@@ -71,7 +72,7 @@ extension PlacedCluster {
         }
     }
 
-    /// Checks that the keys of `write` have their values.
+    /// Checks that the keys written by `write(keys:valueBytes:)` still have their values.
     package func verify(keys: Int) throws {
         for number in 0..<keys {
             let id = try readyNode(number + 1)

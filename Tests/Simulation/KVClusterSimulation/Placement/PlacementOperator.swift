@@ -16,7 +16,7 @@ final class PlacementOperator: @unchecked Sendable {
     private var isStopped = false
     /// For each group, the node from which a replica was most recently removed.
     private var formerNodes: [GroupID: NodeID] = [:]
-    /// Whether a member may still lose its disk; two losses could cost a group its majority.
+    /// Whether the operator may still wipe a member's disk; wiping a second disk could cost a group its majority.
     private var mayWipe: Bool
     private var answers = OwedAnswers()
     private var orderCount: UInt64 = 0
@@ -76,7 +76,10 @@ final class PlacementOperator: @unchecked Sendable {
         }
     }
 
-    /// Moves a replica to `target`, usually from within the same zone, because other moves are refused.
+    /// Moves one of the group's replicas to `target`.
+    ///
+    /// It usually picks a replica in the target's zone, because a move that spreads the group less evenly over the
+    /// zones is refused.
     private func move(_ group: GroupID, to target: NodeID) {
         let nodes = state.nodes(of: group)
         let neighbor = nodes.first { state.nodes[$0]?.zone == state.nodes[target]?.zone }

@@ -4,7 +4,7 @@ import KVBase
 
 /// Formats messages and effects in the notation of the interaction scenarios.
 ///
-/// Messages that the files do not know are written in the same style.
+/// Kinds of messages that appear in no scenario file are formatted in the same style.
 enum MessageText {
     private static let names: [MessageKind: String] = [
         .preVote: "MsgPreVote", .preVoteResponse: "MsgPreVoteResp", .vote: "MsgVote", .voteResponse: "MsgVoteResp",

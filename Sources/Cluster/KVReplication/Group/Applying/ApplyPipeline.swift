@@ -14,7 +14,7 @@ struct ApplyPipeline {
     enum Recovery {
         /// The failure may be transient: try again after `retryNanoseconds`.
         case retry
-        /// The local state is at fault: replace it with the leader's.
+        /// This replica's data is wrong, and must be replaced with a copy from the leader.
         case quarantine
         /// This node cannot decode the entry, so a snapshot from the leader would not help.
         case stop
@@ -34,7 +34,7 @@ struct ApplyPipeline {
     private(set) var isInstalling = false
     /// The callers that wait for the oldest entry; nil until applying that entry has begun.
     private(set) var origins: [Origin]?
-    /// The requests of `origins`, in the same order.
+    /// The requests, one for each element of `origins` and in the same order.
     private(set) var items: [RequestBatch.Item] = []
     /// The bytes of entries that `GroupLoops` has already applied in this turn.
     var bytesInRounds = 0
@@ -64,7 +64,8 @@ struct ApplyPipeline {
         retries = 0
     }
 
-    /// Takes the callers of an entry that will not be applied here.
+    /// Removes and returns the callers that wait for the oldest entry; used when this replica will not apply that
+    /// entry.
     mutating func takeOrigins() -> [Origin]? { origins.take() }
 
     // MARK: Waits and failures
@@ -76,7 +77,7 @@ struct ApplyPipeline {
         return wait
     }
 
-    /// Ends the wait with this number; returns false if the wait is obsolete.
+    /// Unblocks the pipeline if `number` identifies the current wait; returns false if it identifies an earlier one.
     mutating func unblock(_ number: UInt64) -> Bool {
         guard number == wait else { return false }
         isBlocked = false

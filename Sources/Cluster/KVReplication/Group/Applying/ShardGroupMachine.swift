@@ -58,7 +58,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     private static func dropSessions(of tablet: Tablet) {
         var batch = WriteBatch()
         batch.deleteRange(RecordRows.resultPrefix, RecordRows.tokenPrefix)
-        // Runs only in tests, in which the memtables are empty.
+        // The error is ignored, because this runs only in tests, at a time when the memtables are empty.
         try? tablet.write(batch, mark: tablet.mark)
     }
 
@@ -136,7 +136,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         return pinned
     }
 
-    /// Nil if the shard's data is not here.
+    /// Describes a shard's change history; returns nil if this replica does not have the shard's data.
     func history(of shard: ShardID) -> ShardHistory? {
         applier[shard].flatMap { $0.isReleased ? nil : ShardHistory(shard, $0.mark) }
     }

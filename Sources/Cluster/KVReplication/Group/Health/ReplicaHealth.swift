@@ -33,7 +33,7 @@ package struct ReplicaHealth: Sendable {
     /// The index of the last local sample that `judgeNewest` checked.
     private var judged: LogIndex = 0
     private var reports: [ReplicaID: [Sample]] = [:]
-    /// As leader: the newest sample that a majority of the voters has.
+    /// The newest sample on which a majority of the voters agree; only the leader tracks it.
     package private(set) var agreed: Sample?
     /// As leader: maps each replica that differs from the majority to the index of its latest mismatch.
     package private(set) var differing: [ReplicaID: LogIndex] = [:]
@@ -71,7 +71,7 @@ package struct ReplicaHealth: Sendable {
         own.contains { $0.index == majority.index && $0.digest != majority.digest }
     }
 
-    /// Raises `verifiedIndex` if this replica has the majority's sample.
+    /// Advances `verifiedIndex` if this replica computed the same digest as the majority at the same log index.
     mutating func verify(against majority: Sample) {
         if own.contains(majority) { verifiedIndex = max(verifiedIndex, majority.index) }
     }
@@ -94,7 +94,9 @@ package struct ReplicaHealth: Sendable {
         return compare(at: sample.index, ownID, voters)
     }
 
-    /// As leader: compares the newest local sample with earlier reports; returns whether it differs from the majority.
+    /// Compares the leader's newest sample with the samples that other replicas have already reported.
+    ///
+    /// Returns true if the leader differs from the majority. Call this only on the leader.
     package mutating func judgeNewest(own ownID: ReplicaID, voters: [ReplicaID]) -> Bool {
         guard let newest = own.last, newest.index != judged else { return false }
         judged = newest.index

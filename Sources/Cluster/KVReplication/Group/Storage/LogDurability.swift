@@ -30,14 +30,17 @@ struct LogDurability {
         writesInFlight > 0 && now > progressedAt + nanoseconds
     }
 
-    /// Keeps messages until `ticket` is durable; returns false if they may leave immediately.
+    /// Holds messages back until the log write with this ticket is durable.
+    ///
+    /// Returns false if that write is already durable, so that the caller can send the messages immediately.
     mutating func hold(_ messages: [Message], until ticket: UInt64) -> Bool {
         guard ticket > durableTicket else { return false }
         held.append((ticket, messages))
         return true
     }
 
-    /// Takes the oldest held messages if their write is durable.
+    /// Removes and returns the oldest held messages; returns nil if there are none, or their log write is not durable
+    /// yet.
     mutating func takeReleased() -> [Message]? {
         guard let first = held.first, first.ticket <= durableTicket else { return nil }
         held.removeFirst()

@@ -16,7 +16,7 @@ struct FunctionCatalog: Equatable, Sendable {
 
     /// In the order in which they were loaded.
     private(set) var libraries: [FunctionLibrary] = []
-    /// By the function's name in lower case.
+    /// All functions, keyed by lowercase name.
     private var entries: [String: (script: CachedScript, function: LibraryFunction)] = [:]
 
     var functionCount: Int { entries.count }

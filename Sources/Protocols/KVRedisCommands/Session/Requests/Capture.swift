@@ -25,7 +25,7 @@ final class Capture {
     var isSingle = false
     /// Whether all requests only read, even if they go through the log.
     var changesNothing = false
-    /// Run once the commands have taken effect.
+    /// The closures to run after the commands have taken effect.
     var actions: [@Sendable () -> Void] = []
     /// Whether the service has reported success.
     fileprivate(set) var hasTakenEffect = false
@@ -141,7 +141,8 @@ private struct PartWriter {
         } else if part.shape == .sum || part.shape == .values || part.shape == .allOK {
             let aggregate =
                 aggregate ?? Aggregate(parts: part.requests, keepsValues: part.shape == .values)
-            // The transaction or the script has bounded these replies already.
+            // No size limit is needed here, because the transaction or script has already limited the size of these
+            // replies.
             aggregate.take(part: taken, reply, bytesMax: .max)
             taken += 1
             self.aggregate = aggregate

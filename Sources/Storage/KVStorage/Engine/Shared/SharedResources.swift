@@ -9,7 +9,7 @@ package final class SharedResources: Sendable {
     package let memtableBytesMax: Int
     /// The optional disk reserve for flushes and compactions.
     package let reserve: DiskReserve?
-    /// Whether the log's disk is full, which can happen independently of the data disk.
+    /// Whether the disk that holds the log is full; the data may be on a different disk.
     private let isLogFull = Atomic<Bool>(false)
     private let isDiscarding = Atomic<Bool>(false)
     let scratches = ReadScratchPool()
@@ -56,7 +56,8 @@ package final class SharedResources: Sendable {
     /// Records whether the log lacks disk space for its next segment.
     package func noteLogFull(_ isFull: Bool) { isLogFull.store(isFull, ordering: .relaxed) }
 
-    /// Whether a tablet whose shard has left the group deletes its tables outright, instead of compacting them.
+    /// Whether to delete a tablet's tables directly, instead of compacting them, once its shard has moved to another
+    /// group.
     package var discardsReleased: Bool {
         get { isDiscarding.load(ordering: .relaxed) }
         set { isDiscarding.store(newValue, ordering: .relaxed) }

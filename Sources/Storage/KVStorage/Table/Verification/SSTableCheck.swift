@@ -2,7 +2,7 @@ package import KVEnvironment
 
 /// Verifies a table's checksums without decoding its entries.
 package enum SSTableCheck {
-    /// Whether a file of a tablet is a table, by its name.
+    /// Whether this file name is the name of an SSTable.
     package static func isTable(_ name: String) -> Bool { name.hasSuffix(".sst") }
 
     /// Reads a table's random 64-bit id; two files with the same id are the same table.

@@ -2,7 +2,7 @@
 package struct SSTableCounts: Equatable, Sendable {
     package var blocks = 0
     package var entries: UInt64 = 0
-    /// Deletions are also counted in `entries`.
+    /// The number of deletions; `entries` includes them too.
     package var deletions: UInt64 = 0
 
     package init() {}
@@ -91,7 +91,7 @@ extension SSTableInspector {
     /// Measures the Bloom filter's false-positive rate; nil if the filter is unreadable.
     package func filterFalsePositiveRate() -> Double? { filter?.falsePositiveRate() }
 
-    /// Whether the filter may hold the stored key; nil if it is unreadable.
+    /// Whether the Bloom filter reports that the table may contain this key; nil if the filter is unreadable.
     package func filterMayContain(_ key: [UInt8]) -> Bool? {
         filter.map { f in key.withView { f.mayContain(hashKey($0)) } }
     }

@@ -42,11 +42,11 @@ package struct InspectedBlock: Equatable, Sendable {
         case ranges = 5
     }
     package var kind: Kind
-    /// Its number among the blocks of its kind, from 0.
+    /// The block's zero-based index among the blocks of the same kind.
     package var number: Int
-    /// Where it starts.
+    /// The block's byte offset in the file.
     package var offset: UInt64
-    /// How many bytes it takes, its header included.
+    /// The block's size in bytes, including its header.
     package var length: UInt32
     /// For a data block, its index key, which is at or after its last key; nil if the index is unreadable.
     package var separator: [UInt8]?
@@ -65,7 +65,7 @@ package struct InspectedBlock: Equatable, Sendable {
 /// Read-only, and not thread-safe.
 package final class SSTableInspector {
     package let path: String
-    /// Its size in bytes.
+    /// The table's size in bytes.
     package let size: UInt64
     /// The problems found so far.
     package private(set) var findings: [InspectionFinding] = []
@@ -73,7 +73,7 @@ package final class SSTableInspector {
     package private(set) var blocks: [InspectedBlock] = []
     /// The table's random id, from the header, footer or manifest; nil if none is available.
     package private(set) var uid: UInt64?
-    /// When it was made, in milliseconds since 1970; nil if the header is unreadable.
+    /// When the table was created, in milliseconds since 1970; nil if the header is unreadable.
     package private(set) var createdMilliseconds: UInt64?
     package private(set) var ranges: [InspectedRange] = []
     /// Whether the blocks were found by the index, so that none can be missing.
@@ -87,8 +87,10 @@ package final class SSTableInspector {
     private(set) var filter: BloomView?
     private let scratches = ReadScratchPool()
 
-    /// Opens the table at `path`; `expected` is what the manifest says of it.
-    /// - Throws: if the file cannot be opened or its size read.
+    /// Opens the table at `path`.
+    ///
+    /// `expected` is the manifest's description of the table.
+    /// - Throws: if the file cannot be opened, or its size cannot be read.
     package init(
         _ fileSystem: any FileSystem,
         path: String,
@@ -191,7 +193,9 @@ package final class SSTableInspector {
         findings.append(finding)
     }
 
-    /// Finds by brute force a bit whose flipping satisfies `isGood`; only for short inputs.
+    /// Flips each bit in turn, and returns the first flip that makes `isGood` accept the bytes.
+    ///
+    /// This is a brute-force search, so use it only on short inputs.
     private func flip(_ offset: UInt64, _ bytes: [UInt8], _ isGood: ([UInt8]) -> Bool) -> FlippedBit? {
         var bytes = bytes
         for bit in 0..<(bytes.count * 8) {
@@ -402,7 +406,7 @@ package final class SSTableInspector {
         findings.append(InspectionFinding(file: path, offset: offset, length: length, what: what, part: part))
     }
 
-    /// Sets `lost` in the findings about data blocks.
+    /// Adds a description of the lost data to every finding about a data block.
     func setLost(_ text: String) {
         for index in findings.indices where findings[index].part?.hasPrefix("data block") == true {
             findings[index].lost = text
