@@ -16,9 +16,9 @@ package struct Distribution: Sendable, Equatable {
         counts = [UInt64](repeating: 0, count: bounds.count + 1)
     }
 
-    /// For times in nanoseconds.
+    /// An empty distribution with buckets suited to latencies in nanoseconds.
     package static var latency: Distribution { Distribution(bounds: latencyBounds) }
-    /// For batch sizes.
+    /// An empty distribution with buckets suited to batch sizes.
     package static var count: Distribution { Distribution(bounds: countBounds) }
 
     /// Upper bounds for times, in nanoseconds: 50 µs … 10 s.

@@ -38,7 +38,7 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let logCompletesBeforeSync = PlantedBugs(rawValue: 1 << 11)
     /// A voter that lost its data is accepted again.
     package static let wipedVoter = PlantedBugs(rawValue: 1 << 12)
-    /// After a restart, every committed entry counts as applied, whatever the tablets hold.
+    /// After a restart, every committed entry is treated as applied, even if its changes are missing from the tablets.
     package static let appliedIndexApart = PlantedBugs(rawValue: 1 << 13)
 
     // MARK: Applying entries
@@ -115,9 +115,11 @@ package struct PlantedBugs: OptionSet, Sendable {
 
     /// An element is popped for a blocked client without recording the claim that makes a retry safe.
     package static let popsWithoutClaim = PlantedBugs(rawValue: 1 << 36)
-    /// After a failure, a blocked client checks only its first key's shard for an element that it has already claimed.
+    /// After a failure, a blocked client looks for an element that it already claimed only in the shard of its first
+    /// key, and ignores the other shards.
     package static let retryPopsSecondKey = PlantedBugs(rawValue: 1 << 37)
-    /// A push does not wake blocked clients if it is logged as rows, as an LMOVE between two slots is.
+    /// A push fails to wake blocked clients if the push is logged as raw rows, as happens for an LMOVE between two
+    /// slots.
     package static let pushWakesNobody = PlantedBugs(rawValue: 1 << 38)
 
     // MARK: The change stream

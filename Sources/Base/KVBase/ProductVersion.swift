@@ -1,5 +1,5 @@
 /// The version shared by all kv programs.
 package enum ProductVersion {
-    /// As `--version` prints it: major.minor.patch.
+    /// The version in the form major.minor.patch, as printed by `--version`.
     package static let text = "1.0.0"
 }

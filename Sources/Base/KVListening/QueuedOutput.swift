@@ -22,10 +22,12 @@ package final class QueuedOutput: ChannelOutboundHandler {
     private var idleLooks = 0
     private var isLooking = false
 
-    /// `count` receives each change in queued bytes; `evicts` decides whether to disconnect a stalled client now.
+    /// Creates a handler that reports each change in the number of queued bytes to the `count` closure.
     ///
-    /// Small writes are counted only if `countsAll` is set. Set it if writes go directly to the socket, and only the
-    /// overflow reaches the channel.
+    /// The `evicts` closure decides whether to disconnect a stalled client now.
+    ///
+    /// Small writes are counted only if `countsAll` is true. Pass true if writes go directly to the socket, so that the
+    /// channel receives only the bytes that the socket did not accept.
     package init(countsAll: Bool = false, count: @escaping (Int) -> Void, evicts: @escaping () -> Bool) {
         (self.countsAll, self.count, self.evicts) = (countsAll, count, evicts)
     }

@@ -9,7 +9,9 @@ package struct SharedSocket: Sendable {
     private static let backlog: CInt = 1_024
 
     package let address: SocketAddress
-    /// One descriptor for each event loop, which must either pass it to a channel or close it.
+    /// One file descriptor for each event loop.
+    ///
+    /// Each loop must either hand its descriptor to a channel or close the descriptor.
     package let descriptors: [CInt]
 
     /// Starts listening; `loop` is used only during this call.
@@ -45,6 +47,6 @@ package struct SharedSocket: Sendable {
     /// Closes all descriptors if the listener stops before its channels exist.
     package func close() { for descriptor in descriptors { Self.close(descriptor) } }
 
-    /// Closes one descriptor if its loop stops before its channel exists.
+    /// Closes the descriptor of an event loop that stopped before a channel could take ownership of the descriptor.
     package static func close(_ descriptor: CInt) { Glibc.close(descriptor) }
 }

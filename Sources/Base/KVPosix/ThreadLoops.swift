@@ -1,9 +1,9 @@
 import KVEnvironment
 
-/// Parallel loops on threads of their own, which are named `NAME-1`, `NAME-2` and so on.
+/// Runs parallel loops on dedicated threads, which are named `NAME-1`, `NAME-2` and so on.
 ///
-/// The caller never waits for a thread that has yet to wake up. It waits only for jobs that are running.
-// SENDABLE: `job`, `isPending` and `runningCount` are touched under `gate` only.
+/// The caller waits only for jobs that are already running, and never for a thread to wake up.
+// SENDABLE: `job`, `isPending` and `runningCount` are accessed only while the `gate` lock is held.
 package final class ThreadLoops: ParallelLoops, @unchecked Sendable {
     private let threads: [ThreadScheduler]
     private let gate = ThreadGate()

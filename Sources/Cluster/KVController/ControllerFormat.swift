@@ -3,22 +3,24 @@
 /// The layouts are in docs/formats/controller.md. Lists are sorted and have no duplicates, so equal states have equal
 /// bytes.
 package enum ControllerFormat {
-    /// The greatest number of nodes.
+    /// The maximum number of nodes in a cluster.
     package static let nodesMax = 1024
-    /// The greatest number of groups.
+    /// The maximum number of groups in a cluster.
     package static let groupsMax = 4096
-    /// The greatest number of replicas of a group.
+    /// The maximum number of replicas in a group.
     package static let replicasMax = 1024
-    /// The limit on a group's replicas while placement is off; earlier releases cannot read more.
+    /// The maximum number of replicas in a group while placement is off.
+    ///
+    /// Earlier releases cannot decode a group with more replicas.
     package static let unplacedReplicasMax = 64
-    /// The greatest number of addresses of a node.
+    /// The maximum number of addresses that a node can have.
     package static let addressesMax = 16
-    /// The longest protocol name or address, in bytes.
+    /// The maximum length of a protocol name or an address, in bytes.
     package static let textBytesMax = 512
 
-    /// The limit on ids of removed nodes, which are remembered forever.
+    /// The maximum number of removed nodes, whose ids are remembered forever.
     package static let removedNodesMax = 65_536
-    /// The limit on removed incarnations of one node.
+    /// The maximum number of removed incarnations that are recorded for one node.
     package static let removedMax = 1024
 
     // Every replica must start the same moves, so changing these two limits requires a new feature level.

@@ -30,7 +30,9 @@ extension ControllerState {
         package var epoch: Epoch
         /// The shard's revision when it was frozen.
         package var revision: UInt64
-        /// The chained hash of the shard's mutations when it was frozen; a replica's copy must match to be adopted.
+        /// The chained hash of the shard's mutations at the time of the freeze.
+        ///
+        /// A replica adopts its local copy of the shard only if that copy has the same hash.
         package var chainedHash: UInt64
 
         package init(from source: GroupID, epoch: Epoch, revision: UInt64, chainedHash: UInt64) {

@@ -2,14 +2,14 @@
 package struct PlacementPolicy: Sendable, Equatable {
     /// The feature level that placement requires.
     package static let featureLevel: UInt32 = 3
-    /// The numbers of replicas that group 0 accepts.
+    /// The range of replication factors that the controller accepts.
     package static let replicasRange = 3...5
 
     /// The number of voting replicas of each data group, if the cluster has that many nodes.
     package var replicas: Int
     /// Whether the placement driver is paused, so that it starts no new steps.
     package var isPaused = false
-    /// Whether the operator agreed to divide groups that served requests over several slots.
+    /// Whether the operator allows splitting a group even if it has served multi-slot requests.
     package var mayDivide = false
 
     package init(replicas: Int) { self.replicas = replicas }

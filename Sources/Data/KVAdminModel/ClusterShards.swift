@@ -10,7 +10,7 @@ public struct ClusterShards: Sendable, Equatable, Codable {
         public var firstSlot: Int
         /// The shard's last slot.
         public var lastSlot: Int
-        /// The group that owns it.
+        /// The group that owns the shard.
         public var group: String
         /// The ownership epoch, which starts at 1 and increases with every attempt to move the shard.
         public var epoch: UInt64

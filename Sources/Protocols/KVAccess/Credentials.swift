@@ -9,7 +9,9 @@ package enum Credentials: Sendable, Equatable {
     /// `Basic …`: a name and a password.
     case password(name: String, [UInt8])
 
-    /// - Throws: `unauthenticated` unless the field holds valid Basic or Bearer syntax.
+    /// Parses the value of an `authorization` header.
+    ///
+    /// - Throws: `unauthenticated` unless the value has valid Basic or Bearer syntax.
     package init(authorization field: String) throws(ServiceError) {
         let parts = field.split(separator: " ", maxSplits: 1)
         switch parts.first?.lowercased() {
@@ -23,7 +25,7 @@ package enum Credentials: Sendable, Equatable {
         }
     }
 
-    /// RFC 7617: base64 of the name, a colon and the password.
+    /// Decodes Basic credentials (RFC 7617), which are the base64 encoding of `name:password`.
     package static func basic(_ text: some StringProtocol) -> (name: String, password: [UInt8])? {
         var urlSafe = String(text.map { $0 == "+" ? "-" : $0 == "/" ? "_" : $0 })
         while urlSafe.last == "=" { urlSafe.removeLast() }
@@ -47,7 +49,7 @@ extension Authenticator {
         }
     }
 
-    /// Returns `name` if that user exists, or else `unknown`.
+    /// Returns `name` if that user exists, and the string "unknown" otherwise.
     package func knownName(_ name: String) -> String { control.user(name) == nil ? "unknown" : name }
 
     /// Verifies an `authorization` header without hashing a password.

@@ -47,15 +47,15 @@ package struct ScriptLimits: Sendable {
     package var stepsMax: Int
     /// Limits processor time, because a single Lua instruction can take long.
     package var millisecondsMax: Int
-    /// Includes garbage that is not collected yet.
+    /// The script's memory limit, which also counts garbage that has not been collected yet.
     package var bytesMax = 128 << 20
     package var replyBytesMax = 16 << 20
 
-    /// For a script on an event loop, which must not delay heartbeats.
+    /// The limits for a script that runs on an event loop, where it must not delay heartbeats.
     package static let brief = ScriptLimits(stepsMax: 2_000_000, millisecondsMax: 250)
-    /// For a worker thread.
+    /// The limits for a script that runs on a worker thread.
     package static let full = ScriptLimits(stepsMax: 50_000_000, millisecondsMax: 2_000)
-    /// For a script that runs on a dedicated thread and can be cancelled.
+    /// The limits for a script that runs on a dedicated thread and can be cancelled.
     package static let cancellable = ScriptLimits(stepsMax: .max, millisecondsMax: 30_000)
 }
 

@@ -43,7 +43,9 @@ struct CertificateFacts: Equatable {
         ("clientAuth", [0x06, 0x08, 0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x02]),
     ]
 
-    /// The required purposes that a DER certificate lacks; without the extension, all purposes are allowed.
+    /// Returns the required purposes that a DER certificate lacks.
+    ///
+    /// A certificate without the `extendedKeyUsage` extension allows all purposes.
     static func missingUsages(_ bytes: [UInt8]) -> [String] {
         guard let offset = bytes.firstRange(of: extensionID)?.upperBound else { return [] }
         var rest = bytes[offset...]

@@ -4,13 +4,15 @@ import KVBase
 package enum LogFormat {
     /// The version that the header record of each file carries.
     package static let version: UInt32 = 1
-    /// A chunk never crosses a multiple of this many bytes.
+    /// The size of a log block; a chunk never crosses a block boundary.
     package static let blockBytes = 32 * 1024
-    /// If fewer bytes than this remain in a block, they are filled with zeros.
+    /// The size of a chunk header.
+    ///
+    /// If the space left in a block is too small for a header, that space is filled with zeros.
     package static let chunkHeaderBytes = 20
     /// The minimum size of a padded file.
     static let paddedBytesMin: UInt64 = 32 * 1024
-    /// The longest record: a write batch, the Raft log's framing and the kind byte.
+    /// The maximum size of a record, which leaves room for a write batch, the Raft log's framing and the kind byte.
     package static let recordBytesMax = Limits.batchBytesMax * 2
 
     // The offsets of the fields in a chunk's header.
@@ -69,7 +71,9 @@ package enum LogFormat {
     }
 
     package static let segmentSuffix = ".log"
-    /// Marks a file that is still being created, and is discarded after a restart.
+    /// The suffix of a file that is still being created.
+    ///
+    /// Such files are discarded after a restart.
     package static let temporarySuffix = ".tmp"
 }
 

@@ -12,7 +12,9 @@ package import KVEnvironment
 package final class LogSegmentReader {
     /// The record's kind, after `next` returned true.
     package private(set) var kind = LogRecordKind.header
-    /// The record's bytes without the kind, valid until the next call.
+    /// The current record's bytes, without its kind byte.
+    ///
+    /// They are valid until the next call to `next`.
     package private(set) var payload = UnsafeRawBufferPointer(start: nil, count: 0)
     /// The file offset of the record's first chunk.
     package private(set) var recordOffset: UInt64 = 0
@@ -44,7 +46,9 @@ package final class LogSegmentReader {
     private var gathered = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     private var gatheredCount = 0
 
-    /// Reads `file` from its start; if `number` is 0, it is taken from the first chunk.
+    /// Creates a reader at the start of `file`.
+    ///
+    /// If `number` is 0, the reader takes the file number from the first chunk.
     package init(
         _ file: any File,
         number: UInt32 = 0,

@@ -31,7 +31,7 @@ package struct BackupFolder: Sendable {
 
     /// The error for a missing manifest; if the path is a repository, the message lists its backups.
     private var absence: BackupError {
-        // If listing fails, the message suggests no backups.
+        // If the backups cannot be listed, the error message just omits the list.
         let names = ((try? list()) ?? []).map { "\(path)/\($0.name)" }
         guard let last = names.last else {
             return BackupError(
@@ -67,10 +67,11 @@ package struct BackupFolder: Sendable {
         newest { $0.cluster == cluster && $0.node == node && $0.incarnation == incarnation }
     }
 
-    /// Finds the cluster's newest complete backup that was taken with placement on, from any nodes.
+    /// Finds the cluster's newest complete backup that was taken with placement on, regardless of which nodes supplied
+    /// it.
     ///
-    /// Reusing its tables is safe: directory names include the replica's number, so tables of different replicas never
-    /// match.
+    /// Reusing that backup's tables is safe. Directory names include the replica's number, so tables of different
+    /// replicas never match.
     package func newestPlaced(cluster: String) -> (name: String, BackupManifest)? {
         newest { $0.cluster == cluster && $0.replicas != nil }
     }

@@ -24,6 +24,8 @@ struct KeyChooser {
     private let step: UInt64
     private let zipf: Zipf?
 
+    /// Creates a key chooser for one thread.
+    ///
     /// For sequential order, `step` is the number of threads and `start` is this thread's number.
     init(_ settings: Settings, start: UInt64, step: UInt64) {
         self.settings = settings

@@ -6,7 +6,7 @@ import KVStorage
 extension EngineSession {
     /// One key in this many is kept.
     static let keptShare: UInt64 = 10
-    /// The longest wait for space to be reclaimed.
+    /// The maximum time to wait for disk space to be reclaimed.
     private static let secondsMax = 60
 
     /// Deletes all keys except every tenth.

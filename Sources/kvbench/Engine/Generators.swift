@@ -46,10 +46,12 @@ struct KeyDraw {
     private let range: UInt64
     private let drawsDatabase: Bool
 
+    /// Creates the key sequence of one thread.
+    ///
     /// - Parameters:
-    ///   - seed: `--seed` and the thread's number together.
-    ///   - range: how many different keys there are.
-    ///   - drawsDatabase: whether the operation draws a database first; a seek does not.
+    ///   - seed: The combination of `--seed` and the thread's number.
+    ///   - range: The number of distinct keys.
+    ///   - drawsDatabase: Whether the operation first picks a random database, which a seek does not do.
     init(seed: UInt64, range: UInt64, drawsDatabase: Bool = true) {
         random = MersenneTwister64(seed: seed)
         self.drawsDatabase = drawsDatabase

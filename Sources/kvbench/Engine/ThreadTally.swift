@@ -2,7 +2,7 @@ import Glibc
 import Histogram
 
 /// The counters of one workload thread.
-// SENDABLE: one thread fills it; it is read after that thread has ended.
+// SENDABLE: a single thread updates the tally, and other threads read it only after that thread has ended.
 final class ThreadTally: @unchecked Sendable {
     var operations: UInt64 = 0
     var found: UInt64 = 0

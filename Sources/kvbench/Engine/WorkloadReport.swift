@@ -9,7 +9,7 @@ struct WorkloadReport: Codable, BenchmarkReport {
     var megabytesPerSecond: Double
     /// The number of keys found; nil if the workload looks up none.
     var found: UInt64?
-    /// Includes background threads.
+    /// The CPU time used, including that of background threads.
     var cpuSeconds: Double
     var peakRSSBytes: UInt64
     /// The bytes that the process wrote to disk.
@@ -20,7 +20,7 @@ struct WorkloadReport: Codable, BenchmarkReport {
     var p99Microseconds: Double
     var p999Microseconds: Double
     var maxMicroseconds: Double
-    /// How long writers waited because flushing did not keep up, all threads together.
+    /// The time that writers spent waiting for flushes to catch up, summed over all threads.
     var stallSeconds: Double
     /// Additional measurements that are specific to this workload.
     var more: [String: Double] = [:]

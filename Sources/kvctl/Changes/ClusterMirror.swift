@@ -142,7 +142,8 @@ actor ClusterMirror {
                 tell("carrying over the last changes; press Ctrl-C again to give up")
             }
             let step: ChangeReader.Step
-            // When finishing, read without long polling, because such a read sees every acknowledged write.
+            // When the import is finishing, turn off long polling. A read that does not long-poll is guaranteed to see
+            // every acknowledged write.
             do { step = try await reader.next(waits: !isFinishing) } catch { throw ClusterSource.failure(error) }
             switch step {
             case .failed(let error): throw ClusterSource.failure(error)

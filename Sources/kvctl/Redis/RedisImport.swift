@@ -16,7 +16,7 @@ final class RedisImport {
     /// The key whose remaining parts are skipped, because the cluster refused an earlier part.
     private var refusedKey: [UInt8]?
 
-    /// If set, the other databases are skipped without a report.
+    /// If set, only this database is imported, and the others are skipped silently.
     var onlyDatabase: Database?
     /// Whether `--partial-source` was given, to confirm that the source holds only part of the data.
     var expectsPartialSource = false
@@ -54,9 +54,9 @@ final class RedisImport {
         Database(number).map { onlyDatabase == nil || onlyDatabase == $0 } ?? false
     }
 
-    /// Maps a Redis key to its stored key; nil if it is not imported.
+    /// Maps a Redis key to the key that kv stores, or returns nil if the key is not imported.
     ///
-    /// With `reports`, skipped keys are recorded.
+    /// If `reports` is true, skipped keys are recorded.
     func storedKey(_ name: [UInt8], in number: UInt64, reports: Bool = true) -> [UInt8]? {
         guard imports(number), let database = Database(number) else {
             if reports, onlyDatabase == nil { leaveOut(shown(name), because: LeftOut.reason(number)) }
@@ -77,7 +77,9 @@ final class RedisImport {
         for part in missing where !expectsPartialSource { leaveOut(part.name, because: part.reason) }
     }
 
-    /// Starts the writes for all items of a reader; `settle` waits for them.
+    /// Starts writing all items that `reader` yields.
+    ///
+    /// Call `settle` to wait for the writes to finish.
     func load(_ reader: inout RDBReader) throws {
         while let item = try reader.next(outcome: "the imported keys are incomplete and may be wrong") {
             position = reader.offset

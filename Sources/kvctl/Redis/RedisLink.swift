@@ -50,7 +50,7 @@ final class RedisLink {
         return bytes
     }
 
-    /// Sends commands that have replies.
+    /// Sends encoded commands, and tells the socket to expect a reply.
     func request(_ bytes: [UInt8]) throws {
         try socket.send(bytes)
         socket.expectReply()

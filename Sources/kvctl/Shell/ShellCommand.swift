@@ -31,7 +31,9 @@ struct ShellCommand: AsyncParsableCommand {
 private struct Shell {
     let session: Session
 
-    /// Runs the shell, after printing the cluster's name if it is interactive.
+    /// Runs the shell.
+    ///
+    /// An interactive shell first prints the cluster's name.
     func begin() async throws -> Int32 {
         let isInteractive = isatty(STDIN_FILENO) == 1 && isTerminal
         if isInteractive {
@@ -151,7 +153,7 @@ struct ShellCompletion {
         let subcommands: [Command]?
         let arguments: [Argument]?
 
-        /// Every option with its dashes.
+        /// The names of all long options, including the leading `--`.
         var options: [String] {
             (arguments ?? []).flatMap { $0.names ?? [] }.filter { $0.kind == "long" }.map { "--\($0.name)" }
         }

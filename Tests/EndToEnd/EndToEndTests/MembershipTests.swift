@@ -70,7 +70,8 @@ extension EndToEnd {
                 #expect(load.failures == [])
                 #expect(load.requests > 500)
 
-                // A removed node that still runs refuses immediately, so clients move on to the next endpoint.
+                // A removed node that is still running rejects requests immediately, so that clients move on to the
+                // next endpoint.
                 let gone = try RESPConnection(port: cluster.node(1).resp)
                 for words in [["GET", "a"], ["SET", "a", "b"]] {
                     guard case .error(let text) = try gone.ask(words.map { Array($0.utf8) }) else {

@@ -150,7 +150,7 @@ extension EndToEnd {
                 let (name, password) = try cluster.administrator
                 let node = cluster.nodes[0]
                 let before = try cluster.reading(1)
-                // Every second connection sends the start of a TLS handshake.
+                // Half of the connections send the start of a TLS handshake; the others send nothing.
                 let hello: [UInt8] = [0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]
                 let crowd = ConnectionCrowd(9_000, port: node.resp) { $0.isMultiple(of: 2) ? hello : [] }
                 #expect(crowd.count == 9_000)

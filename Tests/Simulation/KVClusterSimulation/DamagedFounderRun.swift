@@ -3,9 +3,9 @@ import KVNode
 import KVRequests
 import KVSimulation
 
-/// A second node joins a single node whose tables each have a flipped bit.
+/// A scenario in which a second node joins a one-node cluster that has a flipped bit in every table.
 ///
-/// The newcomer needs a snapshot, and only the damaged node can lead.
+/// The new node needs a snapshot, and only the damaged node can lead.
 package enum DamagedFounderRun {
     package struct Outcome: Sendable {
         /// The numbers of requests that the founder served before and after the newcomer was added.
@@ -16,6 +16,8 @@ package enum DamagedFounderRun {
         package var alarms: Set<String> = []
     }
 
+    /// Runs the scenario with the given seed.
+    ///
     /// - Throws: `SimulationViolation` if the founder does not come up, or writes no table.
     package static func run(seed: UInt64) throws -> Outcome {
         // The spare hosts exist, but no `MemberDriver` adds them.
@@ -30,7 +32,8 @@ package enum DamagedFounderRun {
         world.run(for: .seconds(20))
         var outcome = Outcome()
         outcome.served.append(client.ok)
-        // Damage the header, which key lookups do not read. Do so in every table, because compactions may remove some.
+        // Damage the table header, which key lookups do not read. Do this in every table, because compactions may
+        // delete some of the tables.
         for table in try founder.tables() { founder.disk.flipBit(8 * 20, of: table) }
         let newcomer = cluster.hosts[1]
         founder.home?.execute {

@@ -14,7 +14,8 @@ package enum PowerLossRun {
         package var served = 0
     }
 
-    /// The nodes create `dataDirectory` and its parents themselves.
+    /// Runs the scenario, leaving it to the nodes to create `dataDirectory` and its parents.
+    ///
     /// - Throws: `SimulationViolation` if an acknowledged write is lost, or the survivors do not resume.
     package static func run(seed: UInt64, dataDirectory: String = "data") throws -> Outcome {
         let calm = CalmCluster(seed: seed) { $0.dataDirectory = dataDirectory }

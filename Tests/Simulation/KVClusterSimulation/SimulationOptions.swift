@@ -19,7 +19,7 @@ package struct SimulationOptions: Sendable {
         package static let clock = Faults(rawValue: 32)
         /// Nodes are paused for a while.
         package static let pause = Faults(rawValue: 64)
-        /// Entries are damaged on their way.
+        /// Log entries are corrupted in transit.
         package static let damage = Faults(rawValue: 128)
         /// A node's disk is slow for a while.
         package static let slowDisk = Faults(rawValue: 256)
@@ -42,7 +42,7 @@ package struct SimulationOptions: Sendable {
         /// Do not combine this with `wipe` or `membership`, because together they could destroy a majority of the
         /// replicas.
         package static let bitFlip = Faults(rawValue: 16384)
-        /// Groups are added, and shards go from one to another.
+        /// Groups are added, and shards are moved between groups.
         package static let moves = Faults(rawValue: 131072)
         /// Placement is on, so replicas move between nodes while hosts join, leave and fail, and whole zones go down.
         package static let placement = Faults(rawValue: 262144)
@@ -90,7 +90,7 @@ package struct SimulationOptions: Sendable {
     package var nodes = 3
     /// The number of extra hosts that may join if `membership` or `placement` is on.
     package var spareNodes = 2
-    /// The final number of data groups if `moves` is on.
+    /// The number of data groups to which the cluster grows if the `.moves` fault is enabled.
     package var groups = 3
     /// The minimum number of client operations in a run.
     package var operations = 500
@@ -132,7 +132,7 @@ package struct SimulationOptions: Sendable {
     /// How long requests wait for a leader, in nanoseconds; nil for the default.
     package var leaderWaitNanoseconds: UInt64?
 
-    /// The most log bytes retained during a snapshot transfer; nil for the default.
+    /// The maximum number of log bytes to retain during a snapshot transfer, or nil for the default.
     package var snapshotLogBytesMax: UInt64?
 
     /// The target size of an SSTable; nil for the default.

@@ -15,7 +15,9 @@ package enum SlowSnapshotRun {
         package var isForgotten = false
     }
 
-    /// With `leaderMoves`, the leader hands over leadership after aborting the transfer.
+    /// Runs the scenario.
+    ///
+    /// If `leaderMoves` is true, the leader hands over leadership after aborting the snapshot transfer.
     package static func run(seed: UInt64, leaderMoves: Bool = false) throws -> Outcome {
         let calm = CalmCluster(seed: seed) { $0.snapshotLogBytesMax = 160 * 1_024 }
         defer { calm.end() }
@@ -46,7 +48,8 @@ package enum SlowSnapshotRun {
         }
         cluster.network.lag[host.id] = nil
         world.run(for: .seconds(28))
-        // The follower may still install the first snapshot, but the log no longer reaches back to it.
+        // The follower may still install the first snapshot, but the log entries that follow that snapshot have already
+        // been truncated.
         let first = others.compactMap { $0.node?.firstIndexes.last }.min() ?? 0
         outcome.isHurried = host.node?.logs.last?.lastIndex ?? .max >= first
         for client in clients { client.isStopped = true }

@@ -19,7 +19,7 @@ package struct DiskFaults: Sendable {
     ///
     /// The operation takes effect without becoming durable. It and all later operations throw I/O errors.
     package var crashAt: Int?
-    /// The number of a single modifying operation that fails.
+    /// If set, only the modifying operation with this sequence number fails.
     package var failAt: Int?
     /// All modifying operations fail, starting with this operation number.
     package var failFrom: Int?
@@ -61,7 +61,7 @@ package struct DiskStatistics: Sendable, Equatable {
     package var crashes = 0
     /// Sectors that crashes left in their old state.
     package var sectorsDropped = 0
-    /// Sectors that crashes left half old, half new.
+    /// The number of torn sectors, in which a crash left a mix of old and new data.
     package var sectorsTorn = 0
     /// Unsynced directory changes that were lost in crashes.
     package var namesLost = 0
@@ -70,9 +70,9 @@ package struct DiskStatistics: Sendable, Equatable {
     package var syncErrors = 0
     /// Injected errors in reads.
     package var readErrors = 0
-    /// Writes, new files and reservations for which there was no room.
+    /// The number of writes, file creations and space reservations that failed because the disk was full.
     package var roomRefusals = 0
-    /// Bits flipped at rest.
+    /// The number of bits that were flipped in stored data.
     package var bitsFlipped = 0
 
     package init() {}

@@ -45,7 +45,8 @@ struct PlacedMemberTests {
 
     @Test func `the nodes that a group has left elect no leader when they return together`() throws {
         let placed = try pausedCluster(nodes: 8)
-        // First move the group to nodes that do not vote in group 0, so that crashing them leaves its majority intact.
+        // First move the data group to nodes that do not vote in group 0, so that group 0 keeps its majority when those
+        // nodes crash.
         let old = placed.running.filter { !placed.state.voterNodes(of: .controller).contains($0) }
         try #require(old.count == 3)
         let misplaced = placed.state.nodes(of: group).filter { !old.contains($0) }

@@ -23,7 +23,7 @@ package struct RegisterModel: SequentialModel {
     /// Whether the call only observed the register, as a read or a failed compare-and-set does.
     package func isRead(_ call: Call, _ result: Result) -> Bool { call == .read || result == .differed }
 
-    /// The value after `call`.
+    /// Returns the register's value after the call, or nil if the call could not have produced `result`.
     package func step(_ state: Int?, _ call: Call, _ result: Result?) -> Int?? {
         switch (call, result) {
         case (.read, .value(let value)): value == state ? .some(state) : nil

@@ -29,9 +29,9 @@ struct CollectionTransferTests {
         return out
     }
 
-    /// A fake node that queues commands.
+    /// Starts a fake node that queues commands.
     ///
-    /// `exec` gets the number of earlier EXECs and decides the reply.
+    /// The `exec` closure chooses the reply to each EXEC, given the number of earlier EXECs.
     private func node(exec: @escaping @Sendable (Int) -> FakeServer.Action) async throws -> FakeServer {
         let execs = FakeServer.Log()
         return try await FakeServer.start { words, _ in

@@ -3,7 +3,9 @@ import KVClient
 import Testing
 
 @Suite struct `digests of groups on some of the nodes` {
-    /// Compares nodes that hold one of two shards each; a shard has two replicas and ten keys.
+    /// Compares the digests of several nodes, each of which holds the one shard given for it.
+    ///
+    /// The cluster has two shards, each with two replicas and ten keys.
     private func compare(_ shards: Int...) throws -> DigestComparison {
         let answers = try shards.enumerated().map { port, shard in
             let json = #"[{"group":\#(shard + 1),"shard":\#(shard),"keys":10,"replicas":2,"shardCount":2}]"#

@@ -57,7 +57,9 @@ import Testing
         #expect(DescriptorIndex([0xff, 1, 2]).services.isEmpty)
     }
 
-    /// Checking the other generated files needs the protoc plug-ins, so `scripts/generate-protos --check` does that.
+    /// Checks only the descriptors.
+    ///
+    /// The other generated files need the protoc plug-ins, so `scripts/generate-protos --check` covers them.
     @Test(.enabled(if: FileManager.default.isExecutableFile(atPath: "/usr/bin/protoc"), "protoc is not installed"))
     func `the descriptors are those of Protos`() throws {
         let root = Project.root

@@ -34,7 +34,8 @@ struct ConcurrencyTests {
         let failures = Mutex<[String]>([])
         let keyCount = 200
 
-        // Every batch writes the same number to a pair of keys: a reader that sees two numbers saw half a batch.
+        // Every batch writes the same number to both keys of a pair. If a reader sees two different numbers, it has
+        // seen half of a batch.
         @Sendable func check(_ tablet: Tablet, _ round: Int) throws {
             let number = UInt64(round &* 7919 % keyCount)
             let snapshot = tablet.snapshot()

@@ -22,7 +22,9 @@ struct GroupQuorum {
     let group: GroupID
     let voters: [(node: NodeID, fitness: Fitness)]
 
-    /// Why the group would have no majority; nil if it keeps one, or `node` does not vote in it.
+    /// Explains why losing `node` would leave the group without a majority.
+    ///
+    /// Returns nil if the majority would survive, or if the node is not one of the group's voters.
     func refusal(of loss: Loss, _ node: NodeID) -> String? {
         guard voters.contains(where: { $0.node == node }) else { return nil }
         let rest = voters.filter { loss == .moved || $0.node != node }

@@ -1,8 +1,8 @@
 import KVRequests
 
-/// The subject of a call between nodes. docs/formats/peer-call.md
+/// Identifies the kind of a call between nodes (see docs/formats/peer-call.md).
 ///
-/// The numbers are sent, so they are never changed or reused.
+/// The raw values are part of the wire format, so they must never be changed or reused.
 enum PeerTopic: UInt32 {
     /// The groups that the sender leads.
     case leaders = 1
@@ -12,7 +12,7 @@ enum PeerTopic: UInt32 {
     case fact = 10
     /// A request to hand over the leadership of a group.
     case leadership = 11
-    /// The voters of group 0.
+    /// Tells a peer which nodes are the voters of group 0.
     case introduction = 12
     /// Asks a node to report on its disk and on the groups that it leads.
     case report = 20
@@ -32,7 +32,7 @@ enum PeerTopic: UInt32 {
     case withdraw = 41
     /// Asks for the number of keys in each database, over the given shards.
     case census = 60
-    /// A read of some shards' changes.
+    /// Asks a node to read the change history of some shards.
     case changes = 70
     /// A request for a node's `HistoryReport`.
     case histories = 78

@@ -11,7 +11,7 @@ import Synchronization
 
 /// Sets, enforces and reports the retention of the change stream.
 ///
-/// Group 0 stores the setting, and the leader of each data group applies it to its shards.
+/// Group 0 stores the retention setting, and each data group's leader enforces the setting on that group's shards.
 ///
 /// SENDABLE: touched on the home scheduler only, except for one atomic flag.
 final class RetentionKeeper: @unchecked Sendable {
@@ -66,15 +66,16 @@ final class RetentionKeeper: @unchecked Sendable {
 
     var keepsChanges: Bool { isKeepingChanges.load(ordering: .relaxed) }
 
-    /// The retention in this node's view of group 0; nil while the stream is off.
+    /// The change stream's retention, according to this node's copy of the controller state; nil while the stream is
+    /// off.
     ///
-    /// Home scheduler only.
+    /// Use it only on the home scheduler.
     private var retention: ChangeRetention? {
         let setting = controller.state.retention
         return setting.isOn ? ChangeRetention(milliseconds: setting.milliseconds, bytes: setting.bytes) : nil
     }
 
-    /// Called at the start, and after each change of group 0's state.
+    /// Picks up the change stream's retention setting at startup and whenever group 0's state changes.
     func noteRetention() {
         isKeepingChanges.store(controller.state.retention.isOn, ordering: .relaxed)
         host.reportsHistory = controller.state.retention.generation > 0

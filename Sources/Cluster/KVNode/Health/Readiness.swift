@@ -9,7 +9,8 @@ struct Readiness {
     /// Whether some group has had no leader for longer than an election takes.
     private(set) var isLongLeaderless = false
     private var leaderlessSince: UInt64?
-    /// Numbers the checks, so that the result of a check from before `loseTouch` is ignored.
+    /// The sequence number of the current check, used to ignore the result of a check that began before `loseTouch` was
+    /// called.
     private var question = 0
 
     /// Whether a new check is due.

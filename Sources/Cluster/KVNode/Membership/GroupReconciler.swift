@@ -82,8 +82,8 @@ struct GroupReconciler {
                 && !isNeededInGroupZero(id)
         }
         var demoted = replicas { !$1.isLeaving && !$1.isVoter && configuration.voters.contains($0) }
-        // A leaving node gives up the leadership of group 0 early. That leader must record when the node has left the
-        // other groups, and the node itself may never find out.
+        // A node that is leaving gives up the leadership of group 0 early. Group 0's leader must record the node's
+        // removal from the other groups, but a removed node may never learn of its own removal.
         if (removed + demoted).contains(leader) || (group == .controller && placements[leader]?.isLeaving == true) {
             if let next = successor(Set(placements.values.filter { !$0.keepsVote }.map(\.node))) {
                 return .handOver(to: next)
@@ -110,7 +110,7 @@ struct GroupReconciler {
         placement.isVoter ? configuration.voters.contains(id) : configuration.isLearner(id)
     }
 
-    /// Whether a replica must stay because its replacement neither votes nor is `ready`.
+    /// Whether a replica must stay because its replacement is neither a voter yet nor in the `ready` list.
     private func isHeld(_ id: ReplicaID, ready: [ReplicaID]) -> Bool {
         placements.contains { successor, placement in
             placement.replaces == id && !placement.isLeaving && !configuration.voters.contains(successor)
@@ -130,7 +130,8 @@ struct GroupReconciler {
     ///
     /// It should be promoted in the same change that removes the old replica.
     private func isEarly(_ placement: ControllerState.Placement, leader: ReplicaID) -> Bool {
-        // A leaving leader may need its replacement as the next leader.
+        // If the replica being replaced is the leader, promote its replacement now, because the replacement may have to
+        // take over leadership.
         guard let old = placement.replaces, old != leader else { return false }
         return isNeededInGroupZero(old)
     }

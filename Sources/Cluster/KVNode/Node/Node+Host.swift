@@ -7,14 +7,15 @@ package import KVService
 // The interface for the process that hosts the node.
 
 extension Node {
-    /// The bytes in the block cache.
+    /// The current size of the block cache in bytes.
     ///
-    /// Any thread.
+    /// Any thread may read this property.
     package var blockCacheBytes: Int { storage.shared.blockCache.bytes }
 
-    /// Changes the capacity of the block cache, and returns unused memory to the system if `isShort`.
+    /// Changes the capacity of the block cache.
     ///
-    /// It can take milliseconds, so call it on a worker.
+    /// If memory is short (`isShort`), this also returns unused memory to the system. The call can take milliseconds,
+    /// so make it on a worker.
     package func resizeBlockCache(to bytesMax: Int, isShort: Bool) {
         storage.shared.resizeBlockCache(to: bytesMax)
         if isShort { storage.shared.releaseIdleMemory() }
@@ -30,27 +31,28 @@ extension Node {
     /// Any thread may read this.
     package var replyBudget: ReplyBudget? { router.replyBudget }
 
-    /// The clock that this node uses, which is protected against a wrong host clock.
+    /// The node's clock, which is protected against errors in the host's wall clock.
     ///
-    /// Any thread.
+    /// Any thread may use it.
     package var steadyClock: any Clock { clockKeeper.steadyClock }
 
-    /// Creates an administrator once this node leads group 0, if the cluster has none or `isRecovery` is set.
+    /// Creates an administrator once this node leads group 0.
     ///
-    /// Any thread.
+    /// Unless `isRecovery` is true, nothing happens if the cluster already has an administrator. Any thread may call
+    /// this method.
     package func makeAdministrator(_ name: String, hash: String, isRecovery: Bool) {
         users.makeAdministrator(name, hash: hash, isRecovery: isRecovery)
     }
 
-    /// Hands the leadership of every group over and waits until others lead, so that the node can stop without a client
-    /// noticing.
+    /// Transfers the leadership of every group to other nodes, so that this node can stop without clients noticing.
     ///
-    /// `completion` is called on the home scheduler, at the latest after two seconds.
+    /// `completion` runs on the home scheduler once the new leaders have taken over, or after two seconds at the
+    /// latest.
     package func handOver(completion: @escaping @Sendable () -> Void) { leadership.handOver(completion: completion) }
 
     /// Changes the `placement.*` settings of the running node.
     ///
-    /// Any thread.
+    /// Any thread may call this method.
     package func setPlacementSettings(_ new: PlacementSettings) { placementRunner.setPlacementSettings(new) }
 
     /// Compacts this node's tablets, or only those of `shard`.
@@ -61,41 +63,42 @@ extension Node {
         completion: @escaping @Sendable (Result<[CompactedShard], ServiceError>) -> Void
     ) { tabletJobs.compact(shard, completion: completion) }
 
-    /// Whether the replicas are healthy, have leaders and are caught up, and no other cluster claims this node.
+    /// Whether the node is ready to serve requests.
     ///
-    /// Home scheduler.
+    /// All of its replicas must be healthy, know their leaders and be caught up, and no other cluster may claim the
+    /// node. Read this property only on the home scheduler.
     package var isReady: Bool { readinessWatch.isReady }
 
-    /// Raises or updates an alarm about the host, or clears it if `text` is nil.
+    /// Raises or updates an alarm about the host, or clears the alarm if `text` is nil.
     ///
-    /// Any thread.
+    /// Any thread may call this method.
     package func setHostAlarm(_ alarm: NodeAlarm, _ text: String?) { alarms.setHostAlarm(alarm, text) }
 
     /// Records the disk usage that the host has measured.
     ///
-    /// Any thread.
+    /// Any thread may call this method.
     package func setHostDisks(_ disks: [NodeStatus.Disk]) { alarms.setHostDisks(disks) }
 
     /// The active alarms with their remedies.
     ///
-    /// Home scheduler.
+    /// Read this property only on the home scheduler.
     package var standingAlarms: [(alarm: NodeAlarm, text: String)] { alarms.standingAlarms }
 
     /// The storage counters since the process started.
     ///
-    /// Home scheduler.
+    /// Read this property only on the home scheduler.
     package var storageCounters: NodeStatus.Storage { statusReporter.storageCounters }
 
     /// Gathers the node's metrics.
     ///
-    /// Any thread; `completion` is called on the home scheduler.
+    /// Any thread may call this method; `completion` runs on the home scheduler.
     package func measure(completion: @escaping @Sendable (NodeMeasurements) -> Void) {
         metrics.measure(completion: completion)
     }
 
-    /// The current metrics; this visits every tablet, but does no I/O.
+    /// The node's current metrics.
     ///
-    /// Home scheduler.
+    /// Reading them visits every tablet, but does no I/O. Use this property only on the home scheduler.
     package var measurements: NodeMeasurements { metrics.measurements }
 
     /// Sets the closure that reads process statistics, such as CPU time and memory.

@@ -116,7 +116,7 @@ extension Node {
 
     /// Submits the queued log writes and messages.
     private func dispatch() {
-        // The disk goes first, so that it works while the messages are encoded.
+        // Submit the log writes first, so that the disk works on them while the messages are being encoded.
         host.submitWork()
         flushOutbox()
     }

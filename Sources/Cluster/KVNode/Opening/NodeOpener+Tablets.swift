@@ -33,9 +33,10 @@ extension NodeOpener {
         return options
     }
 
-    /// Opens a tablet, or creates it if the node stopped before it was set up.
+    /// Opens a tablet, or creates it if the node stopped before the tablet was set up.
     ///
-    /// Creating it is safe only if the group's log was never truncated, so that every entry can be replayed.
+    /// Creating an empty tablet is safe only if the group's log was never truncated, so that every entry can be
+    /// replayed.
     func openOrCreate(
         _ directory: String,
         _ name: GroupManifestState.TabletName,

@@ -29,10 +29,10 @@ struct ClockWatch {
     /// The nodes whose clocks differ from the majority's.
     var wrongNodes: Set<NodeID> { Set(comparison.wrong.keys) }
 
-    /// Records a reading that a peer took during a round trip that ends `now`.
+    /// Records a peer's clock reading, taken during a round trip that has just ended.
     ///
-    /// The peer's time is assumed to be as close to this node's as the round trip allows, so a slow answer does not
-    /// shift the estimate.
+    /// The peer could have read its clock at any point in the round trip. This method assumes the point that best
+    /// agrees with this node's time, so that a slow answer does not shift the estimate.
     mutating func note(_ peer: NodeID, shows reading: ClockReading, roundTripNanoseconds: UInt64, now: UInt64) {
         let shown = Int64(min(reading.steadyMilliseconds, Self.millisecondsMax))
         let earliest = shown - Int64(now / 1_000_000)

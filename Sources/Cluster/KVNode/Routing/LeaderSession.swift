@@ -2,10 +2,10 @@ import KVBase
 import KVEnvironment
 import KVRequests
 
-/// Routes the calls of one long-running command, such as BLPOP, to the leaders of its groups.
+/// Routes the calls of one long-running command, such as BLPOP, to the leaders of the groups involved.
 ///
-/// The router's queues are bounded in length and time, but such a command may wait forever. So the router gives it a
-/// session, which finds the leaders, notices when one is replaced, and paces the retries.
+/// Such a command may wait forever, but the router's queues limit both the number of requests and how long they wait.
+/// So the command gets its own session, which finds the leaders, notices leader changes, and paces the retries.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class LeaderSession: @unchecked Sendable {
@@ -19,12 +19,14 @@ final class LeaderSession: @unchecked Sendable {
     private let calls: PeerCalls
     private let home: any Scheduler
     private let clock: any Clock
-    /// In monotonic nanoseconds.
+    /// The deadline on the monotonic clock, in nanoseconds.
     private let deadline: UInt64
     /// Retries continue for at least this long, even past the deadline.
     private let patienceNanoseconds: UInt64
 
-    /// Numbers the command's steps; answers and timers of earlier steps are ignored.
+    /// The number of the command's current step.
+    ///
+    /// Answers and timers that belong to earlier steps are ignored.
     private(set) var step: UInt64 = 0
     /// The leaders that have not answered yet, or that may still keep state for the command.
     private var asked: [GroupID: (leader: NodeID, isOpen: Bool)] = [:]
@@ -49,9 +51,10 @@ final class LeaderSession: @unchecked Sendable {
 
     func beginStep() { step += 1 }
 
-    /// Calls a group's leader, or arranges a retry if no leader is reachable.
+    /// Calls a group's leader, or schedules a retry if no leader is reachable.
     ///
-    /// `question` runs only if there is a leader, and can return nil to send nothing.
+    /// The `question` closure builds the request, and runs only if there is a leader. If it returns nil, nothing is
+    /// sent.
     func call(
         leaderOf group: GroupID,
         orRetry retry: @escaping Retry,
@@ -86,7 +89,7 @@ final class LeaderSession: @unchecked Sendable {
         for (group, call) in asked.ordered(by: { $0.key < $1.key }) { calls.tell(call.leader, topic, payload(group)) }
     }
 
-    /// Forgets the called leaders and the failures so far.
+    /// Forgets which leaders were contacted, and clears the record of failures.
     func reset() { (asked, failingSince) = ([:], nil) }
 
     /// Runs a job after the retry interval, unless another step has begun by then.

@@ -1,7 +1,7 @@
 import KVBase
 import KVService
 
-// The goal `bytes`: moves groups from the fullest nodes to the emptiest.
+// Implements the `bytes` placement goal, which moves groups from the fullest nodes to the emptiest.
 
 extension Round {
     private typealias Move = (group: Int, source: Int, target: Int)
@@ -29,10 +29,10 @@ extension Round {
         if !pendingGoals.contains(.bytes) { explainImbalance() }
     }
 
-    /// Starts other moves while the best move has to wait.
+    /// Starts alternative moves while the best move is blocked.
     ///
-    /// An alternative must address an equally large load gap, or push neither node past its target load. Any other move
-    /// might have to be undone later.
+    /// An alternative must either address a load gap at least as large, or push neither of its two nodes past that
+    /// node's target load. Any other move might have to be undone later.
     private mutating func takeAlternatives(to best: Move) {
         let bestGap = gap(of: best)
         func qualifies(_ move: Move) -> Bool {

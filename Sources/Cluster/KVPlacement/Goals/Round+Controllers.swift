@@ -52,7 +52,7 @@ extension Round {
         changeVote(of: hosts[best].id, to: true, goal, "node \(hosts[worst].id) \(cause)")
     }
 
-    /// How unsuitable a host is as a voter.
+    /// Rates how unsuitable a host is as a voter: 2 if its replica is lost, 1 if it is being emptied, and 0 otherwise.
     private func flaw(_ host: Int) -> Int { isLost(.controller, on: host) ? 2 : hosts[host].isEmptying ? 1 : 0 }
 
     private mutating func changeVote(of node: NodeID, to isVoter: Bool, _ goal: PlacementGoal, _ reason: String) {

@@ -21,7 +21,7 @@ struct Layout {
         /// Whether the node should hold a share of the data.
         let isHolder: Bool
         let isLogFull: Bool
-        /// 0 if unknown.
+        /// The node's storage capacity in bytes, or 0 if it is unknown.
         let capacityBytes: UInt64
         /// The groups in which the node votes.
         var groups: [Int] = []
@@ -44,7 +44,8 @@ struct Layout {
 
         var fillText: String {
             if isLogFull { return "the log disk of node \(id) is full" }
-            // An empty node with a full disk reports one byte, because 0 means that the capacity is unknown.
+            // A node that holds no data and has a full disk reports a capacity of one byte, because 0 would mean
+            // "unknown".
             if capacityBytes == 1 { return "node \(id) has no free space" }
             return "node \(id) holds \(Words.size(bytes)) of \(Words.size(capacityBytes))"
         }
@@ -75,7 +76,9 @@ struct Layout {
     ///
     /// Repairs and drains may fill a node up to this level.
     static let urgentFillMax = 0.88
-    /// How much a transfer counts toward a node's transfer limit; a group of at most `smallBytesMax` counts only 1.
+    /// The weight of one transfer when it is counted against a node's transfer limit.
+    ///
+    /// The transfer of a small group (at most `smallBytesMax`) has a weight of 1 instead.
     static let transferCost = 4
     private static let smallBytesMax: UInt64 = 8 << 20
 
@@ -175,7 +178,8 @@ struct Layout {
             let report = situation.observations.nodes[id]
             let name = report?.zone ?? node.zone
             if name.isEmpty || zones[name] == nil { zones[name] = hosts.count }
-            // A node whose replica of group 0 has stopped, for example after it lost its log, opens no new replicas.
+            // If a node's replica of group 0 has stopped, for example after losing its log, the node cannot open new
+            // replicas.
             let hasStopped = report?.stoppedGroups.contains(.controller) == true
             let failedAt = report == nil || hasStopped ? situation.observations.failingSince(.controller, on: id) : nil
             let silence = failedAt.map { situation.now - $0 }

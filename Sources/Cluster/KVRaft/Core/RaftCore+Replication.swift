@@ -75,7 +75,8 @@ extension RaftCore {
     }
 
     mutating func sendHeartbeat(_ position: Int) {
-        // A follower must not commit entries that it has not acknowledged, since it may lack them.
+        // Cap the commit index at the follower's last acknowledged entry, because the follower may not have the later
+        // entries.
         let commit = min(tracker[position].match, log.commit)
         send(message(.heartbeat(.init(commit: commit, readRound: leaderReads.started)), to: tracker[position].replica))
         tracker[position].sentCommit = max(tracker[position].sentCommit, commit)

@@ -20,7 +20,7 @@ package struct Configuration: Sendable, Equatable {
     package var learners: [ReplicaID]
     /// Outgoing voters that become learners when the joint configuration is left.
     package var learnersNext: [ReplicaID]
-    /// Whether the leader leaves the joint configuration by itself as soon as it is applied.
+    /// Whether the leader automatically leaves the joint configuration as soon as that configuration has been applied.
     package var leavesAutomatically: Bool
 
     package init(

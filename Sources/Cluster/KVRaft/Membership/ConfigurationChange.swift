@@ -2,7 +2,9 @@ package import KVBase
 
 /// The payload of a configuration entry.
 package struct ConfigurationChange: Sendable, Equatable {
-    /// The change to one replica; the raw value is stored and sent.
+    /// The change to one replica.
+    ///
+    /// The raw values are part of the disk and wire formats.
     package enum Step: UInt8, Sendable {
         case addVoter = 0
         case remove = 1
@@ -11,7 +13,9 @@ package struct ConfigurationChange: Sendable, Equatable {
         case addLearner = 3
     }
 
-    /// How a joint configuration is entered and left; the raw value is stored and sent.
+    /// How a joint configuration is entered and left.
+    ///
+    /// The raw values are part of the disk and wire formats.
     package enum Transition: UInt8, Sendable {
         /// Uses a joint configuration only if there are several items, and leaves it automatically.
         case automatic = 0

@@ -28,8 +28,8 @@ package struct Majority: Sendable, Equatable {
         let count = voters.count
         guard count > 0 else { return .max }
         return withUnsafeTemporaryAllocation(of: LogIndex.self, capacity: count) { sorted in
-            // SAFETY: every slot is initialized before it is read: slot i is written in round i, reads stay at or below
-            // i. LogIndex is trivial, so nothing is to be deinitialized.
+            // SAFETY: every slot is initialized before it is read. Iteration i writes slot i, and reads no slot above
+            // i. `LogIndex` is a trivial type, so the slots need no deinitialization.
             for (filled, voter) in voters.enumerated() {
                 let index = acknowledged(voter)
                 var position = filled

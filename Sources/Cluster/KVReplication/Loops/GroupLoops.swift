@@ -17,7 +17,9 @@ package final class GroupLoops {
         package init() {}
     }
 
-    /// Waking a thread costs about as much as applying this many bytes of entries.
+    /// The usual threshold for running work in parallel.
+    ///
+    /// Waking a thread costs about as much as applying this many bytes of log entries.
     package static let usualWorkMin = 1_024
 
     /// The counters, indexed by loop.
@@ -27,7 +29,9 @@ package final class GroupLoops {
     private let workMin: Int
     private var balance: LoopBalance
 
-    /// Work runs in parallel only if at least two loops or two groups each have `workMin` bytes of work.
+    /// Creates the loops with `workMin` as the threshold for parallel execution.
+    ///
+    /// Work runs in parallel only if at least two loops or two groups each have that many bytes of work.
     package init(_ threads: any ParallelLoops, clock: any Clock, workMin: Int) {
         self.threads = threads
         self.clock = clock
@@ -83,7 +87,8 @@ package final class GroupLoops {
 }
 
 /// The work that one group runs on its event loop in one parallel round.
-// SENDABLE: one loop runs it while the home scheduler waits; before and after that, only the home scheduler uses it.
+// SENDABLE: one event loop runs the job while the home scheduler waits. At all other times, only the home scheduler
+// uses the job.
 final class LoopJob: @unchecked Sendable {
     /// Runs on the home scheduler, after all jobs of the round.
     let finish: () -> Void

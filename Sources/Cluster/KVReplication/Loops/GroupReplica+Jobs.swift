@@ -3,10 +3,11 @@ import KVRaft
 import KVRequests
 import KVShard
 
-// Builds the jobs that `GroupLoops` runs for a replica. Their cost is expressed in bytes of applied entries.
+// Builds the jobs that `GroupLoops` runs for a replica. A job's cost is expressed as an equivalent number of bytes of
+// log entries to apply.
 
 extension GroupReplica {
-    /// A read costs about as much as applying this many bytes.
+    /// The estimated cost of one read, expressed as the equivalent number of log entry bytes to apply.
     private static let workOfRead = 128
 
     /// The state machine, if this replica holds shards and may use them.

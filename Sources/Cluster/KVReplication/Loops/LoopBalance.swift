@@ -1,9 +1,9 @@
 import KVBase
 
-/// Decides which loop works for each group.
+/// Assigns each group to an event loop.
 ///
-/// A group keeps its loop, so that its memtables stay in that processor's cache. It moves only if that clearly relieves
-/// the busiest loop.
+/// A group normally stays on one loop, so that its memtables stay in that processor's cache. A group is reassigned only
+/// if that clearly relieves the busiest loop.
 struct LoopBalance {
     private struct Seat {
         var loop: Int

@@ -8,7 +8,9 @@ package import KVEnvironment
 package final class TurnEnd: @unchecked Sendable {
     /// The number of turns that may run back to back before a pause.
     static let successiveMax = 8
-    /// The pause after `successiveMax` turns; an event loop polls its sockets only when it has no jobs.
+    /// How long to pause after `successiveMax` consecutive turns.
+    ///
+    /// The pause is needed because an event loop polls its sockets only when it has no jobs.
     static let pauseNanoseconds: UInt64 = 20_000
 
     private let scheduler: any Scheduler
@@ -26,9 +28,9 @@ package final class TurnEnd: @unchecked Sendable {
         self.job = job
     }
 
-    /// Schedules the job after the queued events.
+    /// Schedules the job to run after the events that are already queued.
     ///
-    /// If the job keeps requesting itself, it is delayed now and then so that the loop can poll its sockets.
+    /// If the job keeps rescheduling itself, it is occasionally delayed so that the event loop can poll its sockets.
     package func ask() {
         guard !isAsked else { return }
         isAsked = true
@@ -43,7 +45,8 @@ package final class TurnEnd: @unchecked Sendable {
         successive = isAsked ? successive + 1 : 0
         guard isAsked else { return }
         if successive % Self.successiveMax == 0 {
-            // Start the timer only after the job, or it could be due before the loop polls its sockets.
+            // Start the timer only after the job has finished. Otherwise the timer could expire before the loop gets to
+            // poll its sockets.
             _ = scheduler.schedule(afterNanoseconds: Self.pauseNanoseconds, run)
         } else {
             scheduler.execute(run)

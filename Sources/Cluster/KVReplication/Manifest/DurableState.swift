@@ -46,7 +46,8 @@ final class DurableState<State: Sendable>: @unchecked Sendable {
         writeNext()
     }
 
-    /// Runs `work` on a worker after every change so far is written, and then `completion` on the home scheduler.
+    /// Waits until all changes so far are written, runs `work` on a worker, and then calls `completion` on the home
+    /// scheduler.
     func finish(_ work: @escaping @Sendable () -> Void, completion: @escaping @Sendable () -> Void) {
         last = (work, completion)
         writeNext()

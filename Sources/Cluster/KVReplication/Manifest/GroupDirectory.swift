@@ -4,7 +4,7 @@ package import KVEnvironment
 ///
 /// Every method blocks, and may be repeated after a failure or a crash. See docs/formats/group-manifest.md.
 package struct GroupDirectory: Sendable {
-    /// Keeps a group's files from being deleted for as long as anything references it.
+    /// A token that prevents the deletion of a group's files while any reference to the token exists.
     ///
     /// The group's store, each of its tablets and each job that writes into the directory hold the same lease.
     package final class Lease: Sendable {}

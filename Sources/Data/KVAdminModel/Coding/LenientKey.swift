@@ -36,7 +36,9 @@ extension KeyedDecodingContainer where Key: LenientKey {
         try decodeIfPresent(NodeStatus.Storage.self, forKey: key) ?? NodeStatus.Storage()
     }
 
-    /// A value that is neither a string nor a number counts as missing.
+    /// Returns a string or numeric field as text.
+    ///
+    /// A field of any other type counts as missing.
     private func text(_ key: Key) -> String? { (try? decode(StringOrNumber.self, forKey: key))?.text }
 }
 

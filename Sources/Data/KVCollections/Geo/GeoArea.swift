@@ -84,7 +84,7 @@ struct GeoArea {
             }
         let along = (halfHeight * metersPerUnit / GeoPoint.earthRadiusMeters).degrees
         let (south, north) = (center.latitude - along, center.latitude + along)
-        // The area spans the most longitude along its poleward edge.
+        // The area covers the widest range of longitudes along the edge that is nearest to a pole.
         let narrowing = Trigonometry.cosine((center.latitude < 0 ? south : north).radians)
         let across = (halfWidth * metersPerUnit / GeoPoint.earthRadiusMeters / narrowing).degrees
         return (center.longitude - across, center.longitude + across, south, north)

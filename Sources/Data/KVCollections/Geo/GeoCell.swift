@@ -52,7 +52,7 @@ struct GeoCell: Equatable {
         Double(index) / Double(1 << level) * (2 * limit) - limit
     }
 
-    /// Puts a zero before each bit.
+    /// Spreads the number's bits over the even bit positions of the result, with zeros in between.
     private static func spread(_ number: UInt32) -> UInt64 {
         (0..<32).reduce(0) { bits, index in bits | UInt64(number >> index & 1) << (2 * index) }
     }

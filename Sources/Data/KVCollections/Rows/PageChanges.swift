@@ -47,7 +47,7 @@ package struct PageChanges: Sequence, Sendable {
         }
     }
 
-    /// The outer optional is nil if the page has not changed.
+    /// Returns a changed page's new contents, `.some(nil)` if the page was removed, or nil if it has not changed.
     package subscript(key: PageKey) -> [UInt8]?? { position(of: key).map { entries[$0].page } }
 
     /// How much `byteCount` would grow with `merge`.
@@ -68,7 +68,7 @@ package struct PageChanges: Sequence, Sendable {
 
     /// Like the subscript, but moves the page out so that it can be edited in place.
     ///
-    /// The caller must set it again.
+    /// The caller must put the page back with `set(_:to:)`.
     mutating func lend(_ key: PageKey) -> [UInt8]?? {
         guard let position = position(of: key) else { return nil }
         return .some(entries[position].page.take())

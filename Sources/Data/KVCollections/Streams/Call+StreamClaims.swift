@@ -129,7 +129,7 @@ extension Call {
         return number
     }
 
-    /// Gives an entry to the consumer and replies with it, if the claim allows that.
+    /// Assigns an entry to the consumer and adds the entry to the reply, if the command's options allow claiming it.
     private func take(
         _ entry: StreamEntry,
         _ pending: PendingEntry?,

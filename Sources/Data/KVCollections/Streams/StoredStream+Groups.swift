@@ -79,7 +79,7 @@ extension StoredStream {
         try remove(group)
     }
 
-    /// Removes a consumer with its pending entries, and returns their number.
+    /// Removes a consumer and its pending entries, and returns the number of entries removed.
     func destroy(_ consumer: Consumer, of group: ConsumerGroup) throws -> Int {
         let (owned, pendingRanks) = (try ranks(consumer.ownedPrefix), try ranks(group.pendingPrefix))
         if Self.isScanCheaper(owned, pendingRanks) {
@@ -139,6 +139,8 @@ struct StreamProgress {
         state.lastDeletedID != .zero && id <= state.lastDeletedID
     }
 
+    /// Returns how many entries were ever added up to and including `id`, or nil if that cannot be determined.
+    ///
     /// - Precondition: the stream has entries.
     private func addedCount(through id: StreamID) -> Int64? {
         guard id <= state.lastID else { return nil }

@@ -4,7 +4,7 @@ import KVBase
 struct PageSpace {
     let workspace: Workspace
     let slot: Slot
-    /// 0 while the collection is packed, and so has no pages.
+    /// The collection's id, or 0 while the collection is packed into its key's row and has no pages.
     var id: UInt64 = 0
     /// The number for the next new node; numbers are never reused.
     var nextNode: UInt64 = 0
@@ -23,9 +23,9 @@ struct PageSpace {
 
     func node(_ number: UInt64) throws -> Page { try node(number, workspace.page(key(.node, number))) }
 
-    /// Returns a node for editing.
+    /// Returns a tree node for editing.
     ///
-    /// If `isLent` is true, the caller must put it back with `setNode`, even if it is unchanged.
+    /// If `isLent` is true, the caller must put the page back with `setNode`, even if the page is unchanged.
     func borrowNode(_ number: UInt64) throws -> (page: Page, isLent: Bool) {
         let (bytes, isLent) = try workspace.borrow(key(.node, number))
         return (try node(number, bytes), isLent)
@@ -45,7 +45,9 @@ struct PageSpace {
         return nextNode - 1
     }
 
-    /// An empty bucket has no row.
+    /// Reads a bucket's page.
+    ///
+    /// Empty buckets are not stored, so a missing row yields an empty page.
     func bucket(_ number: UInt64) throws -> Page { Page(try workspace.page(key(.bucket, number)) ?? []) }
 
     func setBucket(_ number: UInt64, to page: Page) throws {

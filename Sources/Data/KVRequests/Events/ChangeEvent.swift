@@ -71,7 +71,9 @@ package struct ChangePage: Sendable, Equatable {
     package var position: ChangePosition
     /// Whether more changes are known to be waiting, so that the next query returns immediately.
     package var hasMore: Bool
-    /// Counts this page against the node's memory budget until it is released.
+    /// The charge for this page against the node's memory budget.
+    ///
+    /// The memory stays reserved until the charge is released.
     package var charge: ReplyCharge?
 
     package init(events: [ChangeEvent], position: ChangePosition, hasMore: Bool = false) {

@@ -1,17 +1,17 @@
 /// A Redis glob: `*`, `?`, `[abc]`, `[a-z]`, `[^…]`, `\` escapes.
 package struct GlobPattern: Sendable {
-    /// The longest pattern.
+    /// The maximum length of a pattern, in bytes.
     package static let bytesMax = 1_024
 
     /// Matches one byte.
     private enum Element {
         case byte(UInt8)
         case any
-        /// An index into `classes`.
+        /// Matches one byte from a character class, which is given as an index into `classes`.
         case among(UInt16)
     }
 
-    /// One bit for each value of a byte.
+    /// A set of byte values, stored as a 256-bit bitmap.
     private typealias ByteSet = SIMD4<UInt64>
 
     private var elements: [Element] = []
@@ -22,6 +22,8 @@ package struct GlobPattern: Sendable {
     package private(set) var prefix: [UInt8] = []
     package let byteCount: Int
 
+    /// Compiles a glob pattern.
+    ///
     /// - Throws: if the pattern is longer than `bytesMax`.
     package init(_ pattern: [UInt8]) throws(ServiceError) {
         guard pattern.count <= Self.bytesMax else {

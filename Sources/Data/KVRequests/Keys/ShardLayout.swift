@@ -11,7 +11,7 @@ package struct ShardLayout: Sendable {
     package var hasLeaderExecutor = true
     package var plantedBugs: PlantedBugs = []
 
-    /// One group with one shard.
+    /// Creates the layout of a cluster with one group and one shard.
     package init() {}
 }
 
@@ -28,7 +28,7 @@ extension ServiceError {
         return ServiceError(.badRequest, "\(places), so they cannot be used atomically: \(apartAdvice)")
     }
 
-    /// The refusal of KEYS and SCAN in a script, if the cluster has several groups.
+    /// The error for a script that calls KEYS or SCAN in a cluster with several groups.
     package static let listingApart = ServiceError(
         .badRequest,
         "a script cannot list keys that are in several groups: list them in the client"

@@ -1,6 +1,8 @@
 /// A `Reply` that owns its bytes.
 package struct OwnedReply: Sendable, Equatable {
-    /// Never `failed`; failures are thrown instead.
+    /// The request's outcome.
+    ///
+    /// It is never `.failed`, because failures are thrown as errors instead.
     package var outcome: Reply.Outcome
     /// The key's version after the request; 0 if the key is absent.
     package var version: UInt64
@@ -8,9 +10,11 @@ package struct OwnedReply: Sendable, Equatable {
     package var expiresAt: UInt64
     /// The meaning depends on `outcome`.
     package var integer: Int64
-    /// Nil if the outcome has no value, which differs from an empty value.
+    /// The returned value, or nil if the outcome carries none.
+    ///
+    /// An empty value is distinct from nil.
     package var value: [UInt8]?
-    /// The type of the key's value, for `found` and `result`.
+    /// The type of the key's value, which is meaningful only if the outcome is `.found` or `.result`.
     package var type: ValueType
 
     package init(

@@ -42,7 +42,7 @@ package struct ServiceError: Error, Equatable, Sendable {
         package static let corruption = Code(rawValue: "corruption")
         /// The node is starting, stopping or refuses to serve; the message says why.
         package static let unavailable = Code(rawValue: "unavailable")
-        /// A cursor that this node does not know.
+        /// The request uses a cursor that this node does not know.
         package static let cursorExpired = Code(rawValue: "cursor_expired")
         /// The change stream no longer has the changes after a position.
         package static let compacted = Code(rawValue: "compacted")

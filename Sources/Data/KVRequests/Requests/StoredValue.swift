@@ -25,6 +25,6 @@ package struct StoredValue {
         decimal(bytes) != nil ? "int" : bytes.count <= 44 ? "embstr" : "raw"
     }
 
-    /// Whether the key counts as absent at `time`.
+    /// Whether the key has expired by the given time, and so counts as absent.
     package func isExpired(at time: UInt64) -> Bool { (expiresAt != 0 && expiresAt <= time) || kind.hasEnded(at: time) }
 }

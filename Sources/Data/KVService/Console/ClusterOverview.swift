@@ -23,11 +23,11 @@ package struct ClusterOverview: Sendable, Equatable {
         package var id: NodeID
         package var contact: Contact
         package var zone = ""
-        /// The advertised address of its HTTP listener; empty if unknown.
+        /// The advertised address of the member's HTTP listener; empty if unknown.
         package var httpAddress = ""
-        /// `awaited`, `leaving` or `draining`; empty if no such change is under way.
+        /// The member's ongoing change: "awaited", "leaving" or "draining", or an empty string if there is none.
         package var change = ""
-        /// The groups that it leads, ascending.
+        /// The groups that this member leads, in ascending order.
         package var leads: [GroupID] = []
         /// Nil if the node is not up, was not asked yet, or runs an older version.
         package var summary: NodeSummary?

@@ -78,7 +78,8 @@ struct MessageRouter {
     mutating func settle(_ outlet: MessageOutlet, through position: UInt64) {
         outlet.settle(through: position)
         if let known = outlet.trackingKnownAt, outlet.settled >= known {
-            // The peer has only now learned that clients here track keys, so earlier changes may be unreported.
+            // The peer has only just learned that this node's clients track keys. It may not have reported earlier
+            // changes, so invalidate all tracked keys.
             outlet.trackingKnownAt = nil
             invalidateAll()
         }
@@ -92,7 +93,7 @@ struct MessageRouter {
     }
 
     private mutating func releaseWaiters() {
-        // Positions only grow, so waiters become ready in their order.
+        // Positions only grow, so waiters become ready in the order in which they were added.
         let ready = waiters.prefix { $0.positions.allSatisfy { $0.outlet.settled >= $0.position } }.map(\.completion)
         effects += ready
         waiters.removeFirst(ready.count)
@@ -189,7 +190,7 @@ struct MessageRouter {
                 return
             }
             guard Database(of: key) != .system else { return }
-            // Skip `new`, because another event for the same key always follows.
+            // Trackers do not need the `.new` event, because another event for the same key always follows it.
             if event != .new {
                 let name = UnsafeRawBufferPointer(rebasing: Database.name(of: key))
                 for outlet in trackers { send(.changed(name), to: outlet) }

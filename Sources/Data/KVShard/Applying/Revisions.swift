@@ -3,9 +3,9 @@ package import KVStorage
 
 /// Chooses a shard's next revision after a restore or recovery, when clients may have seen versions that were lost.
 package enum Revisions {
-    /// How far to advance the revision if the current time cannot serve as the new revision.
+    /// The amount to add to the revision if the current time cannot serve as the new revision.
     ///
-    /// It is more than a shard could issue between a backup and its restore.
+    /// It exceeds the number of revisions that a shard could issue between a backup and its restore.
     private static let jump: UInt64 = 1 << 40
 
     /// The revision to continue from, given the last known `revision`.
@@ -21,7 +21,7 @@ package enum Revisions {
 extension ShardStateMachine {
     /// Advances the revision to `moment` while applying an entry without commands.
     ///
-    /// A frozen shard is skipped, because its next group expects it unchanged.
+    /// A frozen shard is skipped, because the group that will adopt the shard expects it to be unchanged.
     package func continueRevisions(from moment: UInt64, at entry: Entry) throws(StorageError) {
         guard entry.index > mark.appliedIndex, !mark.flags.contains(.frozen) else { return }
         var next = mark

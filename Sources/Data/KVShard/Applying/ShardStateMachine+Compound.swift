@@ -70,9 +70,10 @@ extension ShardStateMachine {
         }
     }
 
-    /// Adds a key to `known`.
+    /// Adds a key to the `known` table.
     ///
-    /// It keeps any row already there, because programs add keys after earlier commands have run.
+    /// If the table already has a row for the key, that row is kept, because programs add keys after earlier commands
+    /// have run.
     private func note(_ key: UnsafeRawBufferPointer) {
         known[BorrowedKey(key), default: .unread].needsValue = true
     }

@@ -11,16 +11,16 @@ import KVStorage
 package struct Collector: Sendable {
     package struct Orphan: Sendable {
         package let head: PageKey
-        /// Nil if there are so many pages that a range deletion is cheaper.
+        /// The pages to delete one by one, or nil if there are so many that a range deletion is cheaper.
         package let pages: [PageKey]?
     }
 
     private static let headsMax = 4_096
     /// A collection with more pages than this is removed with a range deletion.
     private static let singlePagesMax = 1_024
-    /// The limits of one round.
+    /// The maximum numbers of pages and of range deletions in one round.
     ///
-    /// Range deletions are costly: each slows down scans, and 128 force a memtable flush.
+    /// Range deletions are costly: each one slows down scans, and 128 of them force a memtable flush.
     private static let pagesMax = 16_384
     private static let rangesMax = 4
 
@@ -102,7 +102,7 @@ extension EntryBuilder {
         _ = request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
     }
 
-    /// Adds the removal of a hash's expired fields.
+    /// Appends a command that removes a hash's expired fields.
     package mutating func appendPurge(_ key: [UInt8], shard: ShardID, epoch: Epoch) {
         var batch = RequestBatch()
         batch.collection(.purge, [key], tag: 0)

@@ -64,7 +64,7 @@ package struct RecordedChange {
     }
 
     package let kind: Kind
-    /// The type after the change; `string` if no key is left.
+    /// The value's type after the change, or `.string` as a placeholder if the key was removed.
     package let type: ValueType
     package let revision: UInt64
     package let key: UnsafeRawBufferPointer
@@ -78,7 +78,7 @@ package struct RecordedChange {
 
     /// Decodes a change.
     ///
-    /// Its revision is stored as an offset from `base`, which must not exceed `span`.
+    /// The change's revision is stored as an offset from `base`. The offset must not exceed `span`.
     init(_ reader: inout ByteReader, base: UInt64, span: UInt64) throws(DecodingError) {
         let start = reader.offset
         let number = try reader.readByte()
@@ -95,9 +95,11 @@ package struct RecordedChange {
 ///
 /// SAFETY: it holds a view; the caller keeps the row's value alive.
 package struct HistoryRow {
-    /// Changes in this row have revisions up to this one; changes in later rows have higher revisions.
+    /// The highest revision that this row covers.
+    ///
+    /// All changes in later rows have higher revisions.
     package let lastRevision: UInt64
-    /// The logged time of its changes.
+    /// The logged time of the changes in this row.
     package let time: UInt64
     /// The shard's `HistoryMark.addedBytes` before this row.
     package let earlierBytes: UInt64

@@ -15,12 +15,13 @@ package struct HistoryOrder: Sendable, Equatable {
         case stop
         /// Starts the history, unless it is on already.
         case keep
-        /// Removes the rows up to revision `through`, and stores `trimmedBytes` and `oldestTime` in the `HistoryMark`.
+        /// Removes the history rows up to and including the given revision, and stores `trimmedBytes` and `oldestTime`
+        /// in the `HistoryMark`.
         case trim(through: UInt64, trimmedBytes: UInt64, oldestTime: UInt64)
     }
 
     package let action: Action
-    /// The generation of the retention setting on which this order is based.
+    /// The generation of the retention setting from which this `HistoryOrder` was derived.
     package let generation: UInt64
 
     package init(_ action: Action, generation: UInt64) { (self.action, self.generation) = (action, generation) }
@@ -57,7 +58,9 @@ package struct HistoryOrder: Sendable, Equatable {
 }
 
 extension EntryBuilder {
-    /// Adds an order about a shard's history; its entry must hold no writes of clients.
+    /// Appends a command that manages a shard's change history.
+    ///
+    /// The same log entry must not contain any client writes.
     package mutating func append(_ order: HistoryOrder, shard: ShardID, epoch: Epoch) {
         var request: [UInt8] = [Operation.history.rawValue, 0]
         request.append(littleEndian: UInt16(0))

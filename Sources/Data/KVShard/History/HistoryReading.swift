@@ -6,13 +6,13 @@ import KVStorage
 ///
 /// A read makes progress if any budget is left, so it may exceed a limit by one change.
 package struct HistoryBudget: Sendable, Equatable {
-    /// Events to return.
+    /// The number of events that may still be returned.
     package var events: Int
     /// The sum of the events' `pageBytes`.
     package var bytes: Int
-    /// Bytes of history to examine, matching or not.
+    /// The number of history bytes that may still be examined, including changes that do not match the filter.
     ///
-    /// A change takes its key plus about 3 bytes.
+    /// Each change occupies the length of its key plus about 3 bytes.
     package var examinedBytes: Int
 
     package init(events: Int, bytes: Int = ChangeLimits.pageBytesMax, examinedBytes: Int = 4 << 20) {
@@ -24,7 +24,9 @@ package struct HistoryBudget: Sendable, Equatable {
 
 /// The outcome of reading one shard's history.
 package enum HistoryRead: Sendable, Equatable {
-    /// All matching changes through the revision `through`, in order; if `hasMore`, the budget ended the read early.
+    /// All matching changes in order, up to and including the given revision.
+    ///
+    /// If `hasMore` is true, the read stopped early because its budget ran out.
     case events([ChangeEvent], through: UInt64, hasMore: Bool)
     /// Some of the requested changes were trimmed; `oldest` is the earliest valid starting position.
     case compacted(oldest: UInt64)

@@ -47,7 +47,7 @@ package enum RecordRows {
         return key.starts(with: tokenPrefix) ? try TokenRecord(value).expiresAt : 0
     }
 
-    /// Whether a row is a session or a token that is expired.
+    /// Whether a row holds an expired session or an expired idempotency token.
     static func isExpired(
         _ key: [UInt8],
         _ value: UnsafeRawBufferPointer,
@@ -75,11 +75,11 @@ struct SessionRecord: Equatable {
     var lifeMilliseconds: UInt64
     /// The logged time of the session's last request to this shard.
     var lastUsed: UInt64
-    /// The client no longer waits for any lower sequence number.
+    /// The lowest sequence number whose result the client may still be waiting for.
     var lowest: UInt64 = 0
     /// The highest sequence number whose result was dropped for lack of room; 0 if none was.
     var forgotten: UInt64 = 0
-    /// Kept results, ascending by sequence, and their sizes.
+    /// The sequence number and size of each stored result, sorted by sequence number.
     var results: [(sequence: UInt64, bytes: Int)] = []
 
     private static let version: UInt8 = 1
@@ -124,7 +124,7 @@ struct SessionRecord: Equatable {
 
     func isExpired(at time: UInt64) -> Bool { time >= lastUsed && time - lastUsed >= lifeMilliseconds }
 
-    /// When the session in a row expires, without decoding its results.
+    /// Reads the expiry time from a session's row, without decoding the stored results.
     static func expiry(of row: UnsafeRawBufferPointer) throws(DecodingError) -> UInt64 {
         var reader = ByteReader(row)
         guard try reader.readByte() == version else { return 0 }

@@ -3,7 +3,7 @@ import NIOCore
 
 /// Runs tasks on an event loop, so that a call, its connection and its answer stay on one thread.
 ///
-/// SENDABLE: an event loop may be used from any thread, and that is all this holds.
+/// SENDABLE: the only stored property is an event loop, which any thread may use.
 final class LoopExecutor: TaskExecutor, @unchecked Sendable {
     private let loop: any EventLoop
 

@@ -91,7 +91,8 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        // grpc-swift never saw a call that was served here, and would report its end as an error.
+        // If this handler served the call itself, do not forward the event. grpc-swift never saw the call, and would
+        // report an error.
         switch state {
         case .serving, .answered: return
         case .piping(let pipeline): pipeline.close()

@@ -18,7 +18,7 @@ final class GRPCServerContext: Sendable {
     let metrics: GRPCMetrics
     let logger: Logger
     let reader: RequestReader
-    /// The budget for unread answers, shared by all pipelines.
+    /// The memory budget for responses that clients have not read yet, shared by all pipelines.
     let unread: ByteBudget
     /// The budget for partly received messages, shared by all clients.
     let unfinished: ByteBudget

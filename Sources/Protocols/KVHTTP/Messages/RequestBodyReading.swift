@@ -4,10 +4,10 @@ import KVRequests
 import NIOCore
 import Synchronization
 
-/// Reads a request's body, and refuses it as soon as it is known to exceed `bytesMax`.
+/// Reads a request's body, and rejects the request as soon as the body is known to exceed `bytesMax`.
 ///
-/// It throws 411 if the length is missing, 413 if the body is too long, and 408 on timeout. A truncated body gives 400,
-/// and an exhausted memory budget 429.
+/// - Throws: 411 if the length is missing, 413 if the body is too long, 408 on timeout, 400 if the body is truncated,
+///   or 429 if the memory budget is exhausted.
 func readBody(
     _ request: Request,
     _ context: HTTPContext,

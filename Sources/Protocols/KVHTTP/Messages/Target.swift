@@ -3,7 +3,7 @@ import KVListening
 
 /// A request's path and query, with its own parser because keys are arbitrary bytes and may contain slashes.
 struct Target {
-    /// Limits the cost of the quadratic check for duplicates.
+    /// The maximum number of parameters, which bounds the cost of the quadratic check for duplicates.
     ///
     /// No route accepts this many parameters.
     private static let parametersMax = 32
@@ -13,13 +13,15 @@ struct Target {
     /// A value is nil if the parameter has no `=`.
     private let parameters: [(name: String, value: [UInt8]?)]
 
+    /// Parses a raw request target into its path and query parameters.
+    ///
     /// - Throws: 400 for characters that must be percent-encoded, a bad escape in the query, or a repeated parameter.
     init(_ raw: String) throws(HTTPFailure) {
         guard raw.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
             throw .badRequest("the request target has bytes that must be percent-encoded")
         }
         var rest = Substring(raw)
-        // Proxies send the absolute form, whose scheme and authority are skipped.
+        // Proxies send a full URL (HTTP's "absolute form") instead of a path. Skip the URL's scheme and authority.
         if rest.utf8.first != UInt8(ascii: "/") {
             for scheme in ["http://", "https://"] where rest.prefix(scheme.count).lowercased() == scheme {
                 let authority = rest.dropFirst(scheme.count)

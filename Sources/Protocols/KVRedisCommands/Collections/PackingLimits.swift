@@ -7,7 +7,7 @@ import Synchronization
 /// Here they decide up to what size a collection is stored in a single row. Each request carries the limit, so replicas
 /// agree even if their nodes' settings differ.
 final class PackingLimits: Sendable {
-    /// The settings that count elements, in the order of `ValueType`.
+    /// The names of the settings that limit the number of elements, in the order of the `ValueType` cases.
     private static let effective = [
         "hash-max-listpack-entries", "list-max-listpack-size", "set-max-listpack-entries", "zset-max-listpack-entries",
         "stream-node-max-entries",
@@ -24,14 +24,14 @@ final class PackingLimits: Sendable {
     /// The values of the settings in `effective`, packed as one byte each.
     private let limits = Atomic<UInt64>(packed(defaults))
 
-    /// Older clients say `ziplist` for `listpack`.
+    /// Returns the current name of a setting, replacing the `ziplist` that older clients send with `listpack`.
     private static func current(_ name: String) -> String {
         name.split(separator: "-").map { $0 == "ziplist" ? "listpack" : $0 }.joined(separator: "-")
     }
 
     static func isSetting(_ name: String) -> Bool { defaults[current(name)] != nil }
 
-    /// For CONFIG GET.
+    /// The names and values that CONFIG GET reports, including the older `ziplist` aliases.
     var values: [(String, String)] {
         settings.withLock { $0 }.ordered { $0.key < $1.key }.flatMap { name, value in
             let former = name.split(separator: "-").map { $0 == "listpack" ? "ziplist" : $0 }.joined(separator: "-")

@@ -11,7 +11,7 @@ struct ScanPosition: Equatable {
     private static let slotsMark: UInt8 = 1
 
     var key: [UInt8]
-    /// Nil for all slots.
+    /// The slots to scan, or nil to scan all slots.
     var slots: SlotSet?
 
     init(_ key: [UInt8], _ slots: SlotSet?) {

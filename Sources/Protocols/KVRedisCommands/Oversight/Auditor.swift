@@ -6,7 +6,9 @@ import Logging
 struct Auditor: SessionPart {
     let session: RedisSession
 
-    /// Records that a command was refused; `user` is the name that a failed login gave.
+    /// Records that a command was refused.
+    ///
+    /// For a failed login, `user` is the user name that the client supplied.
     func noteDenial(_ reason: DenialLog.Reason, of command: Int, user: String? = nil) {
         let name = command < shared.table.commands.count ? shared.table.commands[command].name : ""
         shared.oversight.denials.add(

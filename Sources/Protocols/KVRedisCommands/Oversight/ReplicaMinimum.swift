@@ -24,7 +24,7 @@ final class ReplicaMinimum: Sendable {
 
     init(_ restraints: Restraints) { self.restraints = restraints }
 
-    /// 0 for no minimum.
+    /// The minimum number of replicas, or 0 if there is no minimum.
     var count: Int { state.withLock { $0.count } }
 
     /// The smallest number of reachable replicas in any group.

@@ -33,7 +33,7 @@ struct ClientMemory: SessionPart {
         )
         guard exchange(&state.chargedBytes, with: bytes) != bytes, limit.isOn else { return }
         for client in limit.charge(session, bytes, dataBytesMax: shared.oversight.dataLimit.bytesMax) {
-            // Deferred, because a command may be running on this client's input.
+            // Defer the eviction, because a running command may still be using this client's input buffer.
             client.loop.eventLoop.execute { client.memory.evict() }
         }
     }

@@ -16,15 +16,17 @@ package import NIOCore
 /// SENDABLE: used only on its event loop, except for constants and the `ReplySink` methods, which use locks.
 package final class RedisSession: ReplySink, @unchecked Sendable {
     private enum Ending {
-        /// Closes when all commands are answered.
+        /// The connection closes once all of its commands have been answered.
         case orderly
         /// Like `orderly`, but the last reply is an error that the client needs time to read.
         case afterError
-        /// Sends nothing more.
+        /// The session sends no further output.
         case aborted
     }
 
-    /// Larger buffers are freed after use, because no budget counts the memory of an idle client.
+    /// The maximum size of a buffer that is kept for reuse.
+    ///
+    /// Larger buffers are freed after use, because an idle client's memory is not charged to any budget.
     static let keptBytesMax = 32 << 10
 
     package let shared: RESPShared
@@ -37,9 +39,13 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     var consistency = Consistency.linearizable
     var database = Database.first
 
-    /// Set between `open` and `transportClosed`; the latter breaks the retain cycle with the transport.
+    /// The session's transport, which `open` sets and `transportClosed` clears.
+    ///
+    /// Clearing it breaks the retain cycle between the session and the transport.
     package private(set) var transport: (any SessionTransport)?
-    /// Kept up to date by the transport.
+    /// The output that the client has not read yet.
+    ///
+    /// The transport keeps this value up to date.
     package var backlog = OutputBacklog() {
         didSet { replies.charges?.noteUnread(bytes: backlog.unreadBytes) }
     }
@@ -106,7 +112,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         shared.attach(self)
     }
 
-    /// Closes the session unless the client authenticates in time, if the node requires a login.
+    /// If the node requires a login, starts a timer that closes the session unless the client authenticates in time.
     package func startLoginTimeout() { login.startTimeout() }
 
     /// Whether the transport should keep reading.
@@ -126,7 +132,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     /// Submits the requests of the commands received so far.
     package func endBurst() { pipeline.submitBatch() }
 
-    /// Answers the complete commands and then closes, because the client will send nothing more.
+    /// Handles the end of the client's input by answering all fully received commands and then closing the session.
     package func endInput() {
         reader.noteEndOfInput()
         blocking.interrupt(Blocking.inputEndedLine)
@@ -190,13 +196,15 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         markDirty()
     }
 
-    /// Like `closeWhenAnswered`, and gives the client time to read a final error.
+    /// Closes the session once all earlier commands are answered, but first gives the client time to read a final
+    /// error.
     func closeAfterError() {
         ending = .afterError
         closeWhenAnswered()
     }
 
-    /// Like `closeWhenAnswered`, and also ends a blocking command, because the node is stopping.
+    /// Prepares for the node's shutdown by interrupting any blocking command, and closing once all commands are
+    /// answered.
     package func drain() {
         guard !isClosed else { return }
         if transport?.isLingering == true { return closeNow() }

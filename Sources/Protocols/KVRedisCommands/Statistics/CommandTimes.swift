@@ -12,11 +12,11 @@ struct CommandTimes {
         var waitsOnPurpose = false
     }
 
-    /// At most this many calls of the same command are reported at a time, so that one pipeline cannot flood the slow
-    /// log.
+    /// The maximum number of calls of the same command that are reported together, so that one pipeline cannot flood
+    /// the slow log.
     static let alikeMax = 4
 
-    /// Zero if nothing is timed.
+    /// The duration at which a command counts as slow, or 0 if commands are not timed.
     let slowNanoseconds: UInt64
     /// The maximum number of entries; further commands are not timed.
     ///
@@ -32,7 +32,7 @@ struct CommandTimes {
 
     mutating func append(_ entry: Entry) { if entries.count < countMax { entries.append(entry) } }
 
-    /// Notes that the latest command blocks.
+    /// Marks the most recent command as a blocking command, whose wait is intentional.
     mutating func excuseLast() { if !entries.isEmpty { entries[entries.count - 1].waitsOnPurpose = true } }
 
     /// Removes the commands whose reply slots are all before `head`, and returns the slow ones.

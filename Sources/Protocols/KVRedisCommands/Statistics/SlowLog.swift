@@ -1,13 +1,13 @@
 import Synchronization
 
-/// The recent slow commands for SLOWLOG, and its settings.
+/// Stores the recent slow commands that SLOWLOG reports, along with the slow log's settings.
 ///
 /// When the log is full, the oldest entry is dropped. Commands are timed together at the end of an event loop's turn.
 final class SlowLog: Sendable {
     /// Slow calls of one command that started and ended together.
     struct Entry: Sendable {
         var id: UInt64
-        /// When it ended, in milliseconds since 1970.
+        /// The time at which the calls ended, in milliseconds since 1970.
         var at: UInt64
         var microseconds: UInt64
         /// The command's index in the table.

@@ -2,7 +2,9 @@ import KVRequests
 
 /// The options of CLIENT TRACKING ON.
 struct TrackingOptions {
-    /// Limited, because every changed key is compared with every prefix of every client.
+    /// The maximum number of prefixes for one client.
+    ///
+    /// A limit is needed because every changed key is compared with every prefix of every client.
     static let prefixesMax = 128
 
     var redirect: UInt64?
@@ -43,7 +45,8 @@ struct TrackingOptions {
         }
     }
 
-    /// Validates these options, also against the client's current ones, and keeps the current prefixes.
+    /// Checks that these tracking options are valid and compatible with the client's current options, and carries over
+    /// the current prefixes.
     mutating func follow(_ present: TrackingOptions?) throws(RESPError) {
         let advice = "before disabling tracking for this client, and then re-enabling it with a different mode."
         guard isBroadcast || prefixes.isEmpty else {

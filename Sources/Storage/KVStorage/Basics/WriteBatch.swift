@@ -50,7 +50,9 @@ package struct WriteBatch: Sendable {
         begin(WriteKind.delete, keyPrefix, key, valueCount: 0)
     }
 
-    /// Calls `body` with the last `count` staged bytes; a put ends with its key and then its value.
+    /// Calls `body` with the last `count` staged bytes.
+    ///
+    /// If the last operation was a put, the staged bytes end with its key followed by its value.
     ///
     /// - Precondition: at least `count` bytes are staged.
     package borrowing func withLast(_ count: Int, _ body: (UnsafeRawBufferPointer) -> Void) {
@@ -70,7 +72,7 @@ package struct WriteBatch: Sendable {
         start.withUnsafeBytes { start in end.withUnsafeBytes { deleteRange(start, $0) } }
     }
 
-    /// Forgets the operations, keeps the memory.
+    /// Removes all operations, but keeps the buffer for reuse.
     package mutating func removeAll() {
         bytes.removeAll(keepingCapacity: true)
         count = 0

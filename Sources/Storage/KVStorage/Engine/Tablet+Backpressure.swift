@@ -3,11 +3,11 @@ import Synchronization
 
 /// When a tablet will have room for more writes.
 package enum RoomOutlook {
-    /// Immediately.
+    /// The tablet has room for a write now.
     case now
-    /// When a running flush or compaction ends.
+    /// There will be room for a write when a running flush or compaction ends.
     case soon
-    /// Not until disk space is freed or the tablet is reopened.
+    /// There will be no room for a write until disk space is freed or the tablet is reopened.
     case never
 }
 
@@ -32,7 +32,9 @@ extension Tablet {
     /// Replaces the previous observer.
     package func observeRoom(_ observer: @escaping @Sendable () -> Void) { roomObserver.withLock { $0 = observer } }
 
-    /// Thread-safe.
+    /// Whether the tablet has room for a write now, will have room soon, or cannot expect any.
+    ///
+    /// Any thread may read this property.
     package var roomOutlook: RoomOutlook {
         if refusesWrites.load(ordering: .acquiring) { return .never }
         return background.withLock { state in

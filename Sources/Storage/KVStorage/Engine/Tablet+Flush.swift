@@ -150,7 +150,7 @@ extension Tablet {
     /// The free bytes on the disk; 0 if unknown.
     private var freeSpace: UInt64 { (try? options.fileSystem.freeSpace(options.directory)) ?? 0 }
 
-    /// If a flush failed on a full disk and enough space is free now, lets it retry without further delay.
+    /// Lets a flush that failed on a full disk retry immediately, if enough space is free now.
     func retryInNewRoom() {
         guard isDiskFull else { return }
         let free = freeSpace
@@ -164,7 +164,9 @@ extension Tablet {
         if isNew { scheduleWork() }
     }
 
-    /// Refills the reserve, and updates the tablet's disk-full state from it.
+    /// Refills the disk space reserve, and marks the tablet as disk-full if the reserve is still too small.
+    ///
+    /// Otherwise, the tablet may recover from an earlier disk-full state.
     func lookAtDisk() {
         guard let reserve = options.shared.reserve else { return }
         reserve.look(memtableBytes: options.shared.memtableBytes)
@@ -294,7 +296,8 @@ extension Tablet {
 }
 
 extension BackgroundState {
-    /// The full state, including `install`, as the first edit of a new MANIFEST.
+    /// Builds the first edit of a new MANIFEST, which holds the tablet's full state with the pending edit (`install`)
+    /// applied.
     func snapshotEdit(with install: PendingInstall?) -> VersionEdit {
         let removed = Set(install?.edit.removed ?? [])
         var edit = VersionEdit()

@@ -43,7 +43,9 @@ package struct TabletStatistics: Sendable, Equatable {
 }
 
 extension Tablet {
-    /// Thread-safe.
+    /// The current values of the tablet's counters.
+    ///
+    /// Any thread may read this property.
     package var statistics: TabletStatistics {
         let (version, sealed) = background.withLock { ($0.version, $0.sealed.count) }
         return TabletStatistics(

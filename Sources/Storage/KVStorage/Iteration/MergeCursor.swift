@@ -82,7 +82,7 @@ final class MergeCursor {
     var key: ByteView { heads[Int(losers[0])].key }
     @inline(__always)
     var tag: UInt64 { heads[Int(losers[0])].tag }
-    /// Whether the current entry comes from the last of `runs`.
+    /// Whether the current entry comes from the last, and therefore oldest, run of tables.
     var isInLastRun: Bool { Int(losers[0]) == count - 1 }
     @inline(__always)
     var value: ByteView {
@@ -118,7 +118,7 @@ final class MergeCursor {
         rebuild()
     }
 
-    /// The first entry at or after (key, tag).
+    /// Moves the cursor to the first entry at or after (`key`, `tag`).
     func seek(_ key: ByteView, _ tag: UInt64) throws(StorageError) {
         direction = .forward
         for position in 0..<count {
@@ -132,7 +132,7 @@ final class MergeCursor {
         rebuild()
     }
 
-    /// The last entry before (key, tag).
+    /// Moves the cursor to the last entry that sorts before (`key`, `tag`).
     func seekBefore(_ key: ByteView, _ tag: UInt64) throws(StorageError) {
         direction = .backward
         for position in 0..<count {

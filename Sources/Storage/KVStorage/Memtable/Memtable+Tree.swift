@@ -71,7 +71,7 @@ extension Memtable {
         }
     }
 
-    /// Adds an anchor where the last `descend` ended.
+    /// Inserts an anchor into the tree at the position that the last call to `descend` found.
     @inline(__always)
     func plant(_ anchor: UInt32) { add(anchor, orderedBy: anchor, level: 0) }
 
@@ -169,8 +169,7 @@ extension Memtable {
             == list.numbers(node)[KeyList.slot(order, count &- 1)].load(ordering: .relaxed)
     }
 
-    /// If all keys in a node's range share a longer prefix than it skips, replaces it with a copy that skips that
-    /// prefix.
+    /// Replaces a node with a copy that skips a longer key prefix, if all keys in the node's range share such a prefix.
     ///
     /// The old node stays valid for concurrent readers. `key` is the key about to be inserted.
     @inline(never)
@@ -209,8 +208,9 @@ extension Memtable {
 
     // MARK: The first and last node of each level
 
-    /// Returns the length of the prefix shared by `key` and all stored keys, and records it so that the tree can skip
-    /// it.
+    /// Returns the length of the prefix that `key` shares with all stored keys.
+    ///
+    /// The length is also recorded, so that searches in the tree can skip the prefix.
     private func commonCount(with key: ByteView) -> Int {
         if !mayRelyOnCommon { return 0 }
         let known = list.commonCount.pointee.load(ordering: .relaxed)

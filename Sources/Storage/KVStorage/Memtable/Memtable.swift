@@ -21,7 +21,9 @@ final class Memtable: @unchecked Sendable {
     // Only the writer uses these fields until the memtable is sealed.
     /// Where the next node may start.
     private var front = KeyList.firstFree
-    /// Where the last value starts.
+    /// The arena offset of the most recently stored value.
+    ///
+    /// Values grow downwards from the end of the arena.
     private var back: Int
     private(set) var entryCount = 0
     private(set) var tombstoneCount = 0
@@ -33,7 +35,9 @@ final class Memtable: @unchecked Sendable {
     private(set) var lastSequence: UInt64
     /// The sequence of the first entry.
     private var firstSequence: UInt64 = 0
-    /// If the tablet has its own log, the first segment after this memtable's records; set when it is sealed.
+    /// The number of the first log segment after this memtable's records.
+    ///
+    /// It is set when the memtable is sealed, and matters only if the tablet has its own log.
     var logNumberAfter: UInt64 = 0
     /// The monotonic time at which the first batch was written.
     private(set) var bornNanoseconds: UInt64 = 0
@@ -107,19 +111,19 @@ final class Memtable: @unchecked Sendable {
         path.deallocate()
     }
 
-    /// How many bytes of the arena are taken.
+    /// The number of arena bytes in use.
     ///
-    /// Writer only.
+    /// Only the writer may read this property.
     var used: Int { front &+ (capacity &- back) }
 
-    /// How many bytes it takes outside the arena.
+    /// The number of bytes that the memtable's indexes use outside the arena.
     ///
-    /// Writer only.
+    /// Only the writer may read this property.
     var indexBytes: Int { hints.byteCount &+ expiringCount &* MemtableExpiries.bytesPerEntry }
 
-    /// Charges the growth since the last call to the shared budget.
+    /// Adds the memtable's growth since the last call to the shared memory budget.
     ///
-    /// Writer only.
+    /// Only the writer may call this method.
     func chargeGrowth() {
         let used = used
         if used > 2 * Self.largePage, !usesLargePages { useLargePages() }
@@ -133,7 +137,8 @@ final class Memtable: @unchecked Sendable {
 
     /// Switches a busy arena to huge pages, because a search touches many pages.
     ///
-    /// Doing so from the start would cost even a nearly idle tablet two huge pages, one at each end.
+    /// Arenas do not start with huge pages, because even a nearly idle tablet would then use two, one at each end of
+    /// its arena.
     private func useLargePages() {
         usesLargePages = true
         guard capacity > 2 * Self.largePage else { return }
@@ -143,7 +148,9 @@ final class Memtable: @unchecked Sendable {
     /// Whether nothing was written, not even a mark.
     var isClean: Bool { firstIndex == nil }
 
-    /// Whether it holds neither keys nor range deletions (it may still carry a newer mark).
+    /// Whether the memtable holds neither keys nor range deletions.
+    ///
+    /// An empty memtable may still carry a newer mark.
     var isEmpty: Bool { entryCount == 0 && !hasRanges.load(ordering: .acquiring) }
 
     /// Whether in-place overwrites have saved enough space to justify a larger memtable.
@@ -160,21 +167,22 @@ final class Memtable: @unchecked Sendable {
 
     private var room: Int { capacity - (used - treeBytes + Self.treeBytesMax(entryCount)) }
 
-    /// Allows the next batch to overwrite rows in place if they are newer than `pinnedSequence`.
+    /// Allows the next batch to overwrite, in place, rows that are newer than `pinnedSequence`.
     ///
-    /// `bytes` is the most space that the batch can need. Writer only.
+    /// `bytes` is an upper bound on the space that the batch needs. Only the writer may call this method.
     func allowRewriting(after pinnedSequence: UInt64, forBatchOf bytes: Int) {
         rewriting.begin(pinnedSequence: pinnedSequence, spareBytes: room - bytes)
     }
 
-    /// The most arena space that entries can need, including headers, alignment, capacity fields and tree growth.
+    /// An upper bound on the arena space that the entries need, including headers, alignment, capacity fields and tree
+    /// growth.
     static func worstCase(entries: Int, bytes: Int) -> Int {
         bytes + entries * (KeyList.nodeHeader + KeyList.rowHeader + 12 + treeBytesPerEntry)
     }
 
     /// Records that a batch with this mark has been inserted.
     ///
-    /// Writer only.
+    /// Only the writer may call this method.
     func advance(to mark: TabletMark, lastSequence: UInt64, nowNanoseconds: UInt64) {
         if firstIndex == nil {
             firstIndex = mark.appliedIndex
@@ -225,7 +233,8 @@ final class Memtable: @unchecked Sendable {
                 _ = descend(to: key)
                 plant(node)
             }
-            // A bulk load in key order is rarely read back immediately, so skip the hints.
+            // Skip the lookup hints if keys arrive in sorted order. That indicates a bulk load, whose keys are rarely
+            // read back immediately.
             if !isInOrder { noteAnchor(node, of: key) }
             return
         }
@@ -241,7 +250,8 @@ final class Memtable: @unchecked Sendable {
 
     /// Records the expiry time of the most recently inserted entry.
     ///
-    /// Writer only.
+    /// Only the writer may call this method.
+    ///
     /// - Precondition: the entry's key is never overwritten in place.
     func noteExpiry(_ moment: UInt64, sequence: UInt64) {
         assert(EntryTag.sequence(list.tag(lastNode)) == sequence, "a row that is overwritten in place expires")
@@ -337,7 +347,7 @@ final class Memtable: @unchecked Sendable {
 
     /// Adds a range deletion.
     ///
-    /// Writer only.
+    /// Only the writer may call this method.
     func insertRange(_ tombstone: RangeTombstone) {
         rangeCount += 1
         ranges.withLock { $0 = $0.adding(tombstone) }

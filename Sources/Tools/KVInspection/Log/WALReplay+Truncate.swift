@@ -4,8 +4,9 @@ import KVLog
 extension WALReplay {
     /// Truncates a log file after a record and removes the later segments, keeping a backup of everything.
     ///
-    /// `at` must be the end of a record or of the header. It is an offset for a file, and a position in the whole log
-    /// for a directory. Without `writes`, this is a dry run.
+    /// The `at` argument must point to the end of a record or of the header. If `name` is a file, the argument is an
+    /// offset in that file; if `name` is a directory, it is a position in the whole log. If `writes` is false, this is
+    /// a dry run.
     ///
     /// The file is copied and synced, later segments are renamed newest first, and then the file is truncated. Nothing
     /// changes if a node has the directory open.
@@ -85,7 +86,7 @@ extension WALReplay {
         )
     }
 
-    /// The directory of a segment; nil for another file.
+    /// Returns the parent directory if `path` names a log segment, and nil otherwise.
     private func segmentDirectory(of path: String) -> String? {
         let name = fileName(of: path)
         return LogFormat.segmentNumber(name) == nil ? nil : parentDirectory(of: path)

@@ -14,7 +14,7 @@ extension WALReplay.ReplayEnd {
         }
     }
 
-    /// RFC 3339, in UTC.
+    /// Parses an RFC 3339 timestamp in UTC, and returns milliseconds since 1970.
     private static func milliseconds(_ text: String) -> UInt64? {
         guard let match = text.wholeMatch(of: #/(\d{4})-(\d\d)-(\d\d)[Tt ](\d\d):(\d\d):(\d\d)(?:\.(\d{1,9}))?[Zz]/#),
             let year = Int64(match.output.1), let month = Int64(match.output.2), let day = Int64(match.output.3),

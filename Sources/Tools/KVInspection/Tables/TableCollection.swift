@@ -47,7 +47,8 @@ struct TableCollection: CollectionRows {
             guard case .collection(let command) = request.body else { preconditionFailure("it was just encoded") }
             return try CollectionEngine.run(command, in: request.slot, on: self, CommandContext(time: time))
         }
-        // An element near the size limit fits only into a page of its own.
+        // If the page is too large, retry with a single element, because an element near the size limit needs a page to
+        // itself.
         if case .failure(let refusal) = outcome.result, refusal.code == .tooLarge, count > 1 {
             return try page(from: cursor, at: time, count: 1)
         }

@@ -14,7 +14,7 @@ final class ClientLoad: Sendable {
     private let ended = DispatchSemaphore(value: 0)
     private let users: Int
 
-    /// Starts immediately, against these loopback ports.
+    /// Starts sending requests immediately to the nodes on these loopback ports.
     init(users: Int = 4, ports: [Int], httpPorts: [Int]) {
         self.users = users
         let client = KVClient(

@@ -117,7 +117,7 @@ final class QueueWorkload: @unchecked Sendable {
     ) {
         let usable = sparedHost?.node == nil ? random.pick(caller.hosts()) : sparedHost
         guard let host = usable, let node = host.node else { return next(false) }
-        // A node's clock may run a tenth too fast.
+        // Allow the timeout to fire early, because a node's clock may run up to 10% fast.
         let earliest = timeout.map { world.now + $0 * 900_000 }
         blocked[claim] = Blocked(wait: wait, host: host, life: host.life, earliestTimeout: earliest, next: next)
         let sources = wait.queues.map { $0.source(movingTo: wait.target) }
@@ -147,7 +147,8 @@ final class QueueWorkload: @unchecked Sendable {
                 caller.report("no wait ends before its time", "\(client.wait)")
             }
         case .failure(let error):
-            // A stream has no group before its first push.
+            // A request for a stream may be rejected as invalid, because its consumer group does not exist before the
+            // first push.
             caller.judge(error, mayBeInvalid: client.wait.queues[0].type == .stream)
             if error.code == .unknownOutcome {
                 excuse(client)

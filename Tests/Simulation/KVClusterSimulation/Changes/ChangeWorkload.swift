@@ -8,7 +8,7 @@ import KVSimulation
 /// Runs the `changes` workload: writers, change stream consumers, and an operator who changes the retention.
 // SENDABLE: the simulator runs in one thread.
 final class ChangeWorkload: @unchecked Sendable {
-    /// Longer than a query's wait and all of its retries.
+    /// How long to wait for an answer, which must be longer than a query's own wait plus all of its retries.
     private static let patienceNanoseconds: UInt64 = 30_000_000_000
     /// A database that no other workload uses, so this workload may flush it.
     private static let ownDatabase = Database.selectable[9]
@@ -65,6 +65,8 @@ final class ChangeWorkload: @unchecked Sendable {
         }
     }
 
+    /// Compares a consumer's copy of the data with the listed keys.
+    ///
     /// Keys with an expiry are left out, because they can disappear at any moment.
     private func compare(_ consumer: ChangeConsumer, with listed: [[UInt8]: ScanPage.Row]) throws {
         let keys = Set(listed.keys.filter { consumer.filter.matches(stored: $0) }).union(consumer.copy.keys)

@@ -11,9 +11,9 @@ enum PlacementEvent {
     case replicaPlaced(GroupID, on: NodeID)
     case transferBegun(GroupID, from: NodeID, to: NodeID)
     case jointEntered(GroupID, leader: NodeID)
-    /// The group has applied a configuration without one of its voters.
+    /// The group has applied a configuration that removes one of its voters.
     case voterLeft(GroupID, NodeID, leader: NodeID)
-    /// Group 0 has forgotten a replica, so its node may delete it.
+    /// Group 0 has dropped its record of a replica, so the hosting node may delete the replica.
     case replicaGone(GroupID, from: NodeID)
     case shardMoved(from: GroupID, to: GroupID)
 }

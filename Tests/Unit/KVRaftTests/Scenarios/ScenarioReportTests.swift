@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// The verdicts of `scripts/raft-scenarios`.
+/// Tests the verdicts that `scripts/raft-scenarios` reports.
 final class ScenarioReportTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("scenarios-\(UUID().uuidString)")
 

@@ -1,7 +1,9 @@
 import KVBase
 import KVRaft
 
-/// A hash (FNV-1a over words) of all of a core's effects; cores that decide alike have equal digests.
+/// A hash (FNV-1a over 64-bit words) of all effects that a Raft core produces.
+///
+/// Cores that make the same decisions have equal digests.
 struct EffectsDigest {
     private(set) var value: UInt64 = 0xcbf2_9ce4_8422_2325
 

@@ -14,7 +14,7 @@ struct InputSample {
         var spaced = [0, 0, 0, 0]
         /// Whether the record continues beyond the sample.
         var isTruncated = false
-        /// Whether its line ending is CRLF.
+        /// Whether the row ends with CRLF.
         var endsWithReturn = false
 
         func count(of separator: UInt8) -> Int { value(counts, separator) }
@@ -103,9 +103,10 @@ struct InputSample {
     /// The sample's complete records, without blank lines and comments.
     var rows: [Row] = []
 
-    /// Parses the complete records in `head`.
+    /// Parses the complete records at the start of the input (`head`).
     ///
-    /// With `hasQuotes`, quoted separators and line endings are data. JSON lines and plain TSV have no quoting.
+    /// If `hasQuotes` is true, separators and line endings inside quotes are treated as data. JSON lines and plain TSV
+    /// have no quoting.
     init(_ head: [UInt8], lineEnd: UInt8, comment: UInt8?, hasQuotes: Bool, isWhole: Bool, isEnough: Bool) {
         var offset = 0
         var line: UInt64 = 1

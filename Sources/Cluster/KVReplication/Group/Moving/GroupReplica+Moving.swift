@@ -192,8 +192,8 @@ extension GroupReplica {
 package enum ShardTaking: Sendable {
     /// The replica has adopted the shard, or will never do so from this node's data.
     case settled
-    /// The replica has not applied the order to adopt yet.
+    /// The replica has not yet applied the `adopt` command for the shard.
     case awaited
-    /// The replica is linking the tables.
+    /// The replica is hard-linking the shard's tables into a new tablet.
     case underWay
 }

@@ -46,9 +46,10 @@ extension GroupReplica {
         }
     }
 
-    /// The previous round's unapplied writes, if the next round can run on top of them.
+    /// The previous round's unapplied writes, if the next round can run on top of those writes.
     ///
-    /// Nil while `expiryReads` are waiting: they need an entry that logs the time, which must go between two rounds.
+    /// The value is nil while any reads wait in `expiryReads`. Those reads need an entry that logs the current time,
+    /// and such an entry can be appended only between two rounds.
     private var trialOfLastEntry: GroupTrial<Tablet>? {
         guard expiryReads.isEmpty, executor.isWorthContinuing else { return nil }
         return executor.lastTrial.flatMap { $0.stamp.index == core.lastIndex && $0.stamp.term == core.term ? $0 : nil }

@@ -7,7 +7,9 @@ import KVStorage
 // Confirms reads and answers them, from memory or on a worker.
 
 extension GroupReplica {
-    /// Confirms lease reads at the current commit index; without a valid lease they join the next round.
+    /// Confirms pending lease reads at the current commit index.
+    ///
+    /// If the lease is not valid, the reads wait for the next read-index round instead.
     func serveByLease() {
         let now = host.clock.monotonicNanoseconds
         guard let index = core.leaseIndex(at: now) else { return reads.leasedJoinRound() }
@@ -101,7 +103,8 @@ extension GroupReplica {
         var limited = reader
         limited.heldBytesMax = isAlone ? working.bytesMax : working.sharedBytesMax
         limited.allowance = settings.atomicLimits.allowance
-        // Long reads go to `scanners`, so that they do not block the `readers`, which are needed to apply entries.
+        // Long reads run in the `scanners` pool. They must not occupy the `readers` pool, which is needed to apply
+        // entries.
         let workers = held.mayReadManyRows ? host.scanners : host.readers
         host.answerGate.submit(to: workers, home: host.home) { [limited] in
             DiskAnswer.sized { try DiskAnswer(held, limited, loggedTime: loggedTime, wallTime: now ?? loggedTime) }
@@ -132,7 +135,8 @@ extension GroupReplica {
         }
     }
 
-    /// Saves the position in a long reply for `readOn`, and adds a cursor for it to the answer.
+    /// If a long reply is incomplete, saves its position and adds a cursor to the answer, so that `readOn` can continue
+    /// from there.
     private func keepRest(of answer: inout DiskAnswer, _ reader: ShardReader<Tablet>, loggedTime: UInt64) {
         guard let listing = answer.rest else { return }
         let rest = LongReplies.Rest(listing: listing, reader: reader, loggedTime: loggedTime)
@@ -173,7 +177,7 @@ extension GroupReplica {
             for read in expiryReads.takeCovered() { read.judged.withRequest { submit($0, origin: read.origin) } }
             host.turnEnd.ask()
         } else if !executor.isRunning, let payload = expiryReads.entryToPropose {
-            // Overloaded: the next turn tries again.
+            // If the proposal fails because the group is overloaded, the next turn tries again.
             guard let proposed = try? propose(.commands, payload) else { return }
             expiryReads.timeProposed(at: proposed.index)
             host.turnEnd.ask()
@@ -185,7 +189,7 @@ extension GroupReplica {
         for read in expiryReads.takeAll() { reroute(read) }
     }
 
-    /// Answers "timed out" to reads that waited too long for the time to be logged.
+    /// Fails reads with a timeout if they have waited too long for the leader to write the current time to the log.
     func failLateExpiryReads(at now: UInt64) {
         for read in expiryReads.takeLate(at: now) {
             let text = "group \(id) timed out while confirming whether the key has expired; try again"

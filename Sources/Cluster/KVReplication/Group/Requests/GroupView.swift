@@ -31,7 +31,9 @@ struct GroupView: Sendable {
     private var shards: [ShardID: (reader: ShardReader<Tablet>, epoch: Epoch)] = [:]
     private let loggedTime: UInt64
 
-    /// Creates a view of the current state; applying an entry invalidates it unless `pin` was called.
+    /// Creates a view of the group's current state.
+    ///
+    /// Unless `pin` is called, the view becomes invalid when the next entry is applied.
     ///
     /// - Throws: if a key belongs to another group, or its shard is moving.
     init(
@@ -73,7 +75,9 @@ struct GroupView: Sendable {
         }
     }
 
-    /// False if a shard was frozen after the view was created, in which case its rows may be gone.
+    /// Whether `machine` still serves all shards of this view.
+    ///
+    /// If a shard was frozen after the view was created, the shard's rows may be gone.
     func isServed(by machine: ShardGroupMachine) -> Bool {
         shards.allSatisfy { machine.serves($0.key, $0.value.epoch) }
     }
@@ -87,7 +91,9 @@ struct GroupView: Sendable {
         return progress == .answered && part.next < count ? .needsDisk : progress
     }
 
-    /// Fills a part on a worker; nil if a key has expired and the leader must first log the current time.
+    /// Finishes reading a part on a worker thread.
+    ///
+    /// Returns nil if a key has expired, in which case the leader must first log the current time.
     func read(continuing begun: Part, now: UInt64?) throws -> Part? {
         var part = begun
         guard try fill(&part, now: now, memoryOnly: false) == .answered else { return nil }

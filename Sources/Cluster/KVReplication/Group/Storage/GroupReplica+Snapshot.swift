@@ -7,7 +7,7 @@ import Synchronization
 /// Opens the tablet in a directory, on a storage thread.
 package typealias TabletOpener = @Sendable (_ directory: String) throws -> Tablet
 
-/// A group's tablets as they were at one index, in a folder of their own.
+/// A copy of a group's tablets at a single log index, stored in a separate folder.
 struct GroupCheckpoint: Sendable {
     let folder: String
     let manifest: SnapshotManifest
@@ -86,7 +86,7 @@ extension GroupReplica {
             let directory = "\(folder)/\(name.shard)"
             let files = try fileSystem.list(directory).map { file in
                 let path = directory + "/" + file
-                // A damaged table is detected when it is sent.
+                // Ignore a failure to read the table's id, because damage is detected later, when the table is sent.
                 let uid = SSTableCheck.isTable(file) ? try? SSTableCheck.uid(fileSystem, path) : nil
                 return SnapshotManifest.File(name: file, size: try fileSystem.size(path), tableUID: uid ?? 0)
             }
@@ -97,7 +97,7 @@ extension GroupReplica {
 
     /// Tells the core that a follower has received all of a snapshot's data.
     func snapshotDelivered(to peer: ReplicaID, _ manifest: SnapshotManifest) {
-        // This replica encoded the membership itself, so decoding cannot fail.
+        // Decoding cannot fail, because the membership was encoded by this same replica.
         guard stopReason == nil, let membership = try? GroupMembership(decoding: manifest.membership) else { return }
         core.snapshotDelivered(
             to: peer,
@@ -108,7 +108,7 @@ extension GroupReplica {
         host.turnEnd.ask()
     }
 
-    /// A snapshot did not reach its follower.
+    /// Tells the Raft core that a snapshot did not reach the follower `peer`.
     func snapshotFailed(to peer: ReplicaID) {
         guard stopReason == nil else { return }
         core.reportSnapshotFailed(peer)

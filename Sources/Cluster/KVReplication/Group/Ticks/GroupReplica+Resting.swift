@@ -6,7 +6,7 @@ import KVRaft
 // copy of the data directory would not show that the last entries are committed.
 
 extension GroupReplica {
-    /// How many ticks after the node's last tick this replica next has work; at least 1.
+    /// The number of ticks until this replica next has work to do, counted from the node's last tick; at least 1.
     package var ticksUntilDue: Int {
         guard stopReason == nil else { return .max }
         guard isAtRest else { return ticks.ahead + 1 }
@@ -41,7 +41,9 @@ extension GroupReplica {
         for _ in 0..<ticks.catchUp(to: passed) { core.tick() }
     }
 
-    /// Stalled commits raise an alarm after this long, which is longer than any request waits.
+    /// How long commits must stall before an alarm is raised.
+    ///
+    /// This is longer than any request waits.
     private static let stalledSecondsMin = 10
 
     /// How long this leader has been unable to commit its pending entries; nil below the alarm threshold.

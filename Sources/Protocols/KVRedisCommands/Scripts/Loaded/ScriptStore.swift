@@ -4,10 +4,10 @@ import KVTelemetry
 import NIOCore
 import Synchronization
 
-/// Reads and changes the cluster's loaded scripts for one client.
+/// Reads and changes the cluster's loaded scripts on behalf of one client.
 ///
-/// The requests bypass the client's permissions, because the keys are the cluster's own. Completions run in a later
-/// turn of the client's event loop.
+/// The requests bypass the client's permissions, because the scripts are stored under internal keys. Completions run in
+/// a later turn of the client's event loop.
 struct ScriptStore: Sendable {
     typealias Completion = @Sendable (RESPError?) -> Void
 

@@ -39,7 +39,7 @@ struct Dispatcher: SessionPart {
 
     func beginBurst() { state.current.startedAt = loop.turnTime() }
 
-    /// Counts the following replies towards this command in the statistics.
+    /// Attributes subsequent replies to the command at `index` in the per-command statistics.
     func attribute(to index: Int) { state.current.command = CommandTable.Index(index) }
 
     func holdCommands() { state.holdsCommands = true }
@@ -80,8 +80,8 @@ struct Dispatcher: SessionPart {
         if shared.oversight.restraints.isAny, let isTaken = session.admission.restrain(index, arguments) {
             return isTaken
         }
-        // EXEC runs commands such as DBSIZE without waiting for earlier ones. So wait here, before queueing such a
-        // command.
+        // EXEC runs commands such as DBSIZE without waiting for the client's earlier commands to finish. So wait for
+        // the earlier commands here, before adding such a command to the transaction.
         if session.transaction.isOpen, !session.replies.isEmpty, session.transaction.isSurvey(index) { return false }
         if entry.flags.contains(.write), session.admission.isOverDataLimit,
             session.admission.isRefusedByDataLimit(index, arguments)
@@ -125,7 +125,9 @@ struct Dispatcher: SessionPart {
         session.destination.replyError(line)
     }
 
-    /// Answers a command that is too large to be read; returns false if it must wait for earlier ones.
+    /// Rejects a command that is too large to read.
+    ///
+    /// Returns false if the rejection must wait for earlier commands.
     func refuseOversized(_ reason: String) -> Bool {
         if isHeld { return false }
         guard !service.isLocked else {
@@ -201,7 +203,7 @@ struct Dispatcher: SessionPart {
         return isTaken
     }
 
-    /// Answers a protocol error and closes.
+    /// Replies with a protocol error and closes the connection.
     func refuse(_ text: String) {
         shared.protocolErrors.add()
         state.current.command = CommandTable.Index(shared.table.commands.count)
@@ -236,7 +238,7 @@ struct Dispatcher: SessionPart {
         reject(index, "EXECABORT Transaction discarded because of: \(line.dropFirst(line.hasPrefix("ERR ") ? 4 : 0))")
     }
 
-    /// Takes the slot for a reply that `endExclusive` writes; later commands wait until then.
+    /// Reserves a place in the reply queue, and holds back later commands until `endExclusive` writes the reply.
     func beginExclusive() -> UInt64 {
         state.holdsCommands = true
         return session.pipeline.expectCustom(.write)

@@ -11,7 +11,7 @@ struct PipelineWindow: ~Copyable {
     private let budget: ByteBudget?
     private(set) var count: Int
 
-    /// Without a budget, the window has no limit.
+    /// Creates a window that draws on `budget`, or an unlimited window if the budget is nil.
     init(_ budget: ByteBudget?) {
         self.budget = budget
         count = budget == nil ? .max : Self.countMin
