@@ -37,7 +37,9 @@ package struct KeyValueModel: SequentialModel {
     package struct State: Hashable, Sendable, CustomStringConvertible {
         /// The key's value; nil if the key is absent.
         package var value: [UInt8]?
-        /// The exact version, or an exclusive lower bound on it; for an absent key, a lower bound on future versions.
+        /// The key's version if `isExact` is set; otherwise the real version is greater than this.
+        ///
+        /// If the key is absent, this is a lower bound on its future versions.
         package var version: UInt64
         /// Whether `version` is exact, rather than a lower bound.
         package var isExact: Bool

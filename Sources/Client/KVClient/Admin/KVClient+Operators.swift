@@ -124,7 +124,7 @@ extension KVClient {
 
     /// Sends a batch.
     ///
-    /// After a timeout, it tries the next node only for reads or with an idempotency key.
+    /// After a timeout, the batch is retried on the next node only if it is read-only or has an idempotency key.
     func batch(_ body: [UInt8], idempotencyKey: String?, isRead: Bool) async throws(ClientError) -> [UInt8] {
         guard !configuration.httpEndpoints.isEmpty else { throw .noHTTPEndpoint }
         var last: ClientError = .closed

@@ -32,7 +32,7 @@ package struct Situation: Sendable {
     /// The desired number of voters of each data group.
     var replicas: Int { state.placement?.replicas ?? state.voters.count }
 
-    /// When any node last saw a request over several slots, according to the reports.
+    /// The time of the latest multi-slot request that any node has reported, in milliseconds since 1970.
     var reportedMultiSlotUse: UInt64? {
         observations.nodes.values.compactMap(\.multiSlotAgeSeconds).min().map {
             wallMilliseconds - min($0, wallMilliseconds / 1_000) * 1_000

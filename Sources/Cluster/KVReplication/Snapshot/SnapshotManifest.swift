@@ -14,7 +14,9 @@ struct SnapshotManifest: Equatable, Sendable {
     struct File: Equatable, Sendable {
         let name: String
         let size: UInt64
-        /// The table's UID, sent next to the manifest; 0 if unknown or if the file is not a table.
+        /// The table's UID; 0 if it is unknown or the file is not a table.
+        ///
+        /// The encoded manifest omits it. The snapshot's first chunk carries it in `tableUIDs`.
         var tableUID: UInt64 = 0
     }
 

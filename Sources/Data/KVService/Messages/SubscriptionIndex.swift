@@ -14,7 +14,7 @@ package struct SubscriptionIndex<Member: AnyObject> {
 
     package init() {}
 
-    /// Every subscription that has a member.
+    /// All subscriptions that have at least one subscriber.
     package var subscriptions: [Subscription] { exact.keys + patterns.keys.map { Subscription(.pattern, $0) } }
 
     /// The number of subscriptions of the given kind that have at least one subscriber.

@@ -24,7 +24,9 @@ struct CollectionStage {
     /// The databases and pages that this entry has cleared; their rows in the store must be ignored.
     var cleared = DatabaseSet.none
     var arePagesCleared = false
-    /// Deferred rows at or after this arena offset may be overwritten in place; earlier ones belong to a savepoint.
+    /// The arena's size at the last savepoint.
+    ///
+    /// Rows before this offset must not be overwritten in place, because a rollback needs them.
     var arenaFloor = 0
     var workBytes = 0
     /// A command is interrupted if `workBytes` would exceed this; nil uses the default for the current thread.

@@ -55,8 +55,10 @@ extension GroupReplica {
     ///
     /// - Parameters:
     ///   - node: This replica's node.
-    ///   - viewIndex: A leader must have applied group 0 this far to change the new membership; nil for no minimum.
-    ///   - skipsTerms: Whether to resume from `RecoveryTerms.first`, which requires placement.
+    ///   - viewIndex: An index in group 0's log. If set, only a leader that has applied this index may change the
+    ///     membership again.
+    ///   - skipsTerms: Whether the term jumps past all terms of the lost replicas (see `RecoveryTerms`). Set this only
+    ///     if the cluster uses placement.
     ///   - completion: Called on the home scheduler once the change is durable.
     package func standAlone(
         on node: NodeID,
