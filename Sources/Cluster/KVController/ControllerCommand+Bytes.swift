@@ -1,6 +1,6 @@
 package import KVBase
 
-// The commands in the log of group 0. docs/formats/controller.md
+// Encodes and decodes the commands in the log of group 0. See docs/formats/controller.md.
 
 extension ControllerCommand {
     /// The command's bytes: the payload of a group 0 entry.

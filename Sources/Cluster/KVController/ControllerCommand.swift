@@ -110,7 +110,7 @@ package enum ControllerCommand: Sendable, Equatable {
     /// The first list holds the replicas that now have their intended roles, and the second list holds the replicas
     /// that have left.
     case replicasConfirmed(ready: [Replica], gone: [Replica], reversals: UInt64)
-    /// Adds an empty group that is co-located with an existing group, which the `like` value identifies.
+    /// Adds an empty group on the same nodes as an existing group.
     case colocatedGroupAdded(GroupID, like: GroupID, isManual: Bool)
     /// Removes a group that owns no shards.
     case groupRemoved(GroupID)

@@ -82,8 +82,8 @@ extension ControllerState {
 
     mutating func replace(_ old: NodeID, by new: NodeID, _ addresses: [String: String]) -> Outcome {
         guard let known = nodes[old] else { return .refused("node \(old) is not a member") }
-        // Repeating a replacement normally changes nothing. But if a node is replaced under its own id and its new
-        // incarnation has already joined, the command replaces that incarnation too.
+        // A repeated replace command normally has no effect. The exception is a node that has already rejoined with its
+        // old id: the command then replaces that node once more.
         if let present = nodes[new], present.replaces == old, new != old || present.incarnation == nil {
             return .unchanged
         }
@@ -105,9 +105,9 @@ extension ControllerState {
         return .applied
     }
 
-    /// Forgets replicas that have left their groups.
+    /// Removes the records of replicas that have left their groups.
     ///
-    /// A departing node is forgotten with its last replica.
+    /// If a departing node has no replicas left, the node's record is removed too.
     mutating func forget(_ replicas: [ControllerCommand.Replica]) -> Outcome {
         var isChanged = false
         for gone in replicas where groups[gone.group]?[gone.replica]?.isLeaving == true {
@@ -173,7 +173,9 @@ extension ControllerState {
         removed[id] = (removed[id] ?? []).suffix(ControllerFormat.removedMax - 1) + [incarnation]
     }
 
-    /// Cancels a replacement by node `id`: the old node stays, unless it has already left one of its groups.
+    /// Keeps the old node that the given node was meant to replace.
+    ///
+    /// Does nothing if the old node has already left one of its groups.
     private mutating func keepReplaced(by id: NodeID) {
         guard let old = nodes[id]?.replaces, old != id, nodes[old]?.isLeaving == true else { return }
         var kept: [GroupID: ReplicaID] = [:]

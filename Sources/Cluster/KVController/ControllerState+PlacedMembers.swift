@@ -27,7 +27,9 @@ extension ControllerState {
         if old != new { nodes[old]?.isLeaving = true }
     }
 
-    /// Lets a promoted learner vote in its data groups; the driver then drops the surplus replicas.
+    /// Turns a promoted node's replicas into voters.
+    ///
+    /// If a group then has too many voters, the placement driver removes the extra ones.
     mutating func promoteReplicas(on id: NodeID) {
         for group in groups.keys where group != .controller || hasNoSpareNode {
             if let own = replica(of: group, on: id) { setVote(own.id, of: group, true) }
@@ -41,7 +43,7 @@ extension ControllerState {
             let predecessor = own.placement.replaces, let kept = groups[.controller]?[predecessor],
             nodes[kept.node]?.incarnation == kept.incarnation
         {
-            // The node that was to be replaced stays after all.
+            // The leaving node was meant to replace another node. Cancel the replacement, so that the other node stays.
             nodes[kept.node]?.isLeaving = false
             reverse(own.id, to: predecessor, of: .controller)
         }
@@ -60,15 +62,15 @@ extension ControllerState {
         return .applied
     }
 
-    /// Removes any replicas of departing nodes that can now be removed; called after every state change.
+    /// Removes the replicas of departing nodes as soon as it is safe to do so; called after every state change.
     mutating func advanceDepartures() {
         let leaving = nodes.filter(\.value.isLeaving).keys.ordered()
         guard !leaving.isEmpty else { return }
         let staying = joinedVoters
         for id in leaving {
             let held = dataGroups.filter { placements(of: $0).contains { $0.node == id } }
-            // If all remaining nodes already hold the group, drop the replica instead of moving it. If that is refused,
-            // the next call retries.
+            // If every remaining node already has a replica of the group, there is nowhere to move this replica, so
+            // drop it. A refused drop is retried after the next state change.
             for group in held where staying.isSubset(of: voterNodes(of: group)) { _ = dropReplica(of: group, on: id) }
             guard held.isEmpty, let own = replica(of: .controller, on: id) else { continue }
             let others = placements(of: .controller).count { $0.isVoter && !$0.isArriving && staying.contains($0.node) }
@@ -82,6 +84,6 @@ extension ControllerState {
     /// The members that have a replica of group 0, may vote, and are not leaving.
     private var joinedVoters: Set<NodeID> { Set(voters).intersection(nodes(of: .controller)) }
 
-    /// Whether the cluster has no more voting nodes than a group has replicas.
+    /// Whether the number of voting nodes is at most the replication factor, so that every group needs all of them.
     private var hasNoSpareNode: Bool { voters.count <= placement?.replicas ?? .max }
 }

@@ -40,7 +40,7 @@ extension ControllerState {
         Dictionary(grouping: dataGroups) { nodes(of: $0) }.values.ordered { $0[0] < $1[0] }.map { Set($0) }
     }
 
-    /// Why no shard can move between two groups; nil if they are co-located.
+    /// Returns the reason why shards cannot move between two groups, or nil if the groups are co-located.
     package func refusalOfColocation(_ one: GroupID, _ other: GroupID) -> String? {
         let (own, others) = (nodes(of: one), nodes(of: other))
         guard own == others else {

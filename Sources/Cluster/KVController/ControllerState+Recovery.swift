@@ -9,7 +9,9 @@ extension ControllerState {
         return groups[group]?.first { $0.key.rawValue < firstNew && $0.value.isArriving }?.key
     }
 
-    /// Whether a data group could lose its majority while group 0 keeps a majority; only then can it be recovered.
+    /// Whether a data group could lose its majority while group 0 keeps its own majority.
+    ///
+    /// This is the only situation in which a single data group can be recovered.
     package var mayRecoverGroups: Bool {
         guard let placement else { return false }
         let controllerVoters = voterNodes(of: .controller)
@@ -22,9 +24,9 @@ extension ControllerState {
             return .refused("group \(group) has no replica \(survivor); try again")
         }
         guard recoveringReplica(of: group) != survivor else { return .unchanged }
-        // If a shard is moving out of this group, recover its new owner first: the owner may need the frozen copy on a
-        // replica that this command deletes. Skip this check if the owner is also the source of a move, or two groups
-        // could block each other.
+        // If a shard is moving out of this group, the target group must be recovered first. The target may need the
+        // shard's frozen tablet from a replica that this recovery deletes. The rule is skipped if the target is itself
+        // the source of a move, because two groups could otherwise block each other.
         let sources = Set(unsettledShards.compactMap { arrivals[$0]?.source })
         for owner in dataGroups where !sources.contains(owner) {
             for shard in shardMap.shards(of: owner)

@@ -1,5 +1,7 @@
 extension ControllerState {
-    /// The rows of group 0's tablet that store the state. docs/formats/controller.md
+    /// The names of the rows in which group 0's tablet stores the controller state.
+    ///
+    /// See docs/formats/controller.md.
     package enum Row: String {
         case controller, shards, placement, changes
     }

@@ -58,7 +58,9 @@ extension ControllerState {
         return map
     }
 
-    /// The shards whose moves are carried out now, ascending; the other planned moves wait.
+    /// The shards that are being moved right now, in ascending order.
+    ///
+    /// Shards whose move is planned but has not started are excluded.
     package var movingShards: [ShardID] {
         placement == nil ? currentMove.map { [$0.shard] } ?? [] : startedShards.ordered()
     }
@@ -130,7 +132,8 @@ extension ControllerState {
         startedShards = startedShards.filter { moves[$0] != nil }
         for (shard, move) in moves.ordered(by: { $0.key < $1.key }) where !unsettledShards.contains(shard) {
             guard startedShards.count < ControllerFormat.startedMovesMax else { return }
-            // A group adopts one shard at a time, so a second shard for the same target would be frozen needlessly.
+            // A group adopts only one shard at a time. Starting a second move to the same group would freeze that shard
+            // earlier than necessary.
             guard !startedShards.contains(where: { moves[$0]?.target == move.target }),
                 startedShards.count(where: { owner(of: $0) == owner(of: shard) })
                     < ControllerFormat.startedMovesOfSourceMax
@@ -163,7 +166,9 @@ extension ControllerState {
         arrivals[shard]?.epoch == epoch && unsettledShards.remove(shard) != nil ? .applied : .unchanged
     }
 
-    /// Aborts a move; the owner keeps the shard under an epoch above the move's.
+    /// Aborts a shard move.
+    ///
+    /// The current owner keeps the shard, whose new epoch is one higher than the epoch of the aborted move.
     mutating func giveUp(_ shard: ShardID, _ epoch: Epoch) -> Outcome {
         guard let move = moves[shard], move.epoch == epoch, var map = shardMap else {
             return .refused("no move of shard \(shard) under epoch \(epoch) is under way")

@@ -43,7 +43,9 @@ package struct ControllerState: Sendable, Equatable {
         package var incarnation: Incarnation?
         /// Whether the replica is being removed from the group.
         package var isLeaving = false
-        /// The replica that this replica replaces; one configuration change swaps the two.
+        /// The old replica that this one is meant to replace.
+        ///
+        /// A single configuration change swaps the two replicas.
         package var replaces: ReplicaID?
         /// Whether the replica should vote; while placement is off, this equals its node's `isVoter`.
         package var isVoter: Bool
@@ -62,7 +64,7 @@ package struct ControllerState: Sendable, Equatable {
         }
     }
 
-    /// The cluster, once initialized.
+    /// The cluster's id; nil until the cluster is initialized.
     package private(set) var cluster: ClusterID?
     package internal(set) var nodes: [NodeID: Node] = [:]
     /// Every group's replicas and where they live.
@@ -82,7 +84,7 @@ package struct ControllerState: Sendable, Equatable {
     /// The cluster's feature level, which determines the formats and messages that nodes may use.
     package private(set) var featureLevel: UInt32 = 0
 
-    /// How much history of changes the shards keep.
+    /// The limits on the change history that the shards keep.
     package internal(set) var retention = RetentionSetting()
     /// The placement policy, or nil if placement is off.
     ///
@@ -101,14 +103,16 @@ package struct ControllerState: Sendable, Equatable {
     /// Both events can invalidate a `replicasConfirmed` report that is in transit. So each report carries the count
     /// that its sender saw, and is ignored if the count has changed.
     package internal(set) var reversals: UInt64 = 0
-    /// For each recovered group, the first replica id after its latest recovery; lower ids predate the recovery.
+    /// For each recovered group, the lowest replica id that can have been assigned since the group's latest recovery.
+    ///
+    /// A replica with a lower id was created before that recovery.
     package internal(set) var recoveries: [GroupID: UInt64] = [:]
     /// The shards whose planned move has started.
     var startedShards: Set<ShardID> = []
     /// The highest id of a removed group, kept so that ids are never reused; group 0 if none was removed.
     var highestRemovedGroup = GroupID.controller
 
-    /// A state before initialization.
+    /// Creates the state of a cluster that has not been initialized.
     package init() {}
 
     /// Creates a state from decoded fields.

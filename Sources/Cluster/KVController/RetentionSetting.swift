@@ -1,11 +1,15 @@
 package import KVBase
 
-/// How much of the history of changes the cluster keeps. docs/formats/controller.md
+/// The limits on how much change history the cluster keeps.
+///
+/// See docs/formats/controller.md.
 package struct RetentionSetting: Sendable, Equatable {
     /// The maximum for both limits; higher values would cause an overflow when the history is trimmed.
     package static let limitMax: UInt64 = 1 << 60
 
-    /// Increases with every change, so that shards can detect a leader with an outdated setting; 0 if never set.
+    /// The version number of this setting, or 0 if retention was never set.
+    ///
+    /// It increases with every change, so that shards can detect a leader whose setting is outdated.
     package internal(set) var generation: UInt64 = 0
     /// How long changes are kept.
     ///
@@ -27,10 +31,10 @@ package struct RetentionSetting: Sendable, Equatable {
 }
 
 extension ControllerState {
-    /// Sets the retention limits, and advances the setting's generation number to at least `time`.
+    /// Sets the retention limits, and increases the setting's generation number.
     ///
-    /// A recovery of group 0 can lose recent changes. Basing the generation on the time ensures that it still increases
-    /// afterwards.
+    /// The new generation is at least the given timestamp. Generations therefore keep increasing even if a recovery of
+    /// group 0 loses the most recent settings.
     mutating func setRetention(milliseconds: UInt64, bytes: UInt64, at time: UInt64) -> Outcome {
         guard featureLevel >= FeatureLevel.changes else {
             return .refused(

@@ -85,9 +85,9 @@ package struct ShardMap: Sendable, Equatable {
 package enum ShardMapError: Error, Equatable, Sendable {
     /// The count is not in `1...ShardMapFormat.shardsMax`.
     case badShardCount(Int)
-    /// The controller's group owns no shards.
+    /// A shard was assigned to group 0, which cannot own shards.
     case ownedByController(ShardID)
-    /// The epoch is zero, or not above the present one.
+    /// The epoch is zero, or is not greater than the shard's current epoch.
     case staleEpoch(ShardID, Epoch)
     case unknownShard(ShardID)
 }

@@ -54,7 +54,7 @@ extension ByteReader {
         return GroupID(group)
     }
 
-    /// A text of at most `limit` bytes of UTF-8.
+    /// Reads a length-prefixed UTF-8 string of at most `limit` bytes.
     mutating func readText(atMost limit: Int) throws(DecodingError) -> String {
         let start = offset
         let bytes = try readLengthPrefixed()

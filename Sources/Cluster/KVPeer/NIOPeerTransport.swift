@@ -338,8 +338,8 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
             return
         }
         guard hello.process == caller.hello?.process else {
-            // The incoming connection is from a copy of the node or from its previous process. Close it, and keep the
-            // process that we dialed.
+            // The two connections lead to different processes. The incoming one is from a copy of the node, or from the
+            // node's previous process. Close it, and keep the outgoing connection.
             link.incoming = nil
             caller.abandon("another process answers as node \(link.node) at \(link.target)")
             return
@@ -437,7 +437,8 @@ extension NIOPeerTransport: PeerConnectionOwner {
         guard receiver != nil else { return }
         let node: NodeID? = if case .dialing(let node) = connection.role { node } else { connection.hello?.node }
         guard let node, let link = links[node] else {
-            // Load balancers connect and close to see whether the port is open.
+            // Do not log a connection that was closed without sending anything. Load balancers do this to check whether
+            // the port is open.
             guard connection.hasHeard || !closure.closedByPeer else { return }
             // A refused caller retries every second, so log the same reason only once a minute.
             guard lastRefusal.reason != closure.reason || .now() > lastRefusal.time + .minutes(1) else { return }

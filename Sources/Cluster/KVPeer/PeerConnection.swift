@@ -17,7 +17,7 @@ struct PeerClosure {
 protocol PeerConnectionOwner: AnyObject {
     /// This node's handshake message; nil once the node has stopped.
     var ownHello: PeerHello? { get }
-    /// Whether the node at the other end may talk to us; `completion` is called on the loop.
+    /// Decides whether to accept the peer, and calls `completion` on the event loop.
     func admit(_ hello: PeerHello, on connection: PeerConnection, completion: @escaping @Sendable (PeerVerdict) -> Void)
     /// Answers a node that wants to join; `completion` is called on the loop.
     func join(_ hello: PeerHello, completion: @escaping @Sendable (JoinAnswer) -> Void)
@@ -26,7 +26,7 @@ protocol PeerConnectionOwner: AnyObject {
     func peerRefuses(_ connection: PeerConnection, reason: String)
     /// The peer reports that another running process has this node's identity.
     func peerSaysDuplicate(_ connection: PeerConnection, reason: String)
-    /// The peer belongs to another cluster; called regardless of which side refuses the connection.
+    /// Called when the peer belongs to another cluster, regardless of which side refuses the connection.
     func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?)
     /// Both sides admitted each other.
     func connectionIsReady(_ connection: PeerConnection)
@@ -93,7 +93,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     private(set) var hasHeard = false
     private weak var owner: (any PeerConnectionOwner)?
     private let settings: PeerSettings
-    /// Nil if the connection has TLS, or no socket.
+    /// Writes directly to the socket; nil if the connection uses TLS or has no socket.
     private var socketWriter: SocketWriter?
     private var stage = Stage.opening
     private var decoder = PeerFrameDecoder()

@@ -25,7 +25,8 @@ enum PeerFrameFormat {
 
 /// Why the bytes of a peer connection are refused.
 package enum PeerFrameError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The connection begins with `found` instead of the magic.
+    /// The connection did not begin with the protocol's magic bytes; the associated value holds the bytes that were
+    /// received.
     case badMagic(found: [UInt8])
     /// A frame's declared length exceeds the limit.
     case oversized(bytes: Int, limit: Int)

@@ -38,13 +38,13 @@ package struct PeerSettings: Sendable {
     package var backOffMin = Duration.milliseconds(50)
     /// The longest wait between attempts to connect.
     package var backOffMax = Duration.seconds(1)
-    /// How many bytes may wait for one node before messages to it are dropped.
+    /// The maximum number of bytes queued for one peer; further messages to that peer are dropped.
     package var queueBytesMax = 64 * 1024 * 1024
     /// The frame size limit: the largest entry, plus 1 MiB for the envelope and accompanying messages.
     package var frameBytesMax = Limits.entryBytesMax + 1024 * 1024
     /// How fast the bulk connection to one node sends.
     package var bulkBytesPerSecond = 64 * 1024 * 1024
-    /// How many bytes may wait for the bulk connection to one node.
+    /// The maximum number of bytes queued for the bulk connection to one peer.
     package var bulkQueueBytesMax = 8 * 1024 * 1024
     /// A bulk connection that had nothing to send for this long is closed.
     package var bulkIdleTimeout = Duration.seconds(10)

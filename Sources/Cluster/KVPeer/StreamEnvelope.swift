@@ -205,7 +205,9 @@ extension Message {
         return (GroupID(group), Message(decoded, from: from, to: to, term: term))
     }
 
-    /// Decodes the entries, whose columns must appear in the schema's order.
+    /// Decodes log entries, which are encoded as one packed array per field.
+    ///
+    /// Returns nil unless the arrays appear in the order of their field numbers.
     private static func entries(_ reader: inout FieldReader, payload: inout ByteBuffer) -> [Entry]? {
         guard reader.readTag() == FieldTag.nested(1), var indexes = reader.readNested(),
             reader.readTag() == FieldTag.nested(2), var terms = reader.readNested(),

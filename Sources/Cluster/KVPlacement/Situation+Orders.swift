@@ -93,7 +93,8 @@ extension Situation {
         guard state.placement != nil, let host = layout.hostIndexes[node] else { return nil }
         let held = "\(Words.size(layout.hosts[host].bytes)) in \(Words.count(layout.hosts[host].groups.count, "group"))"
         let staying = Set(state.voters).intersection(state.nodes(of: .controller))
-        // Nodes that were already being emptied get the free space first.
+        // First simulate emptying the nodes that are already being drained or removed, because their data also needs
+        // space.
         for source in layout.hosts.indices.filter({ layout.hosts[$0].isEmptying && $0 != host }) + [host] {
             for index in layout.hosts[source].groups.ordered(by: { layout.groups[$0].bytes > layout.groups[$1].bytes })
             {

@@ -13,7 +13,7 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Administration: @unchecked Sendable {
-    /// The longest pause between two join requests of a host.
+    /// The maximum time that a joining host waits before it repeats its join request.
     private static let callNanosecondsMax: UInt64 = 4_000_000_000
     /// How long a member change waits for shard moves.
     ///
@@ -202,11 +202,13 @@ final class Administration: @unchecked Sendable {
         case .remove: return false
         case .replace(let old, let new, let address, let isKnownLost):
             if let present = nodes[new], present.replaces == old {
-                // A node that is being replaced under its own id may have lost its data a second time.
+                // This replacement is already in progress, so the request is usually a duplicate. The exception is a
+                // node that rejoined with the same id and then lost its data again.
                 return new != old || present.incarnation == nil
                     || !(memberList.isAway(new) && (isKnownLost || memberList.hasNewIncarnation(new)))
             }
-            // If the node is running with its recorded incarnation, this request repeats a finished replacement.
+            // If the node is already running with the incarnation that group 0 has recorded, the replacement is
+            // complete and this request is a duplicate.
             if new == old, !isKnownLost, !memberList.isAway(old), !memberList.hasNewIncarnation(old) {
                 return nodes[old] != nil
             }
@@ -241,7 +243,8 @@ final class Administration: @unchecked Sendable {
         case .promote(let node):
             guard let known = nodes[node] else { return unknown(node) }
             if known.isVoter { return nil }
-            // Leaders postpone the promotion of a disconnected learner, but cannot detect a frozen process.
+            // Refuse to promote an unresponsive node. Leaders postpone a promotion only if the learner is disconnected,
+            // and a hung process still looks connected.
             if silent.contains(node) {
                 return ServiceError(
                     .conflict,
@@ -264,7 +267,7 @@ final class Administration: @unchecked Sendable {
             if cluster.isPlaced, let reason = placementRunner.refusalOfEmptying(node) {
                 return ServiceError(.conflict, reason)
             }
-            // A node without a vote may leave during any other change.
+            // A non-voting node may be removed even while another change is in progress.
             let votes = memberList.replicas(of: node).contains { $0.role == "voter" }
             return votes ? memberList.refusalOfConcurrentChange(besides: node) : nil
         case .replace(let old, let new, let address, let isKnownLost):

@@ -1,8 +1,8 @@
 import KVBase
 
-/// The administrator that this node creates as soon as it leads group 0.
+/// Holds an administrator account that this node will create once it leads group 0.
 struct AdministratorBootstrap {
-    /// An administrator that the node was started with.
+    /// An administrator account that was specified when the node was started.
     struct Administrator {
         let name: String
         let hash: String

@@ -5,11 +5,13 @@ struct GroupQuorum {
     enum Fitness: Equatable {
         case fit
         case unreachable
-        /// The node is connected but cannot take over; the text completes "node N …".
+        /// The node is connected but cannot take over.
+        ///
+        /// The string gives the reason, and follows the words "node N" in error messages.
         case lacking(String)
     }
 
-    /// How a node's voter would be lost.
+    /// The ways in which a group can lose a voter.
     enum Loss {
         /// The voter stops, but remains in the configuration.
         case stopped

@@ -194,7 +194,10 @@ final class Leadership: @unchecked Sendable {
         group.stopReason != nil || (!group.isLeader && group.leaderNode != nil)
     }
 
-    /// Transfers leadership, unless the target would stall writes or would have to give up leadership again.
+    /// Transfers leadership as requested, but only if the target is able to lead.
+    ///
+    /// A lagging target would stall writes. A target with a full disk or a wrong clock would have to give up leadership
+    /// again.
     func handOverIfFit(_ request: LeadershipRequest) {
         let target = request.target
         let isWanted =

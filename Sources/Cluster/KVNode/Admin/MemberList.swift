@@ -137,9 +137,9 @@ final class MemberList: @unchecked Sendable {
         return peers.unknownCallers.hasOtherIncarnation(of: id, than: known, now: clock.monotonicNanoseconds)
     }
 
-    /// Whether a leaving member may be waiting for `node` to take its data.
+    /// Whether the given node may be holding up another member's departure, by failing to take over that member's data.
     ///
-    /// If so, the operator must be able to remove or replace `node`.
+    /// If so, the operator must be allowed to remove or replace the node even though the departure is unfinished.
     private func mayBlockDeparture(_ node: NodeID, of leaving: NodeID) -> Bool {
         cluster.isPlaced && (isAway(node) || controller.state.nodes[node]?.replaces == leaving)
     }

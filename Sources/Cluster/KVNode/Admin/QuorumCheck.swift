@@ -50,11 +50,11 @@ final class QuorumCheck: @unchecked Sendable {
         return Set(silent)
     }
 
-    /// Polls the peers for a quorum check, and calls `completion` with the peers that did not answer.
+    /// Probes the peers, and calls `completion` with those that did not answer.
     ///
-    /// The wait ends when two conditions hold. First, the leaders have reported their followers' progress. Second, all
-    /// peers have answered, or `passes` returns true despite the silent ones. Leaders that run an older release report
-    /// no progress, so the wait also has a timeout.
+    /// This waits until the groups' leaders have reported their followers' progress. It also waits for all peers to
+    /// answer, unless the `passes` closure says that the check succeeds without the remaining peers. The wait has a
+    /// timeout, because leaders that run an older release never report progress.
     func callRoll(
         until passes: @escaping @Sendable (_ silent: Set<NodeID>) -> Bool,
         then completion: @escaping @Sendable (_ silent: Set<NodeID>) -> Void

@@ -22,9 +22,10 @@ final class RollCall: ReplySink, @unchecked Sendable {
 
     func hasAnswer(from node: NodeID) -> Bool { answered.contains(node) }
 
-    /// Records the reply of the node whose id is `tag`.
+    /// Records a node's reply; the tag is the node's id.
     ///
-    /// A running peer answers `cursorExpired`; other errors arise on this node.
+    /// A running peer always answers with the error `cursorExpired`. Any other error was produced locally, and does not
+    /// count as an answer.
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         if reply.error?.code == .cursorExpired { answered.insert(NodeID(tag)) } else { asked.remove(NodeID(tag)) }
     }

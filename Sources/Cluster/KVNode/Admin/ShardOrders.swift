@@ -87,7 +87,8 @@ final class ShardOrders: @unchecked Sendable {
         patience: Int,
         _ completion: @escaping @Sendable (Result<GroupID, ServiceError>) -> Void
     ) {
-        // A new cluster serves requests shortly before group 0 has recorded its members' incarnations.
+        // A new cluster starts serving requests shortly before group 0 has recorded the members' incarnations. During
+        // that time, wait and retry instead of refusing the request.
         let state = controller.state
         let isNew =
             state.cluster == nil || state.nodes.contains { $0.value.incarnation == nil && !cluster.isAwaited($0.key) }

@@ -62,9 +62,10 @@ final class UserAdministration: @unchecked Sendable {
         }
     }
 
-    /// Refuses to remove the last administrator if this node's configuration requires authentication.
+    /// Returns an error if the command would remove the last administrator while this node's configuration requires
+    /// authentication.
     ///
-    /// Group 0 has the same check, but applies it only if the replicated state requires authentication.
+    /// Group 0 makes the same check, but it knows only the cluster-wide authentication setting.
     private func lockOut(by command: AccessCommand) -> ServiceError? {
         guard access.isRequiredByConfiguration, controller.access.hasAdministrator else { return nil }
         var after = controller.access

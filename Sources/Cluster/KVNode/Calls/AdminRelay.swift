@@ -71,7 +71,9 @@ package final class AdminRelay: @unchecked Sendable {
         }
     }
 
-    /// Answers a call, on the home scheduler.
+    /// Handles an administrator's request that another node has forwarded.
+    ///
+    /// Call this method on the home scheduler.
     func receive(_ request: [UInt8], from sender: NodeID, reply: @escaping Completion) {
         guard let handler = relayHandler else {
             return reply(.failure(ServiceError(.unavailable, "node \(settings.node) is starting; try again")))

@@ -13,13 +13,17 @@ struct OpenCalls {
         let completion: CallCompletion
     }
 
-    /// The limit is per node, so that one slow peer cannot block calls to the others.
+    /// The maximum number of unanswered calls to one node.
+    ///
+    /// The limit is per node, so that one slow peer cannot block calls to other peers.
     static let perNodeMax = 4_096
 
     private var calls: [NodeID: [UInt64: Call]] = [:]
     private var waitCounts: [NodeID: Int] = [:]
     private var lastID: UInt64
 
+    /// Creates an empty table of calls.
+    ///
     /// `firstID` must be random, so that a late answer from before a restart cannot match a new call.
     init(firstID: UInt64) { lastID = firstID }
 

@@ -204,7 +204,7 @@ final class PeerCalls: @unchecked Sendable {
         if UnsentWaits.concerns(call), canCall(node) { unsentWaits.append(call, for: node) }
     }
 
-    /// Resends the messages that the transport refused to send earlier on behalf of blocked clients.
+    /// Retries sending blocked clients' messages that did not fit into a peer's send queue.
     func resendWaits() {
         guard !unsentWaits.isEmpty else { return }
         for node in unsentWaits.nodes {

@@ -24,11 +24,11 @@ enum PeerTopic: UInt32 {
     case survivingReplica = 30
     /// A batch of published messages, changed keys and subscriptions.
     case messages = 50
-    /// A batch of `messages` that is relayed through a third node.
+    /// A batch of pub/sub messages that is relayed through a third node.
     case relayedMessages = 51
     /// A blocked client's `WaitOrder` for a leader.
     case wait = 40
-    /// The cancellation of a `wait`.
+    /// Cancels a blocked client's `WaitOrder`.
     case withdraw = 41
     /// Asks for the number of keys in each database, over the given shards.
     case census = 60

@@ -2,7 +2,9 @@ import KVBase
 import KVEnvironment
 import KVRequests
 
-/// A node's state for serving the change stream. docs/design/changes.md
+/// A node's state for serving the change stream.
+///
+/// See docs/design/changes.md.
 final class ChangeFeed {
     /// The repeated read that fetches one group's new changes for this node.
     struct Round {
@@ -38,6 +40,6 @@ package struct ChangeCounts: Sendable {
     package var events: UInt64 = 0
     /// The number of reads made for individual queries; excludes the shared reads that fill each `ChangeTail`.
     package var reads: UInt64 = 0
-    /// Queries that were answered with `compacted`.
+    /// The number of queries that failed because the requested changes were already deleted.
     package var compacted: UInt64 = 0
 }

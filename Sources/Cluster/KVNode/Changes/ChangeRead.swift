@@ -34,9 +34,9 @@ struct ChangeRead: Sendable, Equatable {
 /// One shard's part of the answer to a `ChangeRead`.
 struct ShardChanges: Sendable, Equatable {
     var shard: ShardID
-    /// The shard still has every change after this revision.
+    /// The revision after which the shard's change history is complete.
     var floor: UInt64
-    /// The revision of the replica that answered.
+    /// The shard's latest revision on the replica that answered.
     var newest: UInt64
     /// The last revision that was read; `events` contains every matching change up to and including it.
     var through: UInt64

@@ -179,7 +179,7 @@ final class ChangeReader: @unchecked Sendable {
 
 /// Reads one shard's history on a worker.
 private struct HistoryJob: Sendable {
-    /// The shard's place in the answer.
+    /// The index of this shard's result in the answer.
     let index: Int
     let pinned: PinnedHistory<Tablet>
     let slots: ClosedRange<Int>

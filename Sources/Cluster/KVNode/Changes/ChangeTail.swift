@@ -1,10 +1,10 @@
 import DequeModule
 import KVRequests
 
-/// A cache of one shard's latest changes, without values, shared by this node's watches.
+/// A cache of one shard's most recent changes, which all watches on this node share.
 ///
-/// The tail has every change after `start` through `head`. It only needs to bridge the gap between two queries of one
-/// watch.
+/// The cache omits values. It holds every change whose revision is greater than `start` and at most `head`. It can be
+/// small, because it only has to cover the time between two consecutive queries of a watch.
 struct ChangeTail {
     private struct Batch {
         let through: UInt64
@@ -23,9 +23,9 @@ struct ChangeTail {
         (start, head, self.confirmedAt) = (revision, revision, confirmedAt)
     }
 
-    /// Appends events that cover the revisions up to the one given in `through`, and advances `head` to that revision.
+    /// Appends new events, and drops the oldest events if the cache exceeds `bytesMax`.
     ///
-    /// The oldest events are then dropped until the tail fits in `bytesMax`.
+    /// The `through` argument is the last revision that the new events cover.
     mutating func append(_ events: [ChangeEvent], through: UInt64, bytesMax: Int) {
         head = max(head, through)
         guard !events.isEmpty else { return }
@@ -38,7 +38,9 @@ struct ChangeTail {
         }
     }
 
-    /// Advances `revision` past the changes that do not match; returns it unchanged if it is outside the tail.
+    /// Returns the revision that a query reaches by skipping the cached changes that do not match its filter.
+    ///
+    /// If the cache does not cover the starting revision, nothing is skipped.
     func skip(from revision: UInt64, for filter: ChangeFilter) -> UInt64 {
         guard revision >= start, revision < head else { return revision }
         let first = batches.lastIndex { $0.through <= revision }.map { $0 + 1 } ?? 0

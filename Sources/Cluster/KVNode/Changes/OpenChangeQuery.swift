@@ -13,9 +13,9 @@ import KVService
 final class OpenChangeQuery: @unchecked Sendable {
     private enum Phase { case new, working, waiting, answered }
 
-    /// The maximum age of the last linearizable read when an empty page is returned.
+    /// A query may return an empty page only if a linearizable read has succeeded within this time.
     ///
-    /// An empty page tells the client that nothing has changed, so it must not rely on stale data.
+    /// An empty page tells the client that nothing has changed, so it must not be based on stale data.
     private static let staleNanosecondsMax: UInt64 = 3_000_000_000
     /// The maximum number of additional reads to fill a page that already has some events.
     private static let fillingReadsMax = 3
@@ -133,7 +133,8 @@ final class OpenChangeQuery: @unchecked Sendable {
                 draft.position[shard] = tail.skip(from: draft.position[shard], for: filter)
                 if draft.position[shard] == tail.head { return draft.position[shard] < reached(shard) }
             }
-            // Read the shard at least once to validate the position, which may be compacted or in the future.
+            // Read the shard at least once to validate the client's position. The position could refer to changes that
+            // were already deleted, or to a revision that does not exist yet.
             return newest[shard] == nil || draft.position[shard] < reached(shard)
         }
     }

@@ -15,8 +15,9 @@ struct PageDraft {
 
     var isFull: Bool { eventsLeft <= 0 || bytesLeft <= 0 }
 
-    /// Takes as many of a shard's events as fit, and moves the position past them; events of one revision stay
-    /// together.
+    /// Adds as many of a shard's events as fit on the page, and advances the page's position.
+    ///
+    /// Events with the same revision are never split across pages.
     mutating func add(_ part: ShardChanges) {
         for event in part.events {
             guard !isFull || (event.revision == position[part.shard] && events.last?.shard == part.shard) else {

@@ -16,7 +16,9 @@ import Synchronization
 /// SENDABLE: touched on the home scheduler only, except for one atomic flag.
 final class RetentionKeeper: @unchecked Sendable {
     private static let retentionRetryNanoseconds: UInt64 = 20_000_000
-    /// How long a node may take to report, and how long a retention change waits for lagging replicas.
+    /// The timeout for a node's `HistoryReport`.
+    ///
+    /// This is also how long a request to change the retention waits for lagging replicas.
     private static let historyReportNanoseconds: UInt64 = 1_000_000_000
 
     private let settings: NodeSettings

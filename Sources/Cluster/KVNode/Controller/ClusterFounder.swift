@@ -51,7 +51,7 @@ final class ClusterFounder: @unchecked Sendable {
         )
         plan.placedReplicas = replicasAtFounding()
         if plan.placedReplicas != nil { plan.featureLevel = max(plan.featureLevel, PlacementPolicy.featureLevel) }
-        // Placement already prevents a downgrade, so the later feature levels can be enabled from the start.
+        // A cluster that uses placement cannot be downgraded anyway, so enable the higher feature levels immediately.
         for level in [FeatureLevel.collections, FeatureLevel.applications, FeatureLevel.largeWrites].map(UInt32.init)
         where plan.placedReplicas != nil && unconfirmedFounders(level).isEmpty {
             plan.featureLevel = level

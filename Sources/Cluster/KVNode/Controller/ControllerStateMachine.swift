@@ -103,7 +103,8 @@ final class ControllerStateMachine: GroupStateMachine {
         let rows = outcome == .applied ? next.rows.map { (TabletRows.internalKey($0.rawValue), $1) } : []
         try write(rows, entry)
         state = next
-        // Flush the new level, so that an older version refuses the directory at startup instead of during replay.
+        // Flush the new feature level to disk. An older version of kv will then reject the data directory at startup,
+        // instead of failing while it replays the log.
         if level != nil, outcome == .applied { hosted.tablet.flush() }
         if case .refused(let reason) = outcome {
             reply(0, .failed(ServiceError(.conflict, reason)))

@@ -46,8 +46,8 @@ struct MovingShards {
     private(set) var givenUpCount: UInt64 = 0
     private let frozenNanosecondsMax: UInt64
     private var watches: [ShardID: Watch] = [:]
-    /// For each moving shard, the time at which a majority of the target group's replicas was first seen to have stored
-    /// it.
+    /// For each moving shard, the time at which this node learned that a majority of the target group had stored the
+    /// shard.
     private var majorities: [ShardID: (epoch: Epoch, at: UInt64)] = [:]
     private var flushes: [ShardID: (epoch: Epoch, index: LogIndex, at: UInt64)] = [:]
     private var aborts: [ShardID: (text: String, at: UInt64)] = [:]

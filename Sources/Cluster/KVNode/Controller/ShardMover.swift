@@ -97,9 +97,10 @@ final class ShardMover: @unchecked Sendable {
             guard let next = state.course(of: shard, in: group.id, holding: holding, isSafe: true) else { continue }
             hasStep = true
             if case .freeze(let epoch) = next, let tablet {
-                // Delay the freeze while writes are waiting for storage, because they were accepted before the move.
+                // Delay the freeze while writes are waiting for storage to catch up. Those writes were accepted before
+                // the move, and should finish first.
                 guard isFlushed(tablet, group, ahead: epoch), !group.isStorageBehind else { continue }
-                // Do not freeze the shard until the target group has a leader, so that it stays available meanwhile.
+                // Keep the shard unfrozen, and therefore available, until the target group has a leader.
                 if state.placement != nil, let move = state.moves[shard], !canReceiveShard(move.target) { continue }
             }
             if mayPropose, propose(next, shard, group, owner: map.owner(of: shard).group) { mayPropose = false }
@@ -163,8 +164,8 @@ final class ShardMover: @unchecked Sendable {
         }
         guard let tablet = former.tablet(of: shard) else { return pending }
         if settings.plantedBugs.contains(.skipsMoveCheck), !tablet.isReleased { return .ready(tablet) }
-        // Keep waiting. If the local source replica is quarantined, it will get a snapshot. If it has stopped, other
-        // nodes act as leader until this node is replaced.
+        // If the source group's local replica is unusable or lagging, keep waiting. A quarantined replica will be
+        // rebuilt from a snapshot. If the replica has stopped, other nodes lead until this node is replaced.
         guard former.quarantine == nil, former.stopReason == nil, tablet.presentEpoch >= epoch else { return pending }
         guard tablet.presentEpoch == epoch, tablet.isFrozen, !tablet.isReleased else {
             return .gone("group \(group) has already released the shard on this node")

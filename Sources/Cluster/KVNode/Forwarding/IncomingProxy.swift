@@ -11,9 +11,9 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     let group: GroupID
     private let id: UInt64
     let from: NodeID
-    /// Buffers replies while the link's queue is full.
+    /// The buffer for replies that do not fit into the link's send queue.
     ///
-    /// If nil, the total size of a batch's replies has a fixed limit instead.
+    /// If there is no buffer, the replies to one batch are limited to `ProxyFormat.repliesBytesMax` bytes.
     var backlog: ForwardedReplies?
     /// Sends the replies that are too long for one message.
     var longForwarding: LongForwarding?

@@ -10,9 +10,10 @@ import KVService
 ///
 /// Use this type only on the home scheduler.
 struct LongForwarding: Sendable {
-    /// Replies up to this size are sent in one message, as earlier versions expect.
+    /// The maximum size of a reply that is sent as a single message.
     ///
-    /// The limit allows for the largest value plus the keys that a script has read.
+    /// It is large enough for the largest value plus the keys that a script has read. Earlier versions of kv expect
+    /// such replies in one piece.
     static let wholeReplyBytesMax = Limits.valueBytesMax + 512 << 10
     private static let keptNanosecondsMax: UInt64 = 60_000_000_000
     /// The placeholder error that tells the forwarding node to fetch a long reply separately.
@@ -28,12 +29,16 @@ struct LongForwarding: Sendable {
 
     init(_ router: Router) { self.router = router }
 
-    /// The size limit of a forwarded request, doubled because a transaction's requests may repeat their keys.
+    /// The maximum size of a forwarded request, in bytes.
+    ///
+    /// This is twice the limit for clients, because the requests of a transaction may repeat their keys.
     private var bytesMax: Int { 2 * max(router.settings.group.atomicLimits.bytesMax, Limits.batchBytesMax) }
 
     // MARK: Requests
 
-    /// Asks a leader to fetch and serve a request; other requests of the same client can overtake it.
+    /// Stores a long request, and asks the leader to fetch and run it.
+    ///
+    /// Later requests from the same client may overtake this request.
     func send(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, to leader: NodeID) {
         guard router.cluster.connected[leader]?.featureLevel ?? 0 >= UInt32(FeatureLevel.largeWrites) else {
             let text = "the request is too long for node \(leader), which runs an older version; upgrade it"

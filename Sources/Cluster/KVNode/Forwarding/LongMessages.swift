@@ -1,9 +1,9 @@
 import KVBase
 import KVRequests
 
-/// Requests and replies that are too long for one message, kept until another node has fetched their parts.
+/// Stores requests and replies that are too long for one message, until a peer has fetched them in parts.
 ///
-/// docs/formats/peer-call.md
+/// See docs/formats/peer-call.md.
 final class LongMessages {
     /// Identifies a stored message.
     struct Handle: Sendable {
@@ -27,12 +27,14 @@ final class LongMessages {
         }
     }
 
-    /// Parts are small, so that heartbeats on the same link are not delayed for long.
+    /// The size of each part of a long message.
+    ///
+    /// Parts are small, so that they do not hold up heartbeats on the same link.
     private static let partBytes = 1 << 20
 
     /// The total size of the requests that this node is fetching from peers.
     var fetchedBytes = 0
-    /// Oldest first.
+    /// The stored messages, oldest first.
     private var kept: [(number: UInt64, bytes: [UInt8])] = []
 
     var keptBytes: Int { kept.reduce(0) { $0 + $1.bytes.count } }

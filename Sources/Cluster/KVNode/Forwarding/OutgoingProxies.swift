@@ -23,7 +23,9 @@ struct OutgoingProxies {
     /// The batches that reached the size limit in this turn.
     private var full: [Batch] = []
     private var sent: [UInt64: Batch] = [:]
-    /// Starts at a random value, so that a late answer from before a restart cannot match a new batch.
+    /// The id of the most recently sent batch.
+    ///
+    /// Ids start at a random value, so that a late answer from before a restart cannot match a new batch.
     private var lastID: UInt64
 
     init(countMax: Int, bytesMax: Int = .max, firstID: UInt64) {
@@ -83,7 +85,7 @@ struct OutgoingProxies {
     /// Whether a client has unanswered writes at a former leader, which a new write could overtake.
     func isBehind(_ client: any ReplySink) -> Bool { outdatedWrites[ObjectIdentifier(client)] != nil }
 
-    /// Returns true if any client has stopped waiting for its writes at a former leader since the previous call.
+    /// Returns and clears a flag that is set when a client's last pending write at a former leader completes.
     mutating func takeCaughtUp() -> Bool {
         defer { hasCaughtUp = false }
         return hasCaughtUp
@@ -146,7 +148,9 @@ struct OutgoingProxies {
     /// The size at which a batch is full; a single request, or a set of joined requests, may exceed it.
     private static let messageBytesMax = 1 << 20
 
-    /// Returns this turn's batches as messages, and marks them as sent; `leader` gives a group's current leader.
+    /// Turns the pending batches into messages, and marks the batches as sent.
+    ///
+    /// The `leader` closure must return a group's current leader.
     mutating func takeFilled(_ leader: (GroupID) -> NodeID?) -> [(NodeID, ProxiedRequests)] {
         guard !filling.isEmpty else { return [] }
         let leaving = full + filling.values.sorted { ($0.target, $0.group) < ($1.target, $1.group) }

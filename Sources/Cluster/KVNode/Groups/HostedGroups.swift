@@ -10,7 +10,7 @@ final class HostedGroups: @unchecked Sendable {
     private var shardMachines: [GroupID: ShardGroupMachine] = [:]
     /// The groups whose directories are being created on a worker thread.
     private var opening: Set<GroupID> = []
-    /// The replicas in the order of their groups' ids, so that a simulated run repeats exactly.
+    /// The replicas, sorted by group id so that simulations are deterministic.
     private(set) var sorted: [GroupReplica] = []
     /// Describes how the shared log lost acknowledged entries; nil if none were lost.
     ///
@@ -32,7 +32,7 @@ final class HostedGroups: @unchecked Sendable {
 
     func isOpening(_ id: GroupID) -> Bool { opening.contains(id) }
 
-    /// Returns false if the group is open or being opened.
+    /// Marks a group as being opened; returns false if it is already open or being opened.
     func beginOpening(_ id: GroupID) -> Bool { replicas[id] == nil && opening.insert(id).inserted }
 
     func endOpening(_ id: GroupID) { opening.remove(id) }

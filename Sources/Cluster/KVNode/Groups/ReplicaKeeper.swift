@@ -63,7 +63,7 @@ final class ReplicaKeeper: @unchecked Sendable {
 
     // MARK: Opening
 
-    /// Creates the replicas of opened groups.
+    /// Creates a `GroupReplica` for each of the given groups.
     func adopt(_ opened: [OpenedGroup]) {
         guard let observer else { return }
         for group in opened {
@@ -142,8 +142,8 @@ final class ReplicaKeeper: @unchecked Sendable {
             beginDeletion(of: group.id, group)
         }
         for id in leftovers.ordered() { beginDeletion(of: id, nil) }
-        // Clean up after a failed creation only when the replica is no longer needed. Until then, its alarm must stay
-        // raised.
+        // If a replica could not be created, delete its files only once this node no longer needs the replica. The
+        // alarm about the failure must stay raised until then.
         for id in unopened.ordered() where !desired.replicas.contains(where: { $0.group == id }) {
             beginDeletion(of: id, nil)
         }
@@ -159,7 +159,8 @@ final class ReplicaKeeper: @unchecked Sendable {
         snapshots.forget(id)
         for hosted in group.tablets { storage.deletedWork.add(hosted.tablet.statistics) }
         group.stop("its replica has moved to another node, or the group was removed; try again")
-        // Submit the replica's last writes now, so that they precede the log record that discards its entries.
+        // Submit the replica's pending log writes now. They must reach the log before the record that discards the
+        // replica's entries.
         host.submitWork()
         health.clear(.groupStopped, of: id)
         onReplicaDeleted?(id, group.replica)
@@ -170,7 +171,8 @@ final class ReplicaKeeper: @unchecked Sendable {
     private func beginDeletion(of id: GroupID, _ replica: GroupReplica?) {
         leftovers.remove(id)
         unopened.remove(id)
-        // A leftover directory need not wait for group 0: its replica never ran, or its removal is already durable.
+        // A leftover directory can be deleted without waiting for group 0. Either its replica never ran, or the
+        // replica's removal is already durable.
         let viewIndex = replica == nil ? 0 : controller.appliedIndex
         deletions[id] = ReplicaDeleter(replica: replica, lease: replica?.directoryLease, viewIndex: viewIndex)
         continueDeletion(of: id)
@@ -213,7 +215,8 @@ final class ReplicaKeeper: @unchecked Sendable {
         case .close: if let replica { replica.closeFiles { end(.success(())) } } else { end(.success(())) }
         case .mark: submit(to: environment.errands) { try directory.markGone() }
         case .forgetLog: host.log.forget(id) { end(.success(())) }
-        // Deleting large files is slow, and must not delay manifests or log segments.
+        // Deleting large files is slow, so use a background worker. This avoids delaying work on manifests and log
+        // segments.
         case .removeData: submit(to: environment.background) { try directory.removeData() }
         case .removeMark: submit(to: environment.errands) { try directory.removeMark() }
         }
@@ -239,6 +242,8 @@ struct ReplicaDeleter {
     /// The stopped replica; nil once the step that closes its files has started.
     var replica: GroupReplica?
     weak var lease: GroupDirectory.Lease?
-    /// A log index at which group 0's state no longer lists the replica.
+    /// An index in group 0's log by which the replica had been removed.
+    ///
+    /// The replica's files are deleted only after group 0's state has been flushed up to this index.
     let viewIndex: LogIndex
 }

@@ -151,7 +151,7 @@ final class MetricsCollector: @unchecked Sendable {
 }
 
 extension [UInt64] {
-    /// Adds element by element, and grows if `other` is longer.
+    /// Adds another array to this one element by element, padding this array with zeros if it is shorter.
     fileprivate mutating func add(_ other: [UInt64]) {
         if count < other.count { append(contentsOf: repeatElement(0, count: other.count - count)) }
         for index in other.indices { self[index] += other[index] }

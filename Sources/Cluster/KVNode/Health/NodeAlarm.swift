@@ -4,7 +4,7 @@
 package enum NodeAlarm: String, Sendable, CaseIterable {
     /// The node has not yet connected to every founding member since its data directory was created.
     case notFormed = "not_formed"
-    /// The node has not applied its groups' committed entries, or has not confirmed that yet.
+    /// The node has not applied all committed entries of its groups, or has not yet confirmed that it is up to date.
     case catchingUp = "catching_up"
     /// This node knows of no leader for a group.
     case leaderless = "no_leader"
@@ -18,7 +18,7 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case replicaQuarantined = "replica_quarantined"
     /// A leader's proposals do not commit, although a majority responds.
     case commitStalled = "commit_stalled"
-    /// Writes wait, because flushes or compactions do not keep up.
+    /// Writes are delayed because flushes or compactions cannot keep up.
     case writesStalled = "writes_stalled"
     /// A shard move was aborted.
     case moveGivenUp = "move_given_up"

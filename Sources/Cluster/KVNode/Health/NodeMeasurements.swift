@@ -9,22 +9,22 @@ package struct NodeMeasurements: Sendable {
     /// One group's replica.
     package struct Group: Sendable {
         package var id: GroupID
-        /// Elections that this replica began.
+        /// The number of elections that this replica has started.
         package var elections: UInt64
         /// How often this replica saw the leader change.
         package var leaderChanges: UInt64
-        /// Appends dropped because an entry failed its checksum.
+        /// The number of append messages that were dropped because an entry had a bad checksum.
         package var damagedMessages: UInt64
         /// Messages that the Raft core rejected.
         package var strayMessages: UInt64
         package var leaseReads: UInt64
         /// The total time for which proposals were paused because storage was behind.
         package var stalledNanoseconds: UInt64
-        /// Scripts that this replica ran as leader.
+        /// The number of scripts that this replica has run as leader.
         package var programs: UInt64
-        /// Parts of large writes that this node proposed.
+        /// The number of parts of large writes that this node has proposed.
         package var writeParts: UInt64
-        /// Orphaned collections that this replica found as leader.
+        /// The number of orphaned collections that this replica has found as leader.
         package var orphans: UInt64
         /// The group's keys by type; nil unless this replica leads and has counted them.
         package var keyCounts: KeyCounts?
@@ -34,16 +34,16 @@ package struct NodeMeasurements: Sendable {
         package var loop: Int
     }
 
-    /// The counters of each loop's parallel work.
+    /// The counters for the jobs that groups have run on each event loop.
     package var loops: [GroupLoops.Counters] = []
 
     /// One shard's tablet.
     package struct Shard: Sendable {
         package var group: GroupID
         package var shard: ShardID
-        /// The total size of the tablet's tables.
+        /// The total size of the tablet's SSTables, in bytes.
         package var bytes: UInt64
-        /// Bytes of the memtable that takes writes.
+        /// The size of the active memtable, in bytes.
         package var memtableBytes: UInt64
     }
 
@@ -51,17 +51,17 @@ package struct NodeMeasurements: Sendable {
     package struct Storage: Sendable {
         /// Bytes that flushes wrote.
         package var flushedBytes: UInt64 = 0
-        /// Tables that changed their level without being rewritten.
+        /// The number of SSTables that were moved to another level without being rewritten.
         package var trivialMoves: UInt64 = 0
         package var compactionBytesRead: UInt64 = 0
         package var compactionBytesWritten: UInt64 = 0
-        /// Bytes of tables that wait for compaction.
+        /// The total size of the SSTables that are waiting to be compacted.
         package var compactionBacklogBytes: UInt64 = 0
-        /// Batches refused because memtables were full.
+        /// The number of batches that were refused because the memtables were full.
         package var stalls: UInt64 = 0
-        /// Background jobs that failed.
+        /// The number of background jobs that have failed.
         package var failures: UInt64 = 0
-        /// Memtables that wait for their flush.
+        /// The number of memtables that are waiting to be flushed.
         package var sealedMemtables: UInt64 = 0
         /// The highest write backpressure of any tablet, from 0 to 1.
         package var pressure: Double = 0
@@ -71,25 +71,25 @@ package struct NodeMeasurements: Sendable {
         package var memtableBytesMax: UInt64 = 0
         /// Blocks found in the cache.
         package var cacheHits: UInt64 = 0
-        /// Blocks read from the page cache without a worker.
+        /// The number of blocks that were read directly from the page cache, without using a worker thread.
         package var inlineReads: UInt64 = 0
         /// Expired keys that were removed or replaced.
         package var expiredKeys: UInt64 = 0
-        /// How far the deletion of expired rows is behind, in the slowest group that this node leads.
+        /// The largest delay in deleting expired rows among the groups that this node leads.
         package var expiryDelayMilliseconds: UInt64 = 0
-        /// Tables whose expiry index is not on disk yet.
+        /// The number of SSTables whose expiry index has not been written to disk yet.
         package var unindexedTables = 0
-        /// Bytes of the indexes and filters of open tables.
+        /// The total size of the indexes and filters of all open SSTables, in bytes.
         package var indexBytes: UInt64 = 0
         /// Blocks not found in the block cache.
         package var cacheMisses: UInt64 = 0
         package var cacheBytes: UInt64 = 0
         package var cacheBytesMax: UInt64 = 0
-        /// Bytes of tables whose checksums were verified in the background.
+        /// The number of SSTable bytes whose checksums were verified in the background.
         package var checkedBytes: UInt64 = 0
-        /// Table lookups that a filter avoided.
+        /// The number of SSTable lookups that were skipped because the table's filter ruled out the key.
         package var filterNegatives: UInt64 = 0
-        /// Table lookups that passed the filter but found nothing.
+        /// The number of lookups in which an SSTable's filter matched, but the table did not contain the key.
         package var filterFalsePositives: UInt64 = 0
     }
 
@@ -97,17 +97,17 @@ package struct NodeMeasurements: Sendable {
     package struct Queues: Sendable {
         /// Requests that wait for a leader.
         package var leader = 0
-        /// Forwarded requests without an answer.
+        /// The number of forwarded requests that are waiting for an answer.
         package var proxied = 0
         /// Reads that wait for their read index to be confirmed or applied.
         package var reads = 0
         /// The number of scan and key-count requests that are waiting for their read index.
         package var barriers = 0
-        /// Committed entries that are not applied.
+        /// The number of entries that are committed but not yet applied.
         package var apply = 0
-        /// Bytes of writes that are not committed.
+        /// The total size of the writes that are not committed yet, in bytes.
         package var proposalBytes = 0
-        /// Bytes of the log that are not durable.
+        /// The number of log bytes that are not durable yet.
         package var logBytes = 0
     }
 
@@ -119,7 +119,7 @@ package struct NodeMeasurements: Sendable {
         package var movedBytes: UInt64 = 0
         /// The steps that have not finished.
         package var stepsUnderWay = 0
-        /// The groups that lack working replicas.
+        /// The number of groups that have too few working replicas.
         package var underReplicatedGroups = 0
         /// For each unmet goal, the time since the driver last started a step towards it.
         package var unmetNanoseconds: [PlacementGoal: UInt64] = [:]
@@ -133,13 +133,13 @@ package struct NodeMeasurements: Sendable {
     package var placement = Placement()
     /// The atomic requests over several slots that this node served as a leader.
     package var multiSlotRequests: UInt64 = 0
-    /// The consumers of the change stream.
+    /// The counters for queries of the change stream.
     package var changes = ChangeCounts()
     /// The active alarms.
     package var alarms: Set<NodeAlarm>
     /// The groups, by id.
     package var groups: [Group] = []
-    /// The shards, by group and id.
+    /// The measurements of each shard, sorted by group and shard id.
     package var shards: [Shard] = []
     package var storage = Storage()
     package var queues = Queues()

@@ -24,7 +24,7 @@ struct Readiness {
         return hasCaughtUp
     }
 
-    /// Begins a check, and returns its number.
+    /// Records that a catch-up check has started, and returns a sequence number to pass to `answer(_:isLevel:)`.
     mutating func ask() -> Int {
         isAsking = true
         return question

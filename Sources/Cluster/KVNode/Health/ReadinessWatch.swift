@@ -67,7 +67,7 @@ final class ReadinessWatch: @unchecked Sendable {
         !readiness.hasCaughtUp || hasStoodStill || !ownShortfalls.isEmpty
     }
 
-    /// Whether the next tick is so overdue that peers may have elected new leaders meanwhile.
+    /// Whether this process was paused for so long that its peers may have elected new leaders.
     var hasStoodStill: Bool {
         clock.monotonicNanoseconds > host.pace.due + settings.group.silenceNanoseconds
     }
@@ -91,7 +91,9 @@ final class ReadinessWatch: @unchecked Sendable {
         log.notice("not ready until this node has caught up", metadata: ["reason": "\(reason)"])
     }
 
-    /// Waits for a read barrier in each serving group; after a timeout, the next tick tries again.
+    /// Checks whether the node has caught up, by waiting for a read barrier in each group that serves requests.
+    ///
+    /// If the check times out, it is repeated on the next tick.
     private func catchUp() {
         let served = completeGroups.filter { cluster.isServing($0.id) }
         guard !lifecycle.isStopping, served.allSatisfy({ $0.isLeader || $0.leaderNode != nil }) else { return }
@@ -122,7 +124,7 @@ final class ReadinessWatch: @unchecked Sendable {
 }
 
 extension ReplicaStandings.Shortfall {
-    /// Completes the sentence "the replica lacks …".
+    /// A description of what the replica is missing, such as "3 entries", for use after the word "lacks".
     var text: String {
         let count = entries == 1 ? "1 entry" : "\(entries) entries"
         return needsSnapshot ? "\(count) and needs a snapshot" : count

@@ -56,7 +56,9 @@ final class StatusReporter: @unchecked Sendable {
         home.perform { [self] in completion(currentStatus) }
     }
 
-    /// Read this on the home scheduler.
+    /// The node's current status.
+    ///
+    /// Read this property only on the home scheduler.
     var currentStatus: NodeStatus {
         var status = NodeStatus(
             node: settings.node,

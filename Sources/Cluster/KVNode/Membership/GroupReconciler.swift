@@ -77,13 +77,15 @@ struct GroupReconciler {
         }
         let ready = promoted + replicas { !$1.isVoter && standing.caughtUp.contains($0) }
         var removed = configuration.replicas.filter { id in
-            // Keep an unlisted replica if its id is too new for this node's copy of group 0's state.
+            // A replica that group 0 does not list is normally removed. But if its id is newer than any that this node
+            // knows, the local copy of group 0's state is outdated, so keep the replica.
             (placements[id]?.isLeaving ?? (id.rawValue < state.nextReplica)) && !isHeld(id, ready: ready)
                 && !isNeededInGroupZero(id)
         }
         var demoted = replicas { !$1.isLeaving && !$1.isVoter && configuration.voters.contains($0) }
-        // A node that is leaving gives up the leadership of group 0 early. Group 0's leader must record the node's
-        // removal from the other groups, but a removed node may never learn of its own removal.
+        // A node that is leaving the cluster must first stop leading group 0. The leader of group 0 has to record that
+        // the node has left the data groups. The node cannot do that reliably itself, because it may never hear that a
+        // group has removed it.
         if (removed + demoted).contains(leader) || (group == .controller && placements[leader]?.isLeaving == true) {
             if let next = successor(Set(placements.values.filter { !$0.keepsVote }.map(\.node))) {
                 return .handOver(to: next)
@@ -110,7 +112,9 @@ struct GroupReconciler {
         placement.isVoter ? configuration.voters.contains(id) : configuration.isLearner(id)
     }
 
-    /// Whether a replica must stay because its replacement is neither a voter yet nor in the `ready` list.
+    /// Whether a replica must stay in the group because its replacement cannot take over yet.
+    ///
+    /// A replacement can take over if it is already a voter, or if it is listed in the `ready` argument.
     private func isHeld(_ id: ReplicaID, ready: [ReplicaID]) -> Bool {
         placements.contains { successor, placement in
             placement.replaces == id && !placement.isLeaving && !configuration.voters.contains(successor)
@@ -118,9 +122,9 @@ struct GroupReconciler {
         }
     }
 
-    /// Whether a replica must stay in group 0 because its node still belongs to another group.
+    /// Whether a replica must stay in group 0 because its node still belongs to a data group.
     ///
-    /// The node could lead that group, and would then need group 0's state.
+    /// The node could become the leader of that data group, and a leader needs the current state of group 0.
     private func isNeededInGroupZero(_ id: ReplicaID) -> Bool {
         guard group == .controller, let placement = placements[id] else { return false }
         return state.groups.contains { $0 != .controller && $1.values.contains { $0.isSameLife(as: placement) } }

@@ -115,7 +115,9 @@ final class Membership: @unchecked Sendable {
         if let retirement = lifecycle.retirement { parking.failAll(.leader, with: retirement) }
     }
 
-    /// Stops taking part, because two processes that share one vote could elect two leaders.
+    /// Stops this process from serving and voting, after a peer reports that it is a duplicate of a running node.
+    ///
+    /// Two processes with the same identity could vote twice in one term, and so elect two leaders.
     func peerSaysDuplicate(_ node: NodeID, reason: String) {
         guard !lifecycle.isCopy, !lifecycle.isRemoved, !lifecycle.isStopping else { return }
         lifecycle.participation.markCopy()
@@ -190,7 +192,8 @@ final class Membership: @unchecked Sendable {
 
     func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?) {
         let own = identityStore.identity
-        // A blank node has no history that could diverge.
+        // Ignore a peer that has never taken part in a cluster, because it has no history that could conflict with
+        // ours.
         guard lifecycle.isFormed, !hello.isBlank, !lifecycle.isStopping, !lifecycle.isRemoved, !lifecycle.isCopy,
             let lineage = Lineage.of(hello, own, controller.state),
             peers.noteRelated(hello, lineage, dialedAs: member, own: own, now: clock.monotonicNanoseconds),
@@ -251,6 +254,8 @@ extension PeerHello {
 }
 
 extension NodeSettings {
-    /// The file that marks a superseded node; its text is for people only.
+    /// The path of the file whose presence marks this node as superseded.
+    ///
+    /// The file's content is only an explanation for the operator.
     var supersededPath: String { dataDirectory + "/SUPERSEDED" }
 }

@@ -11,9 +11,9 @@ import Logging
 final class Reconciliation: @unchecked Sendable {
     /// How many entries a learner may be behind when it is promoted.
     private static let lagMax: UInt64 = 256
-    /// How long a leader's copy of group 0's state may be stale.
+    /// How long a data group's leader may lag behind in applying group 0's log.
     ///
-    /// After that, a follower takes over if the group needs the current state.
+    /// If the leader lags for longer while its group needs the current state, a follower asks to take over.
     private static let viewLagNanosecondsMax: UInt64 = 5_000_000_000
 
     private let settings: NodeSettings
@@ -78,7 +78,9 @@ final class Reconciliation: @unchecked Sendable {
         if cluster.isPlaced { relieveStaleLeaders() }
     }
 
-    /// Offers to take over groups whose leader may be cut off from group 0 and so cannot make progress.
+    /// Asks other leaders to transfer leadership to this node if they have lost contact with group 0.
+    ///
+    /// This applies only to groups that need group 0 in order to make progress.
     private func relieveStaleLeaders() {
         let now = clock.monotonicNanoseconds
         guard let index = takeOverdueView(current: controller.appliedIndex, now: now), cluster.reachesController else {
@@ -111,7 +113,8 @@ final class Reconciliation: @unchecked Sendable {
     private func reconcile(_ group: GroupReplica) {
         guard let reconciler = GroupReconciler(group.id, group.configuration, controller.state), !reconciler.isSettled
         else { return }
-        // After `group recover`, a leader from before the recovery must not recruit the new replicas.
+        // After `kvctl group recover`, the group's old leader may still be running. It must not add the recovered
+        // group's replicas to its own configuration.
         guard !controller.state.isGone(group.replica, of: group.id) else { return }
         let isFenced = group.membershipStamp?.fences(controller.appliedIndex) == true
         guard !isFenced || settings.plantedBugs.contains(.pursuesOldAim) else { return }
@@ -135,7 +138,8 @@ final class Reconciliation: @unchecked Sendable {
         let caughtUp = group.progress.filter { $0.state == .replicate && $0.match + Self.lagMax >= group.lastIndex }
         let lacking = group.shortfalls?.map(\.replica)
         let fit = group.replicaNodes.filter { replica, node in
-            // Automatic moves skip the quorum check, so count only replicas that have answered this leader.
+            // The placement driver's moves do not go through `QuorumCheck`. So with placement on, count a replica only
+            // if this leader has confirmed that the replica is caught up.
             if cluster.isPlaced { return cluster.isReachable(node) && lacking?.contains(replica) == false }
             return group.configuration.isLearner(replica)
                 ? cluster.isReachable(node) : cluster.couldTakeOver(node, group)
@@ -192,10 +196,10 @@ final class Reconciliation: @unchecked Sendable {
         return groups.sorted.flatMap { GroupReconciler($0.id, $0.configuration, controller.state)?.departed ?? [] }
     }
 
-    /// Returns an index of group 0 that every leader should have applied by now.
+    /// Returns an index in group 0's log that every leader should have applied by now.
     ///
-    /// This node had reached that index at least `viewLagNanosecondsMax` ago. The result is non-nil only once per such
-    /// period.
+    /// This node applied that index at least `viewLagNanosecondsMax` ago. After returning an index, the method returns
+    /// nil until that much time has passed again.
     private func takeOverdueView(current: LogIndex, now: UInt64) -> LogIndex? {
         guard now >= notedView.until else { return nil }
         defer { notedView = (current, now + Self.viewLagNanosecondsMax) }

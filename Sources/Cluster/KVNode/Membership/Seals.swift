@@ -11,9 +11,10 @@ struct Seals {
     /// Each group's pending report, with the applied index of group 0 at the time when the report became pending.
     private var due: [GroupID: (fact: ControllerCommand, since: LogIndex)] = [:]
 
-    /// Whether the group's last applied change, described by `stamp`, is a seal recent enough to confirm `fact`.
+    /// Returns true if the group has committed a seal since the report (`fact`) became pending.
     ///
-    /// If not, the leader must propose a new seal.
+    /// The `stamp` argument describes the group's last applied configuration change. If the result is false, the leader
+    /// must propose a new seal.
     mutating func proves(
         _ fact: ControllerCommand,
         of group: GroupID,

@@ -8,7 +8,9 @@ import KVTransport
 ///
 /// Home scheduler only.
 final class ForwardedReplies {
-    /// A peer's reads are refused while this many bytes wait in its send queue, because heartbeats share that queue.
+    /// The send queue size, in bytes, at which this node starts to refuse a peer's large reads.
+    ///
+    /// The queue must stay short, because it also carries heartbeats.
     private static let linkBytesMax = 4 << 20
     private static let busy = ServiceError(.unavailable, "the leader's link is busy with large replies; try again")
 

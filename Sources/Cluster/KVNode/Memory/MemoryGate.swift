@@ -58,7 +58,9 @@ final class MemoryGate: @unchecked Sendable {
         if let charge = grant(claim) { start(charge) } else { wait(claim, start) }
     }
 
-    /// Polls the queue, because memory is released on any thread without notice; a long queue is polled less often.
+    /// Schedules the next check of the queue; longer queues are checked less often.
+    ///
+    /// Polling is necessary, because any thread can release memory without notifying this object.
     private func setTimer() {
         guard !isTimerSet, queue.count > 0 else { return }
         isTimerSet = true
@@ -97,7 +99,9 @@ final class MemoryGate: @unchecked Sendable {
 
     // MARK: Reads
 
-    /// Whether a reply may be delivered now; otherwise its read is repeated when there is room.
+    /// Returns true if there is enough memory to deliver a read's reply now.
+    ///
+    /// Otherwise, this method queues the read to run again once memory is available, and returns false.
     func admitsReply(
         of bytes: Int,
         to request: UnsafeRawBufferPointer,

@@ -16,7 +16,9 @@ struct MemoryQueue {
         var sink: (any ReplySink)?
         var tag: UInt64 = 0
 
-        /// Small results may exceed the budget, so that they need not wait behind huge ones.
+        /// Whether the result is small enough that it may exceed the memory budget.
+        ///
+        /// This keeps small results from waiting behind huge ones.
         fileprivate var isModest: Bool { bytes <= MemoryQueue.modestBytesMax }
         fileprivate var demand: ReplyDemand { sink?.demand(for: tag, bytes: bytes) ?? .ready }
         fileprivate var line: Line {
@@ -72,7 +74,8 @@ struct MemoryQueue {
     mutating func add(_ claim: Claim, _ start: @escaping Start) {
         var line = lines.removeValue(forKey: claim.line) ?? []
         if line.isEmpty { order.append(claim.line) }
-        // Workers finish in any order, but a connection needs its oldest reply first.
+        // Keep each client's claims sorted by tag. Workers may finish in any order, but a connection must send its
+        // oldest reply first.
         line.insert((claim, start), at: line.lastIndex { $0.claim.tag <= claim.tag }.map { $0 + 1 } ?? 0)
         lines[claim.line] = line
         count += 1
@@ -113,8 +116,8 @@ struct MemoryQueue {
             progressAt = now
             return ReplyCharge(claim.bytes, to: budget)
         }
-        // Let one client exceed the budget to avoid a deadlock. If unfinished replies fill the budget, no client can
-        // free memory by reading.
+        // Let one client exceed the budget to avoid a deadlock. If partly built replies use up the whole budget, none
+        // of them can be finished and read, so no memory is ever freed.
         guard demand == .blocked,
             debt == nil ? budget.unread.bytes < budget.bytesMax / 2 : debtor == claim.line.sink || isStuck(at: now)
         else { return nil }

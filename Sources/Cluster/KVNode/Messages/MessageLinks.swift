@@ -33,7 +33,7 @@ final class MessageLinks: @unchecked Sendable {
     static let window = (batches: 16, bytes: 1 << 20)
     /// The pause after a failure, which prevents a busy loop if a peer refuses every batch.
     static let pauseNanoseconds: UInt64 = 100_000_000
-    /// How long a batch is kept for a connection that is still half open.
+    /// How long to buffer a batch that arrives before the link to its sender is open.
     private static let earlyNanoseconds: UInt64 = 1_000_000_000
 
     private let hub: MessageHub
@@ -41,12 +41,13 @@ final class MessageLinks: @unchecked Sendable {
     private var links: [NodeID: Link] = [:]
     /// Batches that arrived before this node had finished its side of the handshake.
     private var early: [NodeID: [(payload: [UInt8], reply: CallCompletion)]] = [:]
-    /// For each disconnected peer, the count of published messages at the last moment when the peer cannot have missed
-    /// any.
+    /// For each disconnected peer, the value of the publish counter when the peer was last up to date.
+    ///
+    /// If the counter has changed when the peer reconnects, the peer may have missed messages.
     private var publishedBeforeBreak: [NodeID: UInt64] = [:]
     private var searchCount = 0
     private var isDue = false
-    /// Called to ask the owner to call `flush`.
+    /// A callback that tells the owner that it should call `flush`.
     var onDue: () -> Void = {}
     /// Whether this node leads a data group; only such nodes create keyspace notifications.
     var leadsKeys: () -> Bool = { true }
@@ -57,8 +58,8 @@ final class MessageLinks: @unchecked Sendable {
     }
 
     func connect(_ node: NodeID, through relay: NodeID? = nil) {
-        // Keyspace notifications are created only for known subscribers, so the publish counter does not show whether
-        // the peer missed any.
+        // The publish counter does not reveal missed keyspace notifications, because they are not even created while no
+        // subscriber is known. So assume that the peer of a relayed link has missed some.
         let mayLackNotifications = (relay ?? self.relay(to: node)) != nil && hub.keyspaceFlags.publishes && leadsKeys()
         disconnect(node)
         let hasMissed = mayLackNotifications || publishedBeforeBreak[node, default: 0] != hub.statistics.published
@@ -102,7 +103,7 @@ final class MessageLinks: @unchecked Sendable {
         onDue()
     }
 
-    /// Sends as many batches as the windows allow.
+    /// Sends pending batches on each link, up to the link's limit on unanswered batches and bytes.
     func flush(_ send: Send) {
         guard isDue else { return }
         isDue = false

@@ -39,7 +39,8 @@ extension Node {
 
     /// Sends waiting requests to the new leaders of these groups.
     func leadersChanged(of changed: [GroupID]) {
-        // Clear `isCutOff` first, or a client could write successfully and still have its SUBSCRIBE refused.
+        // Update `isCutOff` before any request is retried. Otherwise a client could see a write succeed, and then have
+        // its SUBSCRIBE refused because the node still counts as cut off.
         if contactWatch.isCutOff { contactWatch.followContact(clock.monotonicNanoseconds) }
         messageRelay.noteLeadersForTracking(of: changed)
         router.noteNewLeaders(of: changed)

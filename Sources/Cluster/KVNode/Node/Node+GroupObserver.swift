@@ -26,7 +26,7 @@ extension Node: GroupObserver {
     package func groupStopped(_ group: GroupReplica, reason: String) {
         leaders.announceLeaders()
         waitServer.dismissMisplacedWaiters()
-        // The node stopped the group deliberately.
+        // Raise no alarm if this node stopped the group deliberately.
         guard !lifecycle.isStopping, !lifecycle.participation.isRetired, groups[group.id] === group else { return }
         health.raise(.groupStopped, of: group.id, "group \(group.id) stopped on this node: \(reason)")
         log.critical("group stopped", metadata: ["group": "\(group.id)", "reason": "\(reason)"])

@@ -22,7 +22,7 @@ extension Node {
 
     /// The groups that this node leads, each with its current term.
     ///
-    /// Home scheduler.
+    /// Read this property only on the home scheduler.
     package var reigns: [(group: GroupID, term: Term)] {
         groups.sorted.filter(\.isLeader).map { ($0.id, $0.term) }
     }

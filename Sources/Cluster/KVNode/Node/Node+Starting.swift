@@ -50,7 +50,7 @@ extension Node {
         log: Logger
     ) throws -> RecoveryReport {
         let node = try open(settings, environment: environment, log: log)
-        // Releasing the node unlocks the data directory.
+        // Keep the node alive until the report is complete, because releasing the node unlocks the data directory.
         return try withExtendedLifetime(node) { try node.offlineRecovery.recoveryReport() }
     }
 

@@ -1,7 +1,9 @@
 import KVReplication
 
 extension Node {
-    /// How long accepted writes may take to commit before the node stops and leaves their outcome unknown.
+    /// How long a stopping node waits for its accepted writes to commit.
+    ///
+    /// Writes that take longer have an unknown outcome.
     private static let drainNanosecondsMax: UInt64 = 1_000_000_000
 
     private static let drainCheckNanoseconds: UInt64 = 2_000_000

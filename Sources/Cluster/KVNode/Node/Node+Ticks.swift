@@ -90,7 +90,9 @@ extension Node {
 
     // MARK: Turns
 
-    /// How many blocks a loop may read from the page cache in one turn: a few milliseconds of work.
+    /// The maximum number of blocks that an event loop may read from the page cache in one turn.
+    ///
+    /// Reading this many blocks takes a few milliseconds.
     private static let inlineReadsPerLoop = 256
 
     /// Ends a turn by proposing new entries, sending messages, applying committed entries, and sending replies.

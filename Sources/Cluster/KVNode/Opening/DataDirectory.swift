@@ -117,7 +117,7 @@ package enum DataDirectory {
         ).map { "data directory \(settings.dataDirectory) \($0)" }
     }
 
-    /// Resets a blank directory if the configured node id or cluster has changed since its creation.
+    /// Reinitializes an unused data directory if its stored node id or cluster id no longer matches the configuration.
     ///
     /// The incarnation is kept, so peers still recognize the node if the configuration is changed back.
     static func correctIdentity(

@@ -7,9 +7,10 @@ import KVStorage
 // Builds each group's state machine and Raft core from its manifest and the log.
 
 extension NodeOpener {
-    /// Assembles a group that was added at run time and has no tablet yet.
+    /// Opens a group that was added at run time and has no tablet yet.
     ///
-    /// Home scheduler.
+    /// Call this method on the home scheduler.
+    ///
     /// - Throws: if the store cannot be read.
     func openAdded(
         _ id: GroupID,
@@ -58,11 +59,11 @@ extension NodeOpener {
                     + " data directory away and replace the node"
             )
         }
-        // Every entry that a tablet holds durably was committed.
+        // Only committed entries are applied, so a tablet's applied index is a lower bound for the commit index.
         let held = machine.tablets.map(\.tablet.mark.appliedIndex).max() ?? 0
-        // The stored membership was committed too, so raise the commit index to it. Otherwise a leader could deadlock:
-        // it could not send a snapshot before its next commit, and that commit may need the follower that is waiting
-        // for the snapshot.
+        // The stored membership is also known to be committed, so the commit index must be at least the membership's
+        // index. Otherwise a leader could not send a snapshot until it commits another entry. That would deadlock if
+        // the commit needs the follower that is waiting for the snapshot.
         hard.commit = max(hard.commit, held, min(store.state.membershipIndex, found?.lastIndex ?? 0))
         var tail = RecoveredTail(truncation: truncation, bytesMax: settings.group.logBytesInMemoryMax)
         try nodeLog.forEachEntry(id, from: truncation.index + 1) { entry in

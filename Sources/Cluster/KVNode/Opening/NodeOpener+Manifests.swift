@@ -9,7 +9,7 @@ import KVTransport
 extension NodeOpener {
     /// The groups of a data directory.
     struct FoundGroups {
-        /// The groups to open; a new node has to create them first.
+        /// The groups to open, including any initial groups that a new node has yet to create.
         var live: Set<GroupID> = [.controller]
         var gone: Set<GroupID> = []
         var empty: Set<GroupID> = []

@@ -157,9 +157,10 @@ struct NodeOpener {
         )
     }
 
-    /// Warns if `cluster.nodes` differs from the current members; the setting counts only when a cluster is created.
+    /// Warns if the `cluster.nodes` setting differs from the current members, because the setting is ignored once the
+    /// cluster exists.
     ///
-    /// A node that joined may list only itself.
+    /// There is no warning if the setting lists only this node, which is allowed for a node that joined later.
     private func noteList(_ state: ControllerState) {
         let listed = Dictionary(settings.members.map { ($0.id, $0.peerAddress) }) { one, _ in one }
         let members = state.nodes.mapValues { $0.addresses["peer"] ?? "" }
@@ -174,7 +175,9 @@ struct NodeOpener {
         )
     }
 
-    /// Checks the configured shard count against a restored directory, whose group 0 has no shard map yet.
+    /// Throws if the configured shard count differs from the number of shards in the data directory.
+    ///
+    /// A restored directory needs this check, because its group 0 has no shard map yet.
     private func checkShardCount(_ held: Int) throws(NodeError) {
         guard held > 0, settings.join == nil, held != settings.shardCount else { return }
         throw NodeError(
@@ -215,10 +218,12 @@ struct NodeOpener {
         let former = directory + "/room"
         if fileSystem.exists(former) { try fileSystem.remove(former) }
         let reserve = try DiskReserve(fileSystem, directory: directory + "/reserve")
-        // Deleting a reserve file frees nothing if a snapshot has a hard link to it.
+        // Keep deleting reserve files until enough space is free. Deleting a file frees no space if a snapshot still
+        // has a hard link to that file.
         let needed = reserve.rules.leastBytes / 2
         while reserve.lend(needed), try fileSystem.freeSpace(directory) < needed {}
-        // An earlier release or another program may have consumed the reserved disk space.
+        // If the disk is still nearly full, free the unused space in the log's files. This can be necessary if an
+        // earlier release or another program has used up the reserve.
         if try fileSystem.freeSpace(directory) < reserve.rules.leastBytes / 4 {
             try LogSlack.trim(fileSystem, directory: settings.logDirectory ?? directory + "/log")
         }

@@ -22,9 +22,9 @@ enum Admission: Equatable {
         case notMember
         case noCommonProtocol
         case featureLevelTooLow(needed: UInt32)
-        /// The peer is known under another incarnation.
+        /// The peer's incarnation differs from the recorded one, which means that the peer has lost its data.
         case lostData(known: Incarnation)
-        /// The peer is being replaced under its own id, but was started without --join.
+        /// The peer is meant to replace a lost node that had the same id, but it was started without --join.
         case mustJoin
     }
 
@@ -65,17 +65,19 @@ enum Admission: Equatable {
         {
             return .refused(.lostData(known: known))
         }
-        // Without --join, the peer would act as the old replica, whose log is lost.
+        // A node that has lost its data must be started with --join. Otherwise it would act as its old replica, but
+        // without that replica's log.
         if replacesItself, hello.isBlank { return .refused(.mustJoin) }
         return .admitted
     }
 
-    /// Whether to accept a changed incarnation, because neither this node nor the peer has taken part in a cluster yet.
+    /// Whether to accept a peer whose incarnation has changed.
     ///
-    /// Without this, a host that was accidentally started with another host's id would lock that host out.
+    /// This is allowed only if neither node has taken part in a cluster yet. Without this exception, a host that was
+    /// accidentally started with the wrong id would lock out the real owner of that id.
     ///
-    /// This is safe, because a founder needs the acceptance of every member. If the earlier incarnation did take part,
-    /// a majority knows it and refuses the new incarnation.
+    /// The exception is safe, because every member must accept a founding node before that node can take part. So if
+    /// the earlier incarnation did take part, a majority remembers it and refuses the new incarnation.
     private static func mayMeetAgain(_ hello: PeerHello, _ facts: Facts) -> Bool {
         facts.participation.isBlank && hello.isBlank && facts.controller.cluster == nil && !facts.isConnected
     }

@@ -47,9 +47,10 @@ struct ClockWatch {
 
     mutating func forget(_ peer: NodeID) { peers[peer] = nil }
 
-    /// Compares this host's clock with the peers' clocks, skipping peers for which `counts` returns false.
+    /// Compares this host's clock with the peers' clocks, and updates the estimate of the real time.
     ///
-    /// `logged` is the latest time in this node's log, in milliseconds since 1970.
+    /// The `counts` closure selects the peers to include. The `logged` argument is the latest timestamp in this node's
+    /// log, in milliseconds since 1970.
     mutating func compare(own: Int64, logged: UInt64, memberCount: Int, now: UInt64, counts: (NodeID) -> Bool) {
         let counted = peers.filter { counts($0.key) }
         compared = counted.mapValues(\.wall)

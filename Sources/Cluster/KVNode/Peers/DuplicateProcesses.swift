@@ -33,10 +33,10 @@ struct DuplicateProcesses {
         var isCopy = false
     }
 
-    /// Caps how much the gap between two connection attempts adds to `calledFor`.
+    /// The maximum time that one interval between connection attempts can add to `Caller.calledFor`.
     ///
-    /// Callers retry within a second. A longer gap may mean that this node was paused and could not notice a dead
-    /// connection.
+    /// A refused process retries within a second. A longer interval may mean that this node was paused, and so had no
+    /// chance to notice a dead connection.
     private static let stepNanosecondsMax: UInt64 = 1_000_000_000
     private static let memoryNanoseconds: UInt64 = 30_000_000_000
     /// The maximum number of connecting processes to track.
@@ -50,6 +50,8 @@ struct DuplicateProcesses {
     let proofNanoseconds: UInt64
     private var callers: [Key: Caller] = [:]
 
+    /// Creates a tracker that knows no processes yet.
+    ///
     /// `idleNanoseconds` is the time after which the transport closes a silent connection.
     init(idleNanoseconds: UInt64) { proofNanoseconds = 2 * idleNanoseconds + 1_000_000_000 }
 

@@ -91,11 +91,13 @@ final class Handshakes: @unchecked Sendable {
         return peers.answer(hello, .decide(hello, facts), as: identity, now: clock.monotonicNanoseconds)
     }
 
-    /// Handles a peer's refusal by transferring the leadership of group 0 to the longest-serving voter.
+    /// Handles a peer that refuses this node's connection.
     ///
-    /// A member that was down when this node joined does not recognize this node. That member can catch up only from a
-    /// leader that it knows. If placement is on, no transfer is needed, because other members send that member an
-    /// `Introduction`.
+    /// The peer may have been down when this node joined, and so may not know this node. The peer can catch up only
+    /// from a leader that it knows. So if this node leads group 0, it transfers leadership to the longest-serving
+    /// voter.
+    ///
+    /// If placement is on, no transfer is needed, because other members send the peer an `Introduction`.
     func peerRefuses(_ node: NodeID, reason: String) {
         peers.noteRefusal(by: node, reason: reason)
         guard !cluster.isPlaced, let control = groups[.controller], control.isLeader, !control.isTransferring,
@@ -104,7 +106,8 @@ final class Handshakes: @unchecked Sendable {
             peers.claimHandover(now: clock.monotonicNanoseconds)
         else { return }
         log.notice("handing over group 0, because a member does not know this node", metadata: ["peer": "\(node)"])
-        // The transfer fails during a membership change. It is retried after the peer's next refusal.
+        // Ignore a failure, which can occur during a membership change. The transfer is retried when the peer next
+        // refuses this node.
         try? control.transferLeadership(to: elder)
     }
 
@@ -173,7 +176,8 @@ final class Handshakes: @unchecked Sendable {
             return answer
         }
         guard cluster.isAwaited(hello.node), !known.isLeaving else {
-            // Only the leader of group 0 can be sure that no replacement has just been ordered.
+            // An operator may have just asked to replace this node. Only the leader of group 0 is certain to know that,
+            // so other nodes tell the host to wait.
             guard groups[.controller]?.hasAppliedItsTerm == true else {
                 answer.text =
                     "node \(settings.node) knows node \(hello.node) under another incarnation; waiting for the leader of group 0"

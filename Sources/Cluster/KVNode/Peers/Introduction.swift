@@ -19,7 +19,7 @@ package struct Introduction: Equatable {
 
     init(_ state: ControllerState, viewIndex: LogIndex) {
         self.viewIndex = viewIndex
-        // A voter that is leaving or being demoted may still lead.
+        // Include voters that are leaving or being demoted, because one of them may still be the leader.
         for placement in (state.groups[.controller] ?? [:]).values where placement.isVoter || placement.isArriving {
             guard let node = state.nodes[placement.node], let incarnation = node.incarnation,
                 let address = node.addresses["peer"]

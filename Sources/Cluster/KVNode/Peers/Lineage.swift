@@ -3,7 +3,7 @@ import KVController
 import KVReplication
 import KVTransport
 
-/// How recoveries relate a peer's cluster to this node's cluster.
+/// The relationship between this node's cluster and a peer's cluster, if either was created by a recovery.
 enum Lineage: Equatable {
     /// This node's cluster was recovered from the peer's cluster.
     case predecessor
@@ -24,8 +24,9 @@ enum Lineage: Equatable {
         }
         if other.descends(from: own.cluster) { return .successor }
         if other.sharesAncestor(with: own.cluster) { return .sibling }
-        // The first release gave recovered clusters random ids. Recognize those by a known incarnation, since only a
-        // recovery moves a used data directory to another cluster.
+        // The first release of kv gave recovered clusters random ids, which reveal no ancestry. Detect such a cluster
+        // by the peer's incarnation instead. A known data directory can appear in another cluster only through a
+        // recovery.
         guard state.cluster != nil, !hello.isBlank else { return nil }
         if own.peers[hello.node] == hello.incarnation { return .successor }
         guard

@@ -18,14 +18,15 @@ struct Participation {
 
     /// Derives the initial state from the node's stored identity.
     ///
-    /// A node that was restored from a backup has `isFormed` set once it has seen an election. The flag
-    /// `isNewlyRestored` is not enough to decide this, because the first release of kv never clears it.
+    /// A node that was restored from a backup counts as an established member once it has seen an election. The stored
+    /// `isNewlyRestored` flag alone cannot show this, because the first release of kv never clears the flag.
     init(_ identity: NodeIdentity, hasSeenElection: Bool) {
-        // A joined node counts as formed, because group 0 recorded its incarnation before giving it a replica.
+        // Set `isFormed` for a node that joined an existing cluster. Group 0 recorded the node's incarnation before
+        // assigning any replica to the node.
         isFormed = identity.isNewlyRestored ? hasSeenElection : identity.isFormed || identity.isJoined
     }
 
-    /// Whether the node is not an established member (`isFormed`), and is not about to become one (`isForming`).
+    /// Whether the node has never taken part in a cluster, and is not about to do so.
     var isBlank: Bool { !isFormed && !isForming }
 
     /// Whether the node has stopped serving for the rest of this process's life.

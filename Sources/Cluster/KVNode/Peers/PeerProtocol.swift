@@ -4,6 +4,8 @@ package enum PeerProtocol {
     package static let supported: ClosedRange<UInt32> = 1...1
     /// The highest feature level that this version supports.
     package static let featureLevel: UInt32 = 7
-    /// The level to which a cluster rises automatically; it still allows a downgrade to the previous release.
+    /// The feature level that a cluster enables automatically.
+    ///
+    /// At this level, nodes can still be downgraded to the previous release.
     package static let usualFeatureLevel: UInt32 = 1
 }

@@ -6,10 +6,10 @@ import KVTransport
 final class Peers {
     /// The minimum interval between leadership transfers of group 0 that are caused by peers refusing this node.
     private static let handoverPauseNanoseconds: UInt64 = 10_000_000_000
-    /// How long to wait for the original member to connect, after a recovered copy of it has connected from another
-    /// address.
+    /// How long this node waits before it concludes from an incoming connection that its cluster was replaced.
     ///
-    /// Only after this wait does the node conclude that its cluster was replaced.
+    /// The connection may come from a recovered copy of a member, at another address. The wait gives the original
+    /// member time to connect.
     private static let originalWaitNanoseconds: UInt64 = 5_000_000_000
 
     /// The hello of each connected member.
@@ -26,7 +26,9 @@ final class Peers {
     private(set) var seenLevels: [NodeID: UInt32] = [:]
     private var lastHandover: UInt64?
 
-    /// The transport closes a silent connection after `idleNanoseconds`.
+    /// Creates an empty set of peers.
+    ///
+    /// `idleNanoseconds` is the time after which the transport closes a silent connection.
     init(idleNanoseconds: UInt64) { duplicates = DuplicateProcesses(idleNanoseconds: idleNanoseconds) }
 
     func noteConnected(_ hello: PeerHello) {
@@ -35,7 +37,7 @@ final class Peers {
         refusals[hello.node] = nil
     }
 
-    /// Returns whether the node was connected.
+    /// Marks a node as disconnected, and returns whether it was connected before.
     func noteDisconnected(_ node: NodeID) -> Bool { connected.removeValue(forKey: node) != nil }
 
     func noteRefusal(by node: NodeID, reason: String) { refusals[node] = reason }

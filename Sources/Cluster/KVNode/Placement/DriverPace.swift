@@ -2,7 +2,7 @@ import KVBase
 
 /// Decides when the placement driver runs: often while the cluster changes, and rarely while it is at rest.
 struct DriverPace {
-    /// If one of these values changes, the driver runs soon.
+    /// The values whose change causes the placement driver to run early.
     struct Trigger: Equatable {
         var appliedIndex: LogIndex = 0
         var connectedCount = 0
@@ -11,7 +11,7 @@ struct DriverPace {
     private static let busyNanoseconds: UInt64 = 100_000_000
     private static let waitingNanoseconds: UInt64 = 1_000_000_000
     private static let restingNanoseconds: UInt64 = 5_000_000_000
-    /// For how long after a change the driver stays at its fastest pace.
+    /// How long the placement driver keeps running at its highest frequency after the cluster has changed.
     private static let alertNanoseconds: UInt64 = 2_000_000_000
     /// The driver uses at most 1 / `dutyDivisor` of the home scheduler's time.
     private static let dutyDivisor: UInt64 = 20
@@ -41,6 +41,6 @@ struct DriverPace {
     /// Suspends the driver, so that an operator's change can run first.
     mutating func pause(until time: UInt64) { pausedUntil = time }
 
-    /// Makes the next run begin as soon as possible.
+    /// Makes the placement driver run again as soon as possible.
     mutating func hurry() { seen = Trigger() }
 }

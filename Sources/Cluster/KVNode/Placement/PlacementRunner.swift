@@ -14,7 +14,9 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class PlacementRunner: @unchecked Sendable {
-    /// The timeout of a status request, which allows for the leader waiting for two rounds of reports.
+    /// The timeout of a request for the placement status.
+    ///
+    /// It is long enough for the leader to finish the current round of reports and then collect a new one.
     private static let statusTimeoutNanoseconds: UInt64 = 2_500_000_000
 
     private let settings: NodeSettings
@@ -208,7 +210,8 @@ final class PlacementRunner: @unchecked Sendable {
             guard !isDryRun, let last = commands.last else { return forecast(before, after: commands, completion) }
             log.notice("changing the placement", metadata: ["change": "\(change)"])
             placing.driver.endRests()
-            // Group 0 is idle and the commands were checked together, so only the last outcome needs to be awaited.
+            // Wait only for the result of the last command. The commands were validated together, and group 0 has no
+            // other command in progress.
             for command in commands.dropLast() { control.proposeControl(command.encoded) }
             controllerClient.order(last, control) { [self] error in
                 if let error { return completion(.failure(error)) }

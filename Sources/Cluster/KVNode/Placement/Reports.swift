@@ -71,7 +71,8 @@ final class Reports: @unchecked Sendable {
 
     /// Asks every member for its report, and calls `completion` when all have answered or timed out.
     func collectReports(then completion: @escaping @Sendable () -> Void) {
-        // If the queue is full, rounds are running constantly, so the last reports are recent enough.
+        // A full queue means that reports are being collected continuously. The latest reports are then recent enough,
+        // so call `completion` without waiting.
         guard rounds.enqueue(completion) else { return completion() }
         beginRoundOfReports()
     }
@@ -115,9 +116,9 @@ final class Reports: @unchecked Sendable {
         return report
     }
 
-    /// The space for this node's data: its current size plus the free space, less a reserve.
+    /// Returns this node's storage capacity: the size of its data plus the free disk space, minus a reserve.
     ///
-    /// The disk's total size would mislead if other programs use most of it.
+    /// The disk's total size would be misleading, because other programs may be using most of the disk.
     private func capacityBytes(holding used: UInt64) -> UInt64 {
         let offered = placementSettings.capacityBytes
         guard let disk = health.disks.first(where: { $0.place == "data" }), disk.sizeBytes > 0 else {

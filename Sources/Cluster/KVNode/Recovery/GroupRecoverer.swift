@@ -88,7 +88,8 @@ final class GroupRecoverer: @unchecked Sendable {
                 let more = payload.isEmpty ? [] : [try SurvivingReplica(decoding: payload)]
                 askSurvivors(of: group, on: nodes.dropFirst(), found: found + more, completion)
             } catch {
-                // A node that is merely slow must not count as lost.
+                // Fail the recovery instead of skipping this node. The node may only be slow, so its replica cannot be
+                // treated as lost.
                 let text =
                     "node \(node) is connected but did not describe its replica (\(error)); try again, or stop it"
                 completion(.failure(ServiceError(.unavailable, text)))

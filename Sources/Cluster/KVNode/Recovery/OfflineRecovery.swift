@@ -69,7 +69,9 @@ final class OfflineRecovery: @unchecked Sendable {
         }
     }
 
-    /// Throws if this node has already acted on entries of group 0 beyond `index`, where the recovered log ends.
+    /// Throws if this node has already acted on entries of group 0 that the recovered log does not contain.
+    ///
+    /// The `index` argument is the last index of the recovered log.
     private func checkKnowsNoMore(than index: LogIndex, _ control: GroupReplica) throws(NodeError) {
         let known = groups.data.compactMap(\.membershipStamp?.viewIndex).reduce(control.commitIndex, max)
         guard known > index else { return }
@@ -103,7 +105,8 @@ final class OfflineRecovery: @unchecked Sendable {
             let cluster = identity.cluster.successor(random: environment.randomness.next())
             return enter(RecoveryTicket(cluster: cluster, controllerIndex: controllerIndex), completion)
         }
-        // Skip some terms if other survivors will rejoin, because they may hold uncommitted entries from those terms.
+        // If other surviving nodes will rejoin, jump to a much higher term. Those nodes may hold uncommitted entries
+        // from the next few terms, so the terms must not be reused.
         group.standAlone(on: settings.node, skipsTerms: controllerIndex != nil) { [self] error in
             if let error { return completion(.failure(error)) }
             standAlone(left.dropFirst(), controllerIndex, completion)

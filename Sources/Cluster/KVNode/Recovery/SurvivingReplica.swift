@@ -2,9 +2,9 @@ package import KVBase
 import KVRaft
 import KVRequests
 
-/// Describes a surviving replica, so that a recovery can choose the best survivor.
+/// Describes a surviving replica, so that a recovery can choose the best one.
 ///
-/// docs/formats/peer-call.md
+/// See docs/formats/peer-call.md.
 package struct SurvivingReplica: Sendable, Equatable {
     enum Condition: UInt8 {
         case usable = 0

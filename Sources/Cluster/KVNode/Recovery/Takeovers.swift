@@ -7,8 +7,9 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Takeovers: @unchecked Sendable {
-    /// How long a takeover waits: the duration of a view lease, plus one second to allow for clocks that run at
-    /// different rates.
+    /// How long the surviving replica waits before it takes over a recovered group.
+    ///
+    /// The wait lets any `ViewLease` expire. One second is added, because clocks may run at different rates.
     private static let takeoverNanoseconds = ViewLease.nanoseconds + 1_000_000_000
 
     private let settings: NodeSettings
@@ -42,8 +43,9 @@ final class Takeovers: @unchecked Sendable {
     }
 
     func startWatchingRecoveries() {
-        // A recovery may choose any replica that group 0 still lists, even if it has left the Raft configuration. If
-        // this node's state of group 0 is older than that configuration, the list may be incomplete, so answer false.
+        // This closure tells whether a group's Raft configuration contains every replica that a recovery could choose.
+        // A recovery may choose any replica that group 0 lists. If the local copy of group 0's state is older than the
+        // configuration, the list may be incomplete, so the closure returns false.
         host.includesPossibleSurvivors = { [weak controller] group in
             guard let controller, controller.appliedIndex >= group.membershipStamp?.viewIndex ?? 0 else { return false }
             return controller.state.groups[group.id]?.keys.allSatisfy(group.configuration.contains) == true
@@ -63,11 +65,12 @@ final class Takeovers: @unchecked Sendable {
         }
     }
 
-    /// Renews the view lease, and carries out the takeovers that are due.
+    /// Renews this node's `ViewLease`, and lets surviving replicas take over their groups once their waiting time is
+    /// over.
     func tickRecoveries(now: UInt64) {
         if let control = groups[.controller], host.viewLease.tick(now: now) {
             control.barrier { [self] error in
-                // Deferred, so that an already queued deletion of replicas runs before the lease is renewed.
+                // Renew the lease in a separate job, so that any replica deletion that is already queued runs first.
                 home.execute { self.host.viewLease.barrierEnded(askedAt: now, hasPassed: error == nil) }
             }
         }
@@ -80,8 +83,9 @@ final class Takeovers: @unchecked Sendable {
         }
     }
 
-    /// Returns this node's replica of group `id` if a recovery chose that replica as the survivor, and the replica has
-    /// not yet taken over the group.
+    /// Returns the group's local replica if it still has to take over the group after a recovery.
+    ///
+    /// Returns nil if the recovery chose another replica, or if the takeover is already done.
     private func survivor(of id: GroupID, _ firstNewReplica: UInt64) -> GroupReplica? {
         guard let group = groups[id], controller.state.groups[id]?[group.replica] != nil,
             group.replica.rawValue < firstNewReplica, !group.hasRecovered(firstNewReplica: firstNewReplica)

@@ -13,10 +13,10 @@ extension [RequestBatch.Item] {
         }.map { self[$0.lowerBound].slot }
     }
 
-    /// Splits each sequence of joined requests by group, so that only requests for the same group stay joined.
+    /// Splits each sequence of joined requests into one sequence per group.
     ///
-    /// A group's requests are made adjacent, because queues accept or refuse a joined request together with its
-    /// predecessor.
+    /// The requests are reordered so that those for the same group are adjacent. This is necessary because a request
+    /// can be joined only to its direct predecessor, and queues accept or refuse the two together.
     mutating func joinByGroup(_ group: (Slot) -> GroupID) {
         for run in chains(where: { _ in true }) {
             let sorted = self[run].map { (item: $0, group: group($0.slot)) }.sorted { $0.group < $1.group }

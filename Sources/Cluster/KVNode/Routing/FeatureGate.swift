@@ -3,7 +3,9 @@ import KVRequests
 // Older versions cannot apply log entries that contain newer request types. The first such write therefore waits here
 // until every member has confirmed its version and group 0 has raised the feature level.
 
-/// Queues the batches that need a higher feature level; a client's later batches wait too, to stay in order.
+/// Holds back batches that need a higher feature level than the cluster has.
+///
+/// Later batches from the same client are also held back, to preserve their order.
 struct FeatureGate {
     typealias Waiting = (batch: RequestBatch, sink: any ReplySink, until: UInt64)
 

@@ -2,13 +2,15 @@ import KVBase
 import KVReplication
 import KVRequests
 
-/// Routes joined reads of one group, such as those of an MGET, as a single `GroupView` request.
+/// Combines several reads of one group, such as the reads of an MGET, into a single `GroupView` request.
 ///
-/// No queue, retry or change of leader can separate them. Each read still gets its own reply.
+/// This keeps the reads together during queueing, retries and leader changes. Each read still gets its own reply.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class JoinedReads: ReplySink, @unchecked Sendable {
-    /// Nodes below this feature level would treat a `GroupView` as a write, or fail to decode it.
+    /// The lowest feature level that supports `GroupView` requests.
+    ///
+    /// Older nodes would mistake such a request for a write, or fail to decode it.
     private static let supportedLevelMin = UInt32(FeatureLevel.largeWrites)
     /// The pause before the reads are regrouped and retried, if two nodes disagree about a shard's owner.
     private static let retryNanoseconds: UInt64 = 5_000_000
@@ -77,7 +79,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
         Self.send(view.items[0], of: view, to: self, deadline: deadline, at: router)
     }
 
-    /// The sink and the tag of the next reply.
+    /// The destination of the next reply: the client's sink, and the tag of the first unanswered read.
     var nextReader: (sink: any ReplySink, tag: UInt64) { (sink, unanswered.first?.tag ?? 0) }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {

@@ -21,7 +21,7 @@ final class LeaderSession: @unchecked Sendable {
     private let clock: any Clock
     /// The deadline on the monotonic clock, in nanoseconds.
     private let deadline: UInt64
-    /// Retries continue for at least this long, even past the deadline.
+    /// The minimum time for which a failing call is retried, even if the command's deadline has passed.
     private let patienceNanoseconds: UInt64
 
     /// The number of the command's current step.

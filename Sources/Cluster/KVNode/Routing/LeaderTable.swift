@@ -62,10 +62,10 @@ struct LeaderTable {
         return changed
     }
 
-    /// Returns a group's leader.
+    /// Returns a group's leader, according to either this table or the local replica.
     ///
-    /// The `known` and `term` arguments are the leader and term that the local replica last saw. A table entry with a
-    /// higher term overrides them, because a replica that has left its group no longer hears of new leaders.
+    /// The arguments `known` and `term` give the local replica's view. The table wins if it has a higher term, because
+    /// a replica that has left its group no longer hears of new leaders.
     func leader(of group: GroupID, known: NodeID?, term: Term) -> NodeID? {
         guard let entry = entries[group], known == nil || entry.term > term else { return known }
         return entry.node

@@ -21,7 +21,7 @@ struct ParkedRequests {
     private var heldShards: Set<ShardID> = []
     private var awaitedGroups: Set<GroupID> = []
 
-    /// Each queue holds up to `countMax` requests, and takes no more once it has `bytesMax` bytes.
+    /// Creates empty queues, each of which stops accepting requests once it reaches either limit.
     init(countMax: Int, bytesMax: Int) {
         forLeader = WaitingRequests(countMax: countMax, bytesMax: bytesMax)
         forEarlierWrites = WaitingRequests(countMax: countMax, bytesMax: bytesMax)

@@ -139,9 +139,9 @@ extension ServiceError {
 }
 
 extension NodeSettings {
-    /// How long a request waits for a moving shard while placement is on.
+    /// How long a request waits for a moving shard if placement is on.
     ///
-    /// This is less than the request timeout, so that a forwarding node gets the refusal in time. Otherwise it would
-    /// report an unknown outcome.
+    /// This is shorter than the request timeout, so that the refusal reaches a forwarding node before that node times
+    /// out. After a timeout, the forwarding node would have to report an unknown outcome.
     var shardWaitNanoseconds: UInt64 { group.requestTimeoutNanoseconds / 5 * 4 }
 }

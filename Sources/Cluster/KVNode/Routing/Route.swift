@@ -16,7 +16,7 @@ enum Route: Equatable {
     case awaitLeader
     /// Queue behind the requests that already wait for a leader.
     case awaitTurn
-    /// Hold a write that a former leader sent back, until that node has answered the client's other writes.
+    /// Delay the retry of a write until the former leader has answered the client's other writes.
     case awaitFormerLeader
     /// Hold a new write until a former leader has answered the same client's earlier writes.
     case followEarlierWrites

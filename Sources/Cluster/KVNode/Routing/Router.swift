@@ -6,7 +6,9 @@ import KVRequests
 import KVTransport
 import Logging
 
-/// Takes each request to the group that owns its shard, on this node or another; `Route` has the rules.
+/// Routes each request to the group that owns the request's shard, either locally or on another node.
+///
+/// The routing rules are in `Route`.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Router: @unchecked Sendable {
@@ -32,7 +34,7 @@ final class Router: @unchecked Sendable {
     private(set) var multiSlotRequests: [GroupID: UInt64] = [:]
     private var proxies: OutgoingProxies
     private var gate = FeatureGate()
-    /// The `Origin.arrival` of the next request.
+    /// The sequence number to store in the next request's `Origin.arrival`.
     private var nextArrival: UInt64 = 0
 
     init(
@@ -476,7 +478,9 @@ final class Router: @unchecked Sendable {
         return true
     }
 
-    /// Parks the requests that the transport refused; none was delivered, so all are safe to retry.
+    /// Queues requests for a retry after the transport has refused to send them.
+    ///
+    /// Retrying is safe, because none of the requests was delivered.
     func takeBack(_ requests: ProxiedRequests) {
         guard let batch = proxies.remove(requests.id), !failPositions(batch) else { return }
         batch.requests.bytes.withUnsafeBytes { bytes in
@@ -495,7 +499,9 @@ final class Router: @unchecked Sendable {
     /// The number of forwarded requests without an answer.
     var forwardedCount: Int { proxies.count }
 
-    /// Sends the lookup of a SCAN cursor to one node; it is never rerouted.
+    /// Sends a SCAN cursor lookup to the given node.
+    ///
+    /// The lookup is never rerouted to another node.
     func forwardLookup(_ request: RoutedRequest, origin: Origin, to target: NodeID) {
         proxies.add(request, origin: origin, target: target, group: .scanPositions, joinsPrevious: false)
     }

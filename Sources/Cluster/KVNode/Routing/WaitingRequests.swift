@@ -11,10 +11,10 @@ struct WaitingRequests {
     private let countMax: Int
     private let bytesMax: Int
     private var byteCount = 0
-    /// Whether the previous request was accepted into the queue.
+    /// Whether the previous request was accepted, in which case a request joined to it is accepted too.
     ///
-    /// The initial value is true, because a request that is joined to the previous one can arrive here alone. That
-    /// happens if its shard is moving while the previous request's shard is not.
+    /// The initial value is true, because a joined request can be the first in this queue. That happens if its shard is
+    /// moving, but its predecessor's shard is not.
     private var tookLast = true
 
     init(countMax: Int, bytesMax: Int = .max) {

@@ -27,7 +27,7 @@ struct Shutdown {
 
     mutating func stopRefused() { requestCount -= 1 }
 
-    /// Returns false if the node has already reached or passed that phase.
+    /// Advances to the given phase; returns false if the shutdown has already reached or passed that phase.
     @discardableResult
     mutating func advance(to next: Phase) -> Bool {
         guard next.rawValue > phase.rawValue else { return false }

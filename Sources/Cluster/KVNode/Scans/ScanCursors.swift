@@ -102,7 +102,7 @@ extension GroupID {
     static let scanPositions = GroupID(UInt32.max)
 }
 
-/// Waits for the position of a cursor.
+/// Receives the reply to a cursor lookup, and passes the scan position to a callback.
 private final class PositionReply: ReplySink {
     private let completion: @Sendable (Result<[UInt8], ServiceError>) -> Void
 

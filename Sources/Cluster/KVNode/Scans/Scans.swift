@@ -12,12 +12,12 @@ import KVStorage
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Scans: @unchecked Sendable {
-    /// Takes the result of a query, on any thread.
+    /// A callback that receives the result of a query; it may be called on any thread.
     typealias FindingsCompletion = @Sendable (Result<ShardFindings, ServiceError>) -> Void
     private typealias Pinned = Result<[PinnedShard<Tablet>], ServiceError>
-    /// Pins a query's shards once they are current enough for its consistency level.
+    /// A function that pins the shards for a query, after waiting until they satisfy the query's consistency level.
     private typealias Pinning = @Sendable (ShardQuery, @escaping @Sendable (Pinned) -> Void) -> Void
-    /// The memory that is reserved for a row without its value.
+    /// The number of bytes to reserve for each row of a scan, excluding the row's value.
     private static let usualKeyBytes = 128
 
     let settings: NodeSettings
@@ -166,10 +166,10 @@ final class Scans: @unchecked Sendable {
 
     // MARK: With placement
 
-    /// Pins the query's shards that this node can serve.
+    /// Pins the requested shards, skipping any that this node cannot serve.
     ///
-    /// This is safe even with a stale shard map. If a tablet is not frozen after its group's read barrier, it has all
-    /// of the shard's data.
+    /// This is safe even with a stale shard map. A shard is frozen before it moves, so a tablet that is still unfrozen
+    /// after a read barrier has all of the shard's data.
     private func pinAvailableShards(_ query: ShardQuery, _ completion: @escaping @Sendable (Pinned) -> Void) {
         let wanted = Set(query.shards.filter { $0.rawValue < cluster.shardMap.shardCount })
         let owners = Set(wanted.map { cluster.shardMap.owner(of: $0).group }).ordered().compactMap { groups[$0] }

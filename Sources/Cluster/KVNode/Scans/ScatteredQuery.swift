@@ -9,7 +9,9 @@ import KVRequests
 /// SENDABLE: touched on the home scheduler only.
 final class ScatteredQuery: @unchecked Sendable {
     private static let retryNanoseconds: UInt64 = 10_000_000
-    /// The request is retried if the node stays silent for this long; a busy node sends a keepalive every second.
+    /// How long to wait for any response from a node before retrying the request.
+    ///
+    /// A node that is still working on the request sends a keepalive every second.
     private static let silenceNanosecondsMax: UInt64 = 2_500_000_000
 
     private let scans: Scans

@@ -8,16 +8,17 @@ struct ShardQuery: Sendable, Equatable {
     /// The page to read; nil to count the keys.
     var scan: ScanRequest?
     var consistency: Consistency
-    /// Ascending, without repeats.
+    /// The shards to read, in ascending order and without duplicates.
     var shards: [ShardID]
     /// If set, the keys with this prefix are counted separately for each database.
     ///
     /// If nil, the query asks for a single total, which nodes of earlier versions also support.
     var censusPrefix: [UInt8]?
 
-    /// How long a key may be past its expiry time before the query must advance the group's logged time and run again.
+    /// How long the query may continue to treat an expired key as live, in milliseconds.
     ///
-    /// A query that counts keys tolerates a small delay, because it nearly always finds a key that has just expired.
+    /// If a key expired longer ago, the query advances the group's logged time and runs again. Key counts allow a small
+    /// delay, because they nearly always encounter a key that has just expired.
     var overdueMilliseconds: UInt64 { scan == nil ? 100 : 0 }
 
     /// Restricts the query to some of its shards.

@@ -13,7 +13,9 @@ extension ShardQuery {
         static let keysOnly = Flags(rawValue: 4)
         static let hasEnd = Flags(rawValue: 8)
         static let known: Flags = [.scan, .reversed, .keysOnly, .hasEnd]
-        /// Never combined with another flag.
+        /// Asks for the number of keys in each database.
+        ///
+        /// This flag cannot be combined with any other flag.
         static let census = Flags(rawValue: 16)
     }
 

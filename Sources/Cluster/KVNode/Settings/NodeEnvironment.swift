@@ -11,14 +11,18 @@ package struct NodeEnvironment: Sendable {
     package var readers: any WorkerPool
     /// Threads for long scans, kept apart so that they delay no other work.
     package var scanners: any WorkerPool
-    /// Threads that search for expired rows, which must not wait behind long scans.
+    /// The threads that search for expired rows.
+    ///
+    /// They form a separate pool, so that long scans cannot delay the search.
     package var sweepers: any WorkerPool
     /// Threads for short file operations that must not wait behind compactions: manifests, log segments and snapshot
     /// chunks.
     package var errands: any WorkerPool
     /// Threads for compaction and checkpoints; lower priority.
     package var background: any WorkerPool
-    /// Threads for flushes, kept apart from compactions because full memtables block writers.
+    /// The threads that flush memtables.
+    ///
+    /// Flushes must not wait behind compactions, because full memtables block writers.
     package var flushers: any WorkerPool
     /// The loops on which groups apply entries and look up keys; nil if the home scheduler does all of that.
     package var groupLoops: (any ParallelLoops)?

@@ -69,7 +69,9 @@ package struct NodeSettings: Sendable {
     ///
     /// If this is nil, there is no budget and requests never wait for memory.
     package var replyBytesMax: Int?
-    /// How many bytes of large values one atomic write may read and write, if `replyBytesMax` is set.
+    /// The maximum total size of the large values that one atomic write may access, in bytes.
+    ///
+    /// The limit applies only if `replyBytesMax` is set.
     package var touchedBytesMax = Int.max
     /// Requests that take at least this long are logged as slow; 0 turns the slow log off.
     package var slowRequestNanoseconds: UInt64

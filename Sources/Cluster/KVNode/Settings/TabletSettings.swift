@@ -13,7 +13,7 @@ package struct TabletSettings: Sendable {
     /// The size above which level 1 is compacted into the next level.
     package var baseLevelBytes: UInt64 = 256 << 20
     package var isCompressed = true
-    /// The number of level 0 tables that starts a compaction.
+    /// The number of SSTables in level 0 at which a compaction starts.
     package var levelZeroCompactAt = 4
     /// The number of level 0 tables at which writes are slowed.
     package var levelZeroSlowAt = 8

@@ -111,8 +111,9 @@ final class Backups: @unchecked Sendable {
         return wanted == [] ? ServiceError(.badRequest, "a snapshot needs at least one group") : nil
     }
 
-    /// Captures all replicas in one turn, so that the snapshot has every write answered before that turn and none
-    /// after.
+    /// Starts the checkpoints of all replicas within a single turn of the scheduler.
+    ///
+    /// The snapshot therefore contains exactly the writes that were answered before that turn.
     private func capture(
         _ replicas: [GroupReplica],
         _ consistency: BackupConsistency,
@@ -129,7 +130,8 @@ final class Backups: @unchecked Sendable {
                 guard consistency == .fenced, case .success(let part) = result else {
                     return gathering.add(group.id, result)
                 }
-                // If this node was cut off, another node may have led the group and taken writes.
+                // Confirm that this node is still the leader. If it was partitioned, another leader may have accepted
+                // writes that the snapshot lacks.
                 group.barrier { [self] error in
                     if error == nil, group.isLeader, group.term == term { return gathering.add(group.id, result) }
                     removeBackupFolders([part.folder])
@@ -140,7 +142,10 @@ final class Backups: @unchecked Sendable {
         }
     }
 
-    /// Describes a checkpoint, and moves it out of the group's directory if the group could leave this node.
+    /// Adds a group's checkpoint to a backup, and returns a description of the checkpoint.
+    ///
+    /// If placement is on, the group's directory could be deleted during the backup, so the checkpoint is moved out of
+    /// that directory.
     private func keep(
         _ checkpoint: BackupCheckpoint,
         _ shards: [ShardID],
@@ -322,13 +327,13 @@ final class Backups: @unchecked Sendable {
         }
     }
 
-    /// Ends backups that nobody reads.
+    /// Deletes the backup snapshots that have not been read for too long.
     func expireBackups() { removeBackupFolders(openBackups.takeIdle(now: clock.monotonicNanoseconds)) }
 
     private func removeBackupFolders(_ folders: [String]) {
         guard !folders.isEmpty else { return }
         let fileSystem = environment.fileSystem
-        // A folder that cannot be removed now is removed when the node starts.
+        // Ignore errors, because leftover folders are removed the next time the node starts.
         environment.background.submit { for folder in folders { try? fileSystem.removeTree(folder) } }
     }
 }

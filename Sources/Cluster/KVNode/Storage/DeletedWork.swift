@@ -1,6 +1,6 @@
 import KVStorage
 
-/// The counters of deleted replicas' tablets, so that the node's totals do not fall when a group moves away.
+/// Accumulates the storage counters of deleted replicas, so that the node's totals never decrease.
 struct DeletedWork {
     private(set) var flushes: UInt64 = 0
     private(set) var compactions: UInt64 = 0

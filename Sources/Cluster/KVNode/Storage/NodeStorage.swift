@@ -34,7 +34,10 @@ final class NodeStorage: @unchecked Sendable {
     /// How many bytes of tables were verified in the background.
     var checkedBytes: UInt64 { checker.checkedBytes }
 
-    /// Trims the log, flushes the tablets that pin it, retries failed jobs and verifies the next table.
+    /// Performs periodic storage maintenance.
+    ///
+    /// This deletes old log segments, flushes the tablets that still need the oldest segments, retries failed jobs, and
+    /// verifies the next SSTable's checksums.
     func maintain(_ groups: HostedGroups, now: UInt64) {
         let isDiskFull = groups.sorted.contains(where: \.isOwnDiskFull)
         shared.noteLogFull(log.isDiskFull)

@@ -17,7 +17,9 @@ struct OpenBackups {
     /// The maximum number of bytes that one read returns.
     static let pieceBytesMax = 8 << 20
 
-    /// With placement on, snapshots are kept in this folder of the data directory, so that they outlive their replica.
+    /// The subfolder of the data directory that holds open snapshots if placement is on.
+    ///
+    /// Snapshots are kept here so that they remain readable after their replica is deleted.
     static let folderName = "open-snapshots"
 
     /// Removes the snapshots that an earlier process left open.

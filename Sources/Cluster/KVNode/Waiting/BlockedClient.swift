@@ -43,8 +43,8 @@ final class BlockedClient: @unchecked Sendable {
     private var now: UInt64 { waits.clock.monotonicNanoseconds }
 
     func begin() {
-        // If the feature level is too low, start with a harmless write that needs the level. The router then raises the
-        // level, or reports why it cannot.
+        // If the cluster's feature level is too low for blocking commands, first send a harmless write that requires
+        // the higher level. This makes the router raise the level, or report why it cannot.
         if waits.cluster.featureLevel < FeatureLevel.applications {
             settle(Array(request.sources.prefix(1)), since: now)
         } else {
@@ -79,7 +79,9 @@ final class BlockedClient: @unchecked Sendable {
         dismiss(because: outcome(after: waits.messages.isCutOff ? .cutOff : session.noLeaderError(of: group)))
     }
 
-    /// Stops waiting for a former leader, which may be paused or cut off.
+    /// Abandons the pending call if it was sent to a node that is no longer the leader.
+    ///
+    /// That node may be paused or partitioned, and may never answer.
     func leadersChanged() {
         guard session.awaitsFormerLeader else { return }
         // Wait briefly, because recovery is unnecessary if the former leader still answers.
@@ -277,7 +279,9 @@ final class BlockedClient: @unchecked Sendable {
         waits.router.submit(batch, to: sink)
     }
 
-    /// Whether shards may soon forget a claim or an idempotency token that was created at `began`.
+    /// Whether it is too late to safely retry an operation that started at the given time.
+    ///
+    /// Shards remember claims and idempotency tokens only for a limited time, so retries stop after half of that time.
     private func isTooLate(since began: UInt64) -> Bool { now - began > ClaimStamp.keptMilliseconds / 2 * 1_000_000 }
 
     /// Tells the leaders to cancel this client's waits.

@@ -27,7 +27,9 @@ struct WaitQueues {
         /// If a `ClaimStamp` is given, the shard also stores the reply.
         case take(Ticket, [UInt8], ClaimStamp?)
         case answer(Ticket, Result<WaitAnswer, ServiceError>)
-        /// Asks the caller to start a timer of `placeNanoseconds`, and to call the `end` method when it fires.
+        /// Asks the caller to start a timer that limits how long the waiter keeps its queue position.
+        ///
+        /// After `placeNanoseconds`, the caller must call `end(_:with:isTimeUp:)`.
         case keepPlace(Ticket)
     }
 
@@ -199,7 +201,8 @@ struct WaitQueues {
             for place in queue.places {
                 guard left > 0, let waiter = waiters[place.id] else { break }
                 if case .taking = waiter.state { continue }
-                // Only plain pops qualify. A command that goes through the leader executor would run before the push.
+                // Only a plain pop can be queued behind the push. A command that needs the leader executor would
+                // overtake the push.
                 guard waiter.state == .waiting, !waiter.order.flags.contains(.signals),
                     let source = waiter.order.sources.firstIndex(where: { $0.key == key && $0.probe == queue.probe }),
                     waiter.order.sources[source].take.first == Operation.collectionWrite.rawValue
@@ -263,7 +266,9 @@ struct WaitQueues {
 
     // MARK: Turns
 
-    /// Whether any of the key's `count` elements is left for this waiter once the waiters ahead of it are served.
+    /// Whether an element will be left for this waiter after all earlier waiters have been served.
+    ///
+    /// The `count` argument is the number of elements that the key holds.
     private func hasTurn(_ waiter: Waiter, source: Int, count: Int) -> Bool {
         let id = waiter.order.sources[source].queueID
         var left = count

@@ -20,7 +20,7 @@ final class Waits: @unchecked Sendable {
     private let host: GroupHost
 
     private var clients: [UInt64: BlockedClient] = [:]
-    /// When the latest client began to wait, in microseconds since 1970.
+    /// The time at which the most recently blocked client began to wait, in microseconds since 1970.
     private var latestSince: UInt64 = 0
 
     init(

@@ -29,10 +29,10 @@ extension Round {
         if !pendingGoals.contains(.bytes) { explainImbalance() }
     }
 
-    /// Starts alternative moves while the best move is blocked.
+    /// Starts other moves while the best move is blocked.
     ///
-    /// An alternative must either address a load gap at least as large, or push neither of its two nodes past that
-    /// node's target load. Any other move might have to be undone later.
+    /// A move qualifies if its source and target differ in load at least as much as those of the best move. It also
+    /// qualifies if neither node would overshoot its fair share. Any other move might have to be undone later.
     private mutating func takeAlternatives(to best: Move) {
         let bestGap = gap(of: best)
         func qualifies(_ move: Move) -> Bool {

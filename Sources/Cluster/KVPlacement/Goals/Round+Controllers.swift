@@ -30,7 +30,7 @@ extension Round {
         }
         guard let worst = voters.max(by: { rank($0) < rank($1) }) ?? learners.first else { return }
         if voters.count > wanted {
-            // Wait while a voter is briefly down, so that a healthy voter is not demoted in the meantime.
+            // If another voter is temporarily down or lagging, wait for it to catch up before demoting a healthy voter.
             guard voters.allSatisfy({ $0 == worst || caughtUp.contains($0) || isLost(.controller, on: $0) }) else {
                 return wait(.replicas, "\(count), but not all of them have caught up")
             }

@@ -139,7 +139,9 @@ extension Round {
             ? "its logged time is in the future, because a clock was wrong. Wait until real time has caught up" : nil
     }
 
-    /// Whether a group's log time is ahead of the clock; moving a shard from or to it would shift key expiry.
+    /// Whether a group's logged time is ahead of the wall clock.
+    ///
+    /// Moving a shard into or out of such a group would change when the shard's keys expire.
     private func isAheadOfTime(_ group: Layout.Group) -> Bool {
         situation.observations.groups[group.id]?.logTime ?? 0
             > situation.wallMilliseconds + situation.clockToleranceMilliseconds

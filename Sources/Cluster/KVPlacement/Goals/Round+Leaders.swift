@@ -55,7 +55,8 @@ extension Round {
     private func mayLead(_ host: Layout.Host) -> Bool {
         // If an operator recently moved leadership off this node, do not move other leaders onto it.
         let wasRelieved = situation.observations.nodes[host.id]?.handedGroups.isEmpty == false
-        // Skip a node whose replica of group 0 is failing: as leader, it could neither adopt shards nor change members.
+        // Skip a node whose replica of group 0 is failing. A leader needs the state of group 0 to adopt shards and to
+        // change its group's members.
         guard situation.observations.failingSince(.controller, on: host.id) == nil else { return false }
         return host.isHolder && !host.isLogFull && !wasRelieved && !situation.wrongClocks.contains(host.id)
     }

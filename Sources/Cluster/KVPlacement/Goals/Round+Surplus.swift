@@ -1,8 +1,8 @@
 import KVBase
 import KVRequests
 
-// Drops surplus replicas. The replicas to keep are chosen for all groups together, so that no data has to move
-// afterwards.
+// Removes replicas from groups that have too many. All groups are considered together, so that the result is balanced
+// and no data has to move afterwards.
 
 extension Round {
     mutating func dropSurplus() {

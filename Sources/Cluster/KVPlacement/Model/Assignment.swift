@@ -27,7 +27,7 @@ struct Assignment {
     static let gapMin = 1.25
 
     var items: [Item] = []
-    /// The load of each node, including the items.
+    /// The total load of each node, including the weights of the items assigned to that node.
     var loads: [Double]
 
     /// Moves items between nodes until the loads cannot be made more even.

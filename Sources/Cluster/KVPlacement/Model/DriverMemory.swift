@@ -23,7 +23,7 @@ struct DriverMemory: Sendable {
     var handovers: [GroupID: (target: NodeID, until: UInt64)] = [:]
     /// For each goal that is not reached yet, the time at which progress toward it stopped.
     var unmetSince: [PlacementGoal: UInt64] = [:]
-    /// For each group without a leader, the time since which it has had none.
+    /// The time at which each leaderless group was first seen without a leader.
     var leaderlessSince: [GroupID: UInt64] = [:]
     /// The groups that moved since the driver was last idle.
     var moved: Set<GroupID> = []

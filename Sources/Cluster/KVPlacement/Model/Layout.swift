@@ -25,9 +25,9 @@ struct Layout {
         let capacityBytes: UInt64
         /// The groups in which the node votes.
         var groups: [Int] = []
-        /// The total weight of `groups`.
+        /// The total weight of the groups in which this node votes.
         var load = 0.0
-        /// The target value of `load`.
+        /// The load that this node would have in a balanced cluster.
         var share = 0.0
         var bytes: UInt64 = 0
         /// The size of the replicas that are leaving the node but are not deleted yet.
@@ -62,7 +62,7 @@ struct Layout {
         /// The voters that are up and have caught up.
         var fit: [Int] = []
         var leader: Int?
-        /// Whether a voter or a shard is arriving or leaving.
+        /// Whether a voter or a shard is being added to the group or removed from it.
         var isBusy = false
 
         var isHealthy: Bool { leader != nil && fit.count == voters.count }
@@ -106,7 +106,7 @@ struct Layout {
 
     func ids(_ indexes: [Int]) -> [NodeID] { indexes.map { hosts[$0].id } }
 
-    /// How many of the voters other than `source` are in a host's zone.
+    /// Counts the voters that are in the same zone as the given host, excluding the voter on the `source` host.
     func crowd(at host: Int, among voters: [Int], without source: Int?) -> Int {
         voters.count { $0 != source && hosts[$0].zone == hosts[host].zone }
     }
@@ -145,7 +145,9 @@ struct Layout {
 
     // MARK: Changes
 
-    /// Counts a replica as moved, added (no source) or dropped (no target).
+    /// Updates the layout as if a replica had moved from one host to another.
+    ///
+    /// Pass nil as the source to add a replica, or as the target to drop a replica.
     mutating func shift(_ index: Int, from source: Int?, to target: Int?) {
         let (weight, bytes) = (groups[index].weight, groups[index].bytes)
         if let source {

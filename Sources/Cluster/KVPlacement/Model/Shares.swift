@@ -9,7 +9,8 @@ enum Shares {
     /// copy of the data, so each node of a larger zone holds less.
     static func parts(zoneSizes sizes: [Int], replicas: Int) -> [Double] {
         guard sizes.reduce(0, +) > replicas else { return sizes.map { _ in 1 } }
-        // Every group has `level` or `level + 1` replicas in each zone that has that many nodes.
+        // Find the base number of replicas that a group has in each zone. A zone gets this number or one more, but
+        // never more replicas than it has nodes.
         var level = 0
         while sizes.reduce(0, { $0 + min($1, level + 1) }) <= replicas { level += 1 }
         func copies(_ size: Int, at part: Double) -> Double {
@@ -27,13 +28,13 @@ enum Shares {
         return sizes.map { copies($0, at: high) / Double(max($0, 1)) }
     }
 
-    /// The largest group weight at which the cluster can be balanced.
+    /// Returns the maximum weight that a group may have if the cluster is to be balanced.
     ///
-    /// Every node must be able to lead a group, and to get within `tolerance` of its target load. The result is a power
-    /// of two, so that groups divide evenly when the cluster grows again.
+    /// Groups must be small enough that every node can lead one, and can get within `tolerance` of its target load. The
+    /// result is a power of two, so that groups divide evenly when the cluster grows again.
     ///
-    /// `shares` has each node's target load, and `total` is the weight of all shards. With `isUniform`, every shard
-    /// weighs 1, so a few large groups may fit the targets exactly.
+    /// The `shares` array holds each node's target load, and `total` is the weight of all shards. If `isUniform` is
+    /// true, every shard has weight 1. Larger groups are then allowed if they add up to each target load exactly.
     static func groupWeightMax(shares: [Double], total: Double, isUniform: Bool) -> Double {
         func fits(_ weight: Double) -> Bool {
             weight * Double(shares.count) <= total

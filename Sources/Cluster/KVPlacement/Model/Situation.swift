@@ -39,11 +39,11 @@ package struct Situation: Sendable {
         }
     }
 
-    /// The milliseconds since the last multi-slot request, which matter because dividing the only data group could
-    /// break such requests.
+    /// The time since the last multi-slot request, in milliseconds.
     ///
-    /// The value is nil if there was no such request in the past week. It is also nil if there are several data groups,
-    /// because each request is then already limited to one group.
+    /// The driver checks this value because dividing the only data group could break such requests. The value is nil if
+    /// there was no such request in the past week. It is also nil if there are several data groups, because each
+    /// request is then already limited to one group.
     var multiSlotAge: UInt64? {
         guard !state.hasFurtherGroups,
             let last = [reportedMultiSlotUse, state.lastMultiSlotUse.values.max()].compactMap(\.self).max()

@@ -5,7 +5,7 @@ package import KVBase
 /// Reports are soft state. They are used to plan moves and to validate operators' commands, but never decide who owns
 /// data.
 package struct NodeReport: Sendable, Equatable {
-    /// The node's `node.zone`.
+    /// The node's failure zone, from its `node.zone` setting.
     package var zone = ""
     /// How many bytes of data the node can hold, including the data that it has; 0 if unknown.
     package var capacityBytes: UInt64 = 0
@@ -24,7 +24,7 @@ package struct NodeReport: Sendable, Equatable {
     /// The groups that the node leads, ascending.
     package var groups: [GroupReport] = []
 
-    /// A report of a node that leads nothing.
+    /// Creates a report for a node that leads no groups.
     package init() {}
 }
 

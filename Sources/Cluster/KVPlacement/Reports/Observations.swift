@@ -36,8 +36,8 @@ package struct Observations: Sendable {
         }
         for group in groups.values.ordered(by: { $0.id < $1.id }) {
             for (shard, bytes) in group.shardBytes { sizes.note(bytes, of: shard) }
-            // Ignore a silent replica if its node also has a responsive replica, as happens after the node lost its
-            // data.
+            // A node that lost its data can appear twice in a group: with its old, unresponsive replica and with a new
+            // one. Do not count the node as failing if either replica responds.
             for replica in group.replicas
             where replica.isSilent && !group.replicas.contains(where: { $0.node == replica.node && !$0.isSilent }) {
                 failing.append(Place(group: group.id, node: replica.node))
@@ -53,7 +53,9 @@ package struct Observations: Sendable {
         return silentSince[node].map { min($0, replica ?? $0) } ?? replica
     }
 
-    /// For a forecast, assumes that silent replicas on reachable nodes will respond again, unless they have stopped.
+    /// Forgets the failures of individual replicas, except for replicas that their node reports as stopped.
+    ///
+    /// Forecasts use this to assume that unresponsive replicas on reachable nodes will recover.
     mutating func assumeReplicasAnswer() {
         failingSince = failingSince.filter { nodes[$0.key.node]?.stoppedGroups.contains($0.key.group) == true }
     }

@@ -5,7 +5,7 @@ import KVBase
 /// Keys are hashed, so most shards are close to the median size, and get a weight of exactly 1. Any other shard's
 /// weight is its size divided by the median. A weight changes only after it has been clearly wrong for ten minutes.
 struct ShardSizes: Sendable {
-    /// A period in which a shard's measured size stayed above, or stayed below, its assigned weight.
+    /// A period during which a shard was consistently larger, or consistently smaller, than its weight implies.
     private struct Deviation {
         let since: UInt64
         let isHeavier: Bool
@@ -22,7 +22,9 @@ struct ShardSizes: Sendable {
         var deviation: Deviation?
     }
 
-    /// Added to every size, so that a few memtables or level-0 tables make no difference.
+    /// A constant that is added to shard sizes before they are compared.
+    ///
+    /// It keeps small differences, such as a few memtables or level-0 tables, from affecting a shard's weight.
     private static let cushionBytes = Double(256 << 20)
     private static let toleratedFactor = 1.3
     private static let patienceNanoseconds: UInt64 = 600_000_000_000

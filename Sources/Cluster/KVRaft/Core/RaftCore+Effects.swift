@@ -44,8 +44,8 @@ extension RaftCore {
         let changed = hardStateChanged
         let state = hardState
         if log.takeUnwritten(hardState: state, hardStateChanged: changed, into: &effects.entries) != nil {
-            // A new commit index is only saved along with another write. That is safe: after a restart, all applied
-            // entries are known to be committed.
+            // A change of only the commit index does not cause a disk write, so the stored index may lag. This is safe,
+            // because a restarted replica treats all entries that it has applied as committed.
             if state != givenHardState { effects.hardState = state }
             givenHardState = state
         }
@@ -62,7 +62,9 @@ extension RaftCore {
 
     private var owesCommit: Bool { maySendCommit && hasUntoldCommit }
 
-    /// Whether an unpaused follower still lacks the latest commit index; the next tick sends it.
+    /// Whether the leader has yet to send its latest commit index to a follower.
+    ///
+    /// The index is sent on the next tick. Followers to which replication is paused are ignored.
     package var hasUntoldCommit: Bool {
         guard role == .leader else { return false }
         for position in tracker.replicas.indices where tracker[position].replica != replica {

@@ -146,8 +146,8 @@ extension RaftCore {
         role = .leader
         leader = replica
         trace(.becameLeader(term: term))
-        // Assume that the uncommitted entries contain a configuration change, which avoids having to search them for
-        // such a change.
+        // Conservatively assume that the last entry is a configuration change. This avoids scanning the uncommitted
+        // entries.
         pendingConfigurationIndex = log.lastIndex
         if let own = tracker.position(of: replica) {
             tracker[own].match = log.durable
@@ -172,7 +172,8 @@ extension RaftCore {
         term asked: Term,
         isPreVote: Bool
     ) {
-        // Only a pre-vote can ask about a future term, in which no vote has been cast yet.
+        // The requested term can be higher than the current term only for a pre-vote. This replica has not voted in
+        // that term yet, so it is free to grant the request.
         let isFree = vote == candidate || (vote == nil && leader == nil) || asked > term
         let granted = isFree && log.isUpToDate(index: request.lastIndex, term: request.lastTerm)
         learnCommit(request.commit)

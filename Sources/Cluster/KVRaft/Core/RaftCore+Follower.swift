@@ -2,7 +2,7 @@ import KVBase
 
 extension RaftCore {
     mutating func takeAppend(_ append: Message.Append, from leader: ReplicaID) throws(RaftError) {
-        // Installing the snapshot may discard the log, so treat the append as lost.
+        // Ignore appends while a snapshot is being installed, because the installation may discard the log.
         guard installing == nil else { return }
         try checkAcknowledged(through: append.acknowledged)
         let previous = append.previousIndex
@@ -27,7 +27,8 @@ extension RaftCore {
         // Skip entries that the log already has: a late or repeated append must not remove newer entries.
         let new = append.entries.firstIndex { log.term(at: $0.index) != $0.term } ?? append.entries.endIndex
         if new < append.entries.endIndex {
-            // The first new index is after `previous`, so no committed entry is replaced.
+            // This truncation cannot remove a committed entry, because the append was checked to start after the commit
+            // index.
             let first = append.entries[new].index
             if first <= log.lastIndex { log.truncateSuffix(from: first) }
             for entry in append.entries[new...] { log.append(entry) }
@@ -75,7 +76,8 @@ extension RaftCore {
     }
 
     mutating func takeHeartbeat(_ heartbeat: Message.Heartbeat, from leader: ReplicaID) throws(RaftError) {
-        // The leader caps the commit index at this follower's acknowledged index.
+        // A heartbeat's commit index never exceeds the index that this follower has acknowledged, so the log must
+        // contain that index.
         try checkAcknowledged(through: heartbeat.commit)
         log.commit(through: heartbeat.commit)
         let response = Message.HeartbeatResponse(
