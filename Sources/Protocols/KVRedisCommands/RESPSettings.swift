@@ -35,7 +35,9 @@ package struct RESPSettings: Sendable {
     package var queuedBytesMax = Limits.valueBytesMax
     /// The maximum total size of the arguments of a script or a collection command, in bytes.
     package var argumentBytesMax = Limits.valueBytesMax
-    /// The limit on buffered commands of all clients together; a client that exceeds it is disconnected.
+    /// The maximum total size of all clients' buffered commands, in bytes.
+    ///
+    /// A client that pushes the total over this limit is disconnected.
     package var inputBytesTotalMax = 512 << 20
     /// How many keys a client may watch.
     package var watchedKeysMax = 65_536
@@ -72,7 +74,9 @@ package struct RESPSettings: Sendable {
     package var unreadBytesMax = 64 << 20
     /// How many bytes of replies may wait for a client before it is disconnected.
     package var outputBytesMax = 256 << 20
-    /// The limit on unread replies of all clients together; a client that exceeds it is disconnected.
+    /// The maximum total size of all clients' unread replies, in bytes.
+    ///
+    /// A client that pushes the total over this limit is disconnected.
     package var outputBytesTotalMax = 512 << 20
     /// The buffer budget shared by all of the node's listeners; nil if only this listener's limits apply.
     package var buffers: ByteBudget?
@@ -102,7 +106,9 @@ package struct RESPSettings: Sendable {
     package var processUsage: (@Sendable () -> ProcessUsage)?
     /// The wall clock, in milliseconds since 1970.
     package var now: @Sendable () -> UInt64
-    /// Shared by all listeners that are made from copies of these settings.
+    /// The node's administrative state, such as pauses and monitors.
+    ///
+    /// This is a reference, so all listeners that are created from copies of these settings share the same state.
     let oversight = Oversight()
 
     package init(node: NodeID, softwareVersion: String, now: @escaping @Sendable () -> UInt64) {

@@ -70,7 +70,7 @@ package final class RESPShared: Sendable {
     /// The connection limit, which CONFIG SET maxclients changes.
     let connectionsMax: Atomic<Int>
     let startedAt: UInt64
-    /// Indexed like the command table, with one more entry for unknown commands.
+    /// The metrics of each command, in the order of the command table; an extra entry counts unknown commands.
     let operations: [OperationMetrics]
     /// Whether operations are counted.
     let isCounting: Bool
@@ -89,7 +89,7 @@ package final class RESPShared: Sendable {
     package let unreadBytes: ByteBudget
     /// The memory budget for all clients' unanswered commands; nil without a memory limit.
     let pipelineBytes: ByteBudget?
-    /// Clients that were disconnected by a timeout, by the kind of timeout.
+    /// The number of clients that were disconnected by each kind of timeout.
     package let timeouts: [String: Counter]
     /// Failed requests, by error code.
     private let rejects: [ServiceError.Code: Counter]

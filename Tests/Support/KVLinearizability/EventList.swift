@@ -64,7 +64,7 @@ struct EventList {
         if let position = completionOf[operation] { unlink(position) }
     }
 
-    /// Puts both events of `operation` back; the reverse of the latest `remove`.
+    /// Reinserts an operation's invocation and reply, which undoes the most recent call to `remove`.
     mutating func restore(_ operation: Int) {
         if let position = completionOf[operation] { link(position) }
         link(invocationOf[operation])

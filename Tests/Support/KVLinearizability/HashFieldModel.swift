@@ -1,6 +1,6 @@
-/// One field of a hash that holds a number.
+/// Models one numeric field of a hash.
 ///
-/// Fields are independent, so a history names each field as a key of its own.
+/// Fields are independent of each other, so a history treats each field as a separate key.
 package struct HashFieldModel: CollectionModel {
     /// HGET, HSET, HSETNX, HDEL and HINCRBY.
     package enum Call: Hashable, Sendable {
@@ -8,7 +8,7 @@ package struct HashFieldModel: CollectionModel {
         case set(Int64)
         case setIfAbsent(Int64)
         case delete
-        /// The sum must fit into 64 bits.
+        /// HINCRBY; the model assumes that the result fits into 64 bits.
         case increment(Int64)
     }
 

@@ -13,7 +13,7 @@ package struct HistoryOperation<Call: Hashable & Sendable, Result: Sendable>: Se
     ///
     /// It has at most one call in flight, and stops after a call with an unknown outcome.
     package let process: Int
-    /// Operations on different keys are checked independently.
+    /// The key that the operation accesses; each key is checked independently.
     package let key: String
     package let call: Call
     /// The invocation time; any increasing counter can serve as the clock.

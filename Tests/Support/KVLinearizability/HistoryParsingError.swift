@@ -31,7 +31,7 @@ struct OperationPairing<Call: Hashable & Sendable, Result: Sendable> {
             throw HistoryParsingError(line: line, what: "process \(process) is answered without having asked")
         }
         operations[open].outcome = outcome
-        // A process whose operation has an unknown outcome stays busy: it is not used again.
+        // If the outcome is unknown, leave the operation open, so that this process cannot start another operation.
         if case .unknown = outcome { return }
         openOf[process] = nil
     }

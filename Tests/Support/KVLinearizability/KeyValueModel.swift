@@ -21,7 +21,7 @@ package struct KeyValueModel: SequentialModel {
         case value([UInt8], version: UInt64?)
         /// A get found nothing, or a delete had nothing to delete.
         case absent
-        /// The write took effect: a put wrote, a delete removed something.
+        /// The write took effect: either a `put` stored its value, or a `delete` removed an existing key.
         case done(version: UInt64?)
         /// The write was accepted; for a delete, the reply does not say whether the key existed.
         case accepted
@@ -163,7 +163,7 @@ package struct KeyValueModel: SequentialModel {
         }
     }
 
-    /// The state after a mutation; a version that did not grow is refused.
+    /// Returns the state after a write, or nil if the reported version is not greater than the previous version.
     private func changed(_ state: State, to value: [UInt8]?, version: UInt64?) -> State? {
         guard let version else { return State(value: value, version: state.version, isExact: value == nil) }
         return version > state.version ? State(value: value, version: version, isExact: true) : nil

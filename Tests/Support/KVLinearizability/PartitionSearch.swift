@@ -85,7 +85,7 @@ struct PartitionSearch<Model: SequentialModel> {
                 }
                 continue
             }
-            // This is the reply of an operation that is not yet placed, so backtrack.
+            // The search has reached the completion of an operation that has not been linearized yet, so backtrack.
             var undone: Step?
             while let step = stack.popLast() {
                 undo(step)

@@ -49,7 +49,7 @@ package enum SerializabilityChecker {
     }
 }
 
-/// The appends to one key and its reads; transactions are named by their index in the history.
+/// All appends and reads of one key; each transaction is identified by its index in the history.
 private struct KeyHistory {
     typealias Anomaly = SerializabilityChecker.Anomaly
     typealias Transaction = SerializabilityChecker.Transaction

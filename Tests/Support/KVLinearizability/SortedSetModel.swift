@@ -47,7 +47,7 @@ package struct SortedSetModel: CollectionModel {
         case .score, .rank, .count, .range: true
         case .remove, .clear: result == .integer(0)
         case .popMin: result == .list([])
-        // ZADD also returns 0 if it changes a score.
+        // ZADD never counts as a read: even if it returns 0, it may have changed an existing member's score.
         case .add, .increment: false
         }
     }

@@ -7,7 +7,7 @@ final class BlockedClients: Sendable {
         var clientCount = 0
         /// The number of waiting clients for each key, by the key's hash.
         var keys: [Int: Int] = [:]
-        /// The number of clients in XREADGROUP for each key; their wait also ends when the key is deleted.
+        /// The number of clients that are blocked in XREADGROUP, by key hash; deleting the key also unblocks them.
         var groupKeys: [Int: Int] = [:]
     }
 

@@ -34,7 +34,7 @@ struct Blocking: CommandHandlers {
 
     static let inputEndedLine = "UNBLOCKED the client has closed its side of the connection"
 
-    /// The reply slot of the command that waits.
+    /// The sequence number of the blocked command; nil if no command is blocked.
     var blockedSequence: UInt64? { state.sequence }
     /// The error to send when a wait is interrupted; if nil, the client gets a null reply instead.
     var interruptionLine: String? { state.errorLine }

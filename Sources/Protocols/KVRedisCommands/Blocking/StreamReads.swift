@@ -12,7 +12,7 @@ private struct StreamRead: Sendable {
     let spans: Bool
     let group: [UInt8]?
     let milliseconds: UInt64
-    /// Requests that reset the consumer's idle time if the read returns no entries.
+    /// The extra requests to send if the read returns no entries; they reset the consumer's idle time.
     var notes = RequestBatch()
 
     /// Whether the id at `index` is `$` or `+`, which refer to the current end of the stream.
@@ -29,7 +29,9 @@ struct StreamReads: CommandHandlers {
 
     private static let consumerNoteBytesMax = 256 << 10
 
-    /// - Precondition: the arguments are valid and have BLOCK.
+    /// Starts a blocking XREAD or XREADGROUP.
+    ///
+    /// - Precondition: the arguments are valid and include the BLOCK option.
     func blockOnStreams(_ command: CollectionCommand, _ arguments: Arguments) throws(RESPError) {
         guard let options = try? StreamReadOptions(command, count: arguments.count - 1, { arguments[$0 + 1] }) else {
             throw .syntax

@@ -28,7 +28,7 @@ struct ClusterMap: Sendable {
     let ownID: NodeID
     /// All nodes whose address is known, this one first.
     let nodes: [Node]
-    /// Sorted by first slot; masters without slots come last.
+    /// The masters, sorted by their first slot; masters without slots come last.
     private(set) var masters: [Master] = []
     private let locations: [GroupID: NodeStatus.GroupLocation]
 

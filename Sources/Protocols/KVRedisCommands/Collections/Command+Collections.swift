@@ -80,7 +80,8 @@ struct CollectionCommands: CommandHandlers {
         let indices = command.keyIndices(count: arguments.count - 1) { arguments[$0 + 1] }
         let slots = try indices.map { index throws(RESPError) in Slot(key: try key(arguments, index + 1)) }
         guard slots.contains(where: { $0 != slots[0] }) else {
-            // On the cluster listener, the engine itself refuses a SORT pattern that reaches into other slots.
+            // A SORT pattern may refer to keys in other slots. The Redis Cluster listener skips this check, because the
+            // engine refuses such patterns for its clients.
             guard let slot = slots.first, !shared.settings.isRedirecting else { return false }
             return command.hasPattern(outside: slot, count: arguments.count - 1) { arguments[$0 + 1] }
         }

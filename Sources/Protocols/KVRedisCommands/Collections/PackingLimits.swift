@@ -21,7 +21,7 @@ final class PackingLimits: Sendable {
     ]
 
     private let settings = Mutex(defaults)
-    /// The values of the settings in `effective`, packed as one byte each.
+    /// The current values of the settings listed in `Self.effective`, with one byte for each collection type.
     private let limits = Atomic<UInt64>(packed(defaults))
 
     /// Returns the current name of a setting, replacing the `ziplist` that older clients send with `listpack`.

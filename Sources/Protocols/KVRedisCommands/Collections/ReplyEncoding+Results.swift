@@ -3,7 +3,7 @@ import KVRequests
 import NIOCore
 
 extension ByteBuffer {
-    /// Writes the tokens of a result, or of one part of it.
+    /// Converts the encoded result of a collection command, or one part of a long result, to RESP.
     mutating func writeResult(
         _ tokens: UnsafeRawBufferPointer,
         as shape: ReplyShape,

@@ -13,11 +13,11 @@ struct Command: Sendable {
         static let transaction = Flags(rawValue: 1 << 6)
         /// Waits until the versions that WATCH asked for are known.
         static let waitsForWatch = Flags(rawValue: 1 << 7)
-        /// Cannot be part of a transaction's log entry, because a single shard cannot answer it.
+        /// The command involves more than one shard, so it cannot be part of a transaction's log entry.
         static let alone = Flags(rawValue: 1 << 8)
         /// Allowed before authentication.
         static let open = Flags(rawValue: 1 << 9)
-        /// Has subcommands; set by the initializer.
+        /// The command has subcommands; `Command.init` sets this flag automatically.
         static let container = Flags(rawValue: 1 << 10)
         /// Marks a write command that is read-only when it is called with certain arguments.
         ///
@@ -42,7 +42,9 @@ struct Command: Sendable {
     let arity: Int
     let flags: Flags
     let keys: CommandKeys
-    /// Defaults to the group's category; COMMAND adds the categories that follow from the flags.
+    /// The command's ACL categories, which default to the category of its command group.
+    ///
+    /// COMMAND also reports the categories that the command's flags imply.
     private(set) var categories: Set<ACLCategory>
     let routing: ClusterRouting?
     /// The subcommands, of which HELP is the last.
@@ -81,10 +83,10 @@ struct Command: Sendable {
         nestedHandler = handler
     }
 
-    /// A copy with a separate handler for transactions and scripts.
+    /// Returns a copy of this command that uses the given handler inside transactions and scripts.
     ///
-    /// A nested command cannot wait, and may act outside the store only after the commit. Commands that only add
-    /// requests or reply immediately need no separate handler.
+    /// That handler cannot wait, and must defer any side effects outside the store until the commit. Commands that only
+    /// add requests or reply immediately need no separate handler.
     func nested(_ handler: @escaping Handler) -> Command {
         var command = self
         command.nestedHandler = handler

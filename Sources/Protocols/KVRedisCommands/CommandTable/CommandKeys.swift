@@ -29,7 +29,7 @@ struct CommandKeys: Sendable {
     var readingOption: StaticString?
     /// The command whose syntax locates the keys; set only if the key positions depend on the arguments.
     var movable: CollectionCommand?
-    /// How many leading arguments to skip before applying the syntax of `movable`; BLMPOP skips its timeout.
+    /// The number of leading arguments to skip before locating the keys, such as 1 for the timeout of BLMPOP.
     var movableOffset = 0
 
     static let none = CommandKeys(first: 0, last: 0, step: 0, uses: [])

@@ -32,7 +32,7 @@ private struct ChangesRequest {
         "ERR syntax error: KV.CHANGES takes position [PREFIX prefix] [KEY key] [COUNT n] [BLOCK ms] [NOVALUES] [ALLDBS]"
 
     var query = ChangeQuery()
-    /// Nil means no timeout.
+    /// How long to wait for changes; 0 means do not wait, and nil means wait indefinitely.
     var waitMilliseconds: UInt64? = 0
 
     init(_ arguments: Arguments, in database: Database) throws(RESPError) {

@@ -113,7 +113,9 @@ struct ClusterCommands: CommandHandlers {
         }
     }
 
-    /// Scans the slot's whole shard, because keys are not stored by slot.
+    /// Lists the keys in a slot, or counts them if `limit` is nil.
+    ///
+    /// This scans the slot's whole shard, because keys are not sorted by slot.
     private func keysInSlot(_ slot: Slot, limit: Int?) throws(RESPError) {
         let collector = SlotCollector(session: session, sequence: expectCustom(.read), slot: slot, limit: limit)
         collector.readPage(from: [])

@@ -245,7 +245,7 @@ struct ConnectionCommands: CommandHandlers {
         output.writeBulk("mode")
         output.writeBulk(shared.settings.isRedirecting ? "cluster" : "standalone")
         output.writeBulk("role")
-        // Redis says "replica" here and "slave" everywhere else.
+        // Redis uses the role name "replica" in the HELLO reply, but "slave" everywhere else.
         output.writeBulk(shared.clusterMap.map { $0.own == nil } == true ? "replica" : "master")
         output.writeBulk("modules")
         output.writeArrayHead(0)

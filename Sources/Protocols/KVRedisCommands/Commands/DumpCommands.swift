@@ -98,7 +98,8 @@ struct DumpCommands: CommandHandlers {
             )
         } catch {
             guard !options.replaces else { throw error }
-            // Redis reports an existing key before it looks at the time or the payload.
+            // The TTL or the payload is invalid. Look up the key anyway, because Redis reports BUSYKEY instead if the
+            // key exists.
             detail.convert = { reply, output, _ in output.writeError(reply.outcome == .found ? busyKey : error.text) }
             return batch.head(key, tag: expect(.converted, .read, detail), consistency: consistency)
         }

@@ -365,8 +365,9 @@ struct GenericCommands: CommandHandlers {
         reply { output, _ in output.writeNumber(0) }
     }
 
-    /// WAIT returns the number of followers in a majority, because every acknowledged write has already reached a
-    /// majority.
+    /// Handles WAIT by replying with the number of followers that are needed for a quorum.
+    ///
+    /// Every acknowledged write has already reached that many followers.
     fileprivate func wait(_ arguments: Arguments) throws(RESPError) {
         _ = try arguments.integer(1)
         _ = try arguments.timeout(2)

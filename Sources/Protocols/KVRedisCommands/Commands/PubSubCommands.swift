@@ -107,7 +107,7 @@ struct PubSubCommands: CommandHandlers {
         session.subscriber.replyWhenSettled(holdingCommands: true) { output, _ in output.writeNumber(Int64(count)) }
     }
 
-    /// PUBSUB; a user sees only the channels that it may subscribe to.
+    /// Handles PUBSUB; users see only the channels to which they may subscribe.
     fileprivate func describeSubscriptions(_ arguments: Arguments) throws(RESPError) {
         if isHelp(arguments) { return }
         let hub = shared.messages.hub

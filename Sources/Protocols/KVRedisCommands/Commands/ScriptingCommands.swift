@@ -135,7 +135,7 @@ extension Arguments {
 struct ScriptingCommands: CommandHandlers {
     let session: RedisSession
 
-    /// EVAL: script, count, keys, arguments.
+    /// Parses `EVAL script numkeys [key ...] [arg ...]`, and compiles the script.
     fileprivate func compile(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) -> ScriptOrder {
         let input = try session.scripts.scriptInput(arguments, isReadOnly: isReadOnly)
         return try session.scripts.order(
@@ -144,14 +144,14 @@ struct ScriptingCommands: CommandHandlers {
         )
     }
 
-    /// EVALSHA at EXEC; `prepareScripts` fetched the script when the command was queued.
+    /// Runs a queued EVALSHA during EXEC; `prepareScripts` fetched the script when the command was queued.
     fileprivate func evaluateKnownInTransaction(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
         let input = try session.scripts.scriptInput(arguments, isReadOnly: isReadOnly)
         guard let script = shared.script(arguments.digest(1)) else { throw unknownScript }
         try session.scripts.addToTransaction(try session.scripts.order(script, input))
     }
 
-    /// EVALSHA: digest, count, keys, arguments.
+    /// Handles `EVALSHA digest numkeys [key ...] [arg ...]`.
     fileprivate func evaluateKnown(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
         let input = try session.scripts.scriptInput(arguments, isReadOnly: isReadOnly)
         let digest = arguments.digest(1)

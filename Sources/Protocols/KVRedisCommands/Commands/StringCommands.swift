@@ -191,7 +191,7 @@ struct StringCommands: CommandHandlers {
         do throws(RESPError) {
             expiry = try options.expiry(arguments, "getex", now: shared.settings.now())
         } catch {
-            // Redis validates the time only if the key exists.
+            // The expiry time is invalid. Look up the key, because Redis reports this error only if the key exists.
             let detail = Aggregate(parts: 1, keepsValues: false)
             detail.errorLine = error.text
             return batch.head(key, tag: expect(.errorWherePresent, .read, detail), consistency: consistency)
@@ -305,9 +305,9 @@ struct StringCommands: CommandHandlers {
         batch.addDecimal(key, arguments[2], tag: expect(.value, .write))
     }
 
-    /// The error for an invalid increment, chosen as Redis does.
+    /// Returns the error that Redis would give for an invalid floating-point increment.
     ///
-    /// Numbers that Redis accepts but that cannot be added exactly get an explanation.
+    /// If Redis would accept the number but this server cannot add it exactly, the error states the supported range.
     private static func noDecimal(_ text: String) -> RESPError {
         guard let first = text.first, !first.isWhitespace, let number = Double(text), !number.isNaN else {
             return .line("ERR value is not a valid float")

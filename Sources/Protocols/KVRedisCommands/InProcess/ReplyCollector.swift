@@ -5,7 +5,7 @@ final class ReplyCollector: SessionTransport {
     private(set) var output = ByteBuffer()
     /// Whether the output went over its limit, which closes the session.
     private(set) var hasOverflowed = false
-    /// Runs once on closing, while the session still has its state.
+    /// A callback that runs once when the transport closes, before the session's state is released.
     var onClose: (() -> Void)?
 
     private let session: RedisSession

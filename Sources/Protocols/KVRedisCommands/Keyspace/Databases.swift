@@ -104,7 +104,8 @@ struct Databases: CommandHandlers {
     /// SELECT inside a transaction or a script.
     func selectTentatively(_ arguments: Arguments) throws(RESPError) {
         let chosen = try namedDatabase(arguments, 1, refusal: "SELECT")
-        // A script restores the database when it ends, so only a transaction needs this.
+        // In a transaction, remember the previous database in case the transaction does not commit. A script does not
+        // need this, because it always restores the database when it ends.
         if !session.destination.capturesOneCommand, state.tentativeSelection == nil {
             let selection = TentativeSelection(previous: database)
             state.tentativeSelection = selection

@@ -18,7 +18,7 @@ struct WriteOptions {
     /// The expiry's unit and the position of its argument; if the option is repeated, the last one wins.
     var time: (unit: Unit, index: Int)?
 
-    /// Reads the arguments from `index` on.
+    /// Parses the options, starting with the argument at `index`.
     init(_ arguments: Arguments, from index: Int, isSet: Bool) throws(RESPError) {
         var index = index
         while index < arguments.count {

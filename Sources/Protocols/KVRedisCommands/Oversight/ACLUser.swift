@@ -30,7 +30,7 @@ struct ACLUser {
         }.joined(separator: " ")
     }
 
-    /// A user's key prefixes also grant access to channels.
+    /// The user's channel rules in ACL notation; the same prefixes grant access to both keys and channels.
     private var channels: String { grants.map { "&" + Self.glob($0.prefix) }.joined(separator: " ") }
 
     /// The user's line in ACL LIST.

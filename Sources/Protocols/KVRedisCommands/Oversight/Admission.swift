@@ -136,7 +136,7 @@ struct Admission: SessionPart {
         case "auth", "hello", "quit", "reset", "multi", "discard", "watch", "unwatch": true
         case "script": asks("KILL")
         case "function": asks("KILL") || asks("STATS")
-        // UNPAUSE must be allowed, because a pause would block SCRIPT KILL.
+        // Allow CLIENT UNPAUSE, because SCRIPT KILL cannot run while clients are paused.
         case "client": asks("UNPAUSE")
         default: false
         }

@@ -9,7 +9,7 @@ final class ClientMemoryLimit: Sendable {
     static let setting = "maxmemory-clients"
 
     enum Value: Sendable {
-        /// 0 for no limit.
+        /// A limit in bytes; 0 means no limit.
         case bytes(UInt64)
         /// A share of `maxmemory`.
         case percent(UInt64)
@@ -61,14 +61,16 @@ final class ClientMemoryLimit: Sendable {
     /// As in Redis, a lower setting is rounded up to this value, so that a mistake cannot lock out all clients.
     private static let bytesMin: UInt64 = 128 << 10
 
-    /// Changed only under the lock.
+    /// Whether a limit is set; written only while `state` is locked.
     private let isSet = Atomic(false)
     private let state = Mutex(State())
 
     var isOn: Bool { isSet.load(ordering: .relaxed) }
     var text: String { state.withLock { $0.value.text } }
 
-    /// Changes the limit; each client is counted when its memory use next changes.
+    /// Changes the limit.
+    ///
+    /// A client is not checked against the new limit until its memory use changes.
     func set(_ value: Value) {
         state.withLock { state in
             if value.isZero { state = State() }

@@ -17,7 +17,7 @@ final class ClientPause: Sendable {
         var waiting: [ObjectIdentifier: RedisSession] = [:]
     }
 
-    /// Changed only under the lock.
+    /// The raw value of the current pause's `Scope`; written only while `state` is locked.
     private let current = Atomic<UInt8>(Scope.none.rawValue)
     private let state = Mutex(State())
     private let restraints: Restraints

@@ -17,7 +17,7 @@ final class DataLimit: Sendable {
         var timer: RepeatedTask?
     }
 
-    /// Changed only under the lock.
+    /// Whether the data size exceeds the limit; written only while `state` is locked.
     private let exceeded = Atomic(false)
     private let state = Mutex(State())
 

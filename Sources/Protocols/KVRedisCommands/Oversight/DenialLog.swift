@@ -15,7 +15,7 @@ final class DenialLog: Sendable {
         let user: String
         var client: String
         var count = 1
-        /// In milliseconds since 1970.
+        /// The time of the first denial, in milliseconds since 1970.
         let createdAt: UInt64
         var updatedAt: UInt64
     }

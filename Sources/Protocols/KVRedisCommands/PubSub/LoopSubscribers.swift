@@ -30,7 +30,7 @@ final class LoopSubscribers: @unchecked Sendable {
     }
 
     private static let runBytesMax = 16 << 10
-    /// A drain ends after this many batches, so that the loop also serves its sockets.
+    /// The maximum number of message batches that `drain` delivers before it lets the event loop serve its sockets.
     private static let batchesPerDrainMax = 4
 
     let eventLoop: any EventLoop
@@ -62,7 +62,8 @@ final class LoopSubscribers: @unchecked Sendable {
     /// Removes subscriptions that the connection has.
     func unsubscribe(_ session: RedisSession, from subscriptions: [Subscription]) {
         center.hub.unsubscribe(subscriptions, at: outlet)
-        // Deliver the queued messages first, because PUBLISH has already counted this subscriber.
+        // Deliver the queued messages first, because the replies to PUBLISH have already counted this client as a
+        // receiver.
         if !session.isClosed { drain(batchesMax: .max) }
         for subscription in subscriptions { index.set(0, of: session, for: subscription) }
     }
@@ -120,8 +121,9 @@ final class LoopSubscribers: @unchecked Sendable {
         index.visit(channel) { audiences.append(Audience(pattern: $0, shares: $1)) }
         for audience in audiences {
             encoded.append { $0.writeMessage(payload, on: name, kind, matching: audience.pattern) }
-            // Batch consecutive messages only if that is safe. With several audiences, batching could reorder a
-            // client's messages. Permissions are checked once per batch, so they must not depend on the payload.
+            // Batch consecutive messages only under two conditions. First, exactly one channel or pattern must match,
+            // or batching could reorder a client's messages. Second, permissions must not depend on the payload,
+            // because they are checked once per batch.
             if audiences.count == 1, KeyspaceChannel.subject(of: name, message: nil) != nil {
                 run = (channel, audience)
             } else {

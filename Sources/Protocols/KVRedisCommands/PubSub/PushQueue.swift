@@ -39,7 +39,9 @@ struct Pushes {
 /// never finish.
 struct PushQueue: SessionPart {
     struct State {
-        /// Pushes that are held until the commands before a blocked command have been answered.
+        /// Buffered push messages that are waiting for earlier replies.
+        ///
+        /// If a command is blocked, they wait only for the commands that precede it.
         fileprivate var heldPushes = ByteBuffer()
     }
 
@@ -115,7 +117,7 @@ struct PushQueue: SessionPart {
 }
 
 extension ByteBuffer {
-    /// The head of an array that RESP3 marks as a push.
+    /// Writes the header of a push message in RESP3, or of a plain array in RESP2.
     mutating func writePushHead(_ count: Int, isRESP3: Bool) {
         let start = writerIndex
         writeArrayHead(count)

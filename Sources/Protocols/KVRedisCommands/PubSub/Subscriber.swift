@@ -38,10 +38,10 @@ struct Subscriber: CommandHandlers {
     /// While this is false, its commands skip the checks for subscriptions and tracking.
     var isListening: Bool { state.listening != nil }
 
-    /// Turns `isListening` on.
+    /// Prepares the connection to receive push messages, which makes `isListening` true.
     func expectPushes() { _ = startListening() }
 
-    /// Remembers the user's permissions, so that a later loss can be detected.
+    /// Records the key prefixes that the user may read, so that revoked permissions can be detected later.
     func notePermissions() { state.listening?.readablePrefixes = service.readablePrefixes }
 
     private func startListening() -> Listening {
@@ -124,7 +124,7 @@ struct Subscriber: CommandHandlers {
         }
     }
 
-    /// Subscribes, and replies once the other nodes know.
+    /// Subscribes the client, and replies once the other nodes have learned of the subscriptions.
     func subscribe(_ kind: Subscription.Kind, _ arguments: Arguments) throws(RESPError) {
         let asked = try subscriptions(toAdd: kind, arguments)
         let confirmations = Confirmations(asked, kind, isOn: true, startListening().subscriptions)
@@ -144,7 +144,7 @@ struct Subscriber: CommandHandlers {
         return asked
     }
 
-    /// Unsubscribes, and replies once the other nodes know.
+    /// Unsubscribes the client, and replies once the other nodes have learned of the change.
     func unsubscribe(_ kind: Subscription.Kind, _ arguments: Arguments) {
         let asked = subscriptions(toEnd: kind, arguments)
         let confirmations = Confirmations(asked, kind, isOn: false, startListening().subscriptions)
@@ -250,7 +250,8 @@ struct Subscriber: CommandHandlers {
 
     fileprivate func reviewListener() {
         guard !session.isClosing else { return }
-        // A monitor sees only this node's commands, so it misses nothing while the node is cut off.
+        // Monitors stay connected when the node is cut off from the cluster. They see only this node's commands, so
+        // they miss nothing.
         if hasLostPermission || (session.monitoring.isMonitor && !service.isAdministrator) {
             shared.messages.revokedClients.add()
             session.abandon()

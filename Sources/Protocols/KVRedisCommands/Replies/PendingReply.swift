@@ -46,7 +46,7 @@ enum ReplyShape: UInt8 {
     case encoding
     /// The reference count that Redis would report, or null if the key is absent (OBJECT REFCOUNT).
     case references
-    /// `Aggregate.errorLine` if the key exists, otherwise null (GETEX with an invalid time).
+    /// The error in `Aggregate.errorLine` if the key exists, and null otherwise; used by GETEX with an invalid expiry.
     case errorWherePresent
     /// The key's approximate size in bytes, or null if it is absent (MEMORY USAGE).
     case memory
@@ -124,7 +124,7 @@ struct PendingReply {
     var stashOffset = 0
     var stashCount = 0
     var aggregate: Aggregate?
-    /// Where to request further parts of a long reply; nil if the reply always comes whole.
+    /// The slot and consistency with which to fetch the rest of a long reply; nil if the reply is never split.
     var source: (slot: Slot, consistency: Consistency)?
 
     var changesNothing: Bool { access == .read || isLoggedRead || aggregate?.capture?.changesNothing == true }
@@ -190,7 +190,7 @@ struct PendingReplies {
         if stash.writerIndex > 0 { emptyStash() }
     }
 
-    /// Marks a command as done; its reply is the end of the stash, starting at `offset`.
+    /// Marks a command as done after its reply has been appended to the stash at `offset`.
     mutating func stashed(_ sequence: UInt64, from offset: Int) {
         self[sequence].isDone = true
         self[sequence].stashOffset = offset

@@ -142,9 +142,9 @@ extension ByteBuffer {
 }
 
 extension ReplyShape {
-    /// Converts an expiry time to the number that this kind of reply reports.
+    /// Converts an expiry time to a TTL or a timestamp, in the unit of this reply shape.
     ///
-    /// When converting to seconds, the method rounds up if the leftover milliseconds reach the threshold `halfway`.
+    /// The `halfway` parameter is the remainder, in milliseconds, at which seconds are rounded up.
     func show(_ expiresAt: UInt64, now: @Sendable () -> UInt64, halfway: Int64 = 500) -> Int64 {
         var milliseconds = Int64(clamping: expiresAt)
         if self == .secondsToLive || self == .millisecondsToLive {

@@ -39,7 +39,7 @@ struct ReplyQueue: SessionPart {
     var stashedBytes: Int { state.pending.stash.readableBytes }
     var hasWaitingParts: Bool { !state.longReplies.isEmpty }
     var hasRoomForLongReply: Bool { state.longReplies.commandCount < LongReplies.commandsMax }
-    /// Nil if the node does not limit the memory of replies.
+    /// Tracks the memory of this client's replies; nil if the node does not limit that memory.
     var charges: ReplyCharges? { state.charges }
 
     /// The slot of an unanswered command.
@@ -91,7 +91,7 @@ struct ReplyQueue: SessionPart {
         discardOutput()
         state.longReplies = LongReplies()
         state.charges?.close()
-        // The closures of an aggregate can retain the session.
+        // Break retain cycles: an `Aggregate` can hold closures that capture the session.
         for sequence in state.pending.head..<state.pending.tail { state.pending[sequence].aggregate = nil }
     }
 

@@ -50,7 +50,9 @@ struct AnswerRoom {
         }
     }
 
-    /// Reserves memory for the answer of a local run; returns false if the budget is exhausted.
+    /// Reserves memory for the answer of a script that ran on this node.
+    ///
+    /// Returns false if the reply budget is exhausted.
     mutating func admits(bytes: Int) -> Bool {
         guard let budget, bytes > max(Self.freeBytes, reserved?.bytes ?? 0) else { return true }
         guard budget.bytes < budget.bytesMax else { return false }
@@ -76,25 +78,25 @@ struct AnswerRoom {
         return reserved == nil && expected > offer ?? .max ? expected : nil
     }
 
-    /// Gives up the current reservation, so that it cannot block a larger one.
+    /// Releases the reserved memory, so that a request for a larger reservation does not end up waiting for it.
     mutating func release() { reserved = nil }
 
-    /// Takes a reservation; nil means that the node has no memory limit.
+    /// Stores a memory reservation that the node has granted; nil means that the node has no memory limit.
     mutating func keep(_ charge: ReplyCharge?) {
         reserved = charge
         if charge == nil { budget = nil }
     }
 
-    /// Remembers the size of an answer for the script's next runs.
+    /// Updates the estimated answer size, which later runs of the same script use.
     func note(bytes: Int) {
         let expected = script.answerBytes.load(ordering: .relaxed)
         guard max(bytes, expected) > Self.freeBytes else { return }
         script.answerBytes.store(max(bytes, expected / 2), ordering: .relaxed)
     }
 
-    /// Finishes the script's accounting.
+    /// Releases the finished script's reservation, and charges the actual size of its answer to the budget.
     ///
-    /// The caller must keep the returned charge until the reply is written.
+    /// The caller must keep the returned charge, if any, until the reply is written.
     mutating func end(answerBytes: Int) -> ReplyCharge? {
         if exchange(&rank, with: 0) > 0 { senders.count.subtract(1, ordering: .relaxed) }
         note(bytes: answerBytes)

@@ -10,7 +10,7 @@ enum ScriptInterruption: Error, Equatable {
     case crossSlot
 }
 
-/// The keys on which a script's commands take effect while it runs.
+/// The interface through which a running script reads and writes keys.
 protocol ScriptKeys {
     /// The script's clock, which does not advance during a run.
     var time: UInt64 { get }
@@ -69,7 +69,7 @@ struct KeyView: ScriptKeys {
     /// All keys that were read or assumed to be absent.
     var keys: [[UInt8]] { Array(entries.keys) }
 
-    /// The keys to which the script gives a value.
+    /// The keys that the script has written, excluding those that it has deleted.
     var keysSet: [[UInt8]] { entries.filter { $0.value.isChanged && $0.value.row != nil }.map(\.key) }
 
     /// Stops assuming that unread keys are absent.

@@ -58,7 +58,9 @@ final class ScriptCache: Sendable {
     }
 
     let engine = ScriptEngine(redisVersion: redisVersion)
-    /// Separate from `engine`, so that SCRIPT FLUSH and FUNCTION FLUSH free only their own compiled code.
+    /// The Lua engine for functions.
+    ///
+    /// Scripts use a separate engine, so that SCRIPT FLUSH and FUNCTION FLUSH do not free each other's compiled code.
     let functionEngine = ScriptEngine(redisVersion: redisVersion)
     private let scriptsMax: Int
     private let bytesMax: Int
@@ -137,7 +139,7 @@ final class ScriptCache: Sendable {
     }
 }
 
-/// Admits one script at a time to each slot, because concurrent scripts would conflict and have to run again.
+/// Allows only one script per slot to run at a time, because concurrent scripts would conflict and need retries.
 final class ScriptGate: Sendable {
     private let waiting = Mutex<[Slot: [@Sendable () -> Void]]>([:])
 

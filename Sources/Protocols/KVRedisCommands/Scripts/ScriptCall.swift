@@ -23,7 +23,7 @@ import Synchronization
 final class ScriptCall: @unchecked Sendable {
     private let order: ScriptOrder
     private let session: RedisSession
-    /// All retries use the same seed, so that a script with random key names uses the same keys each time.
+    /// The random seed, which all retries share so that a script generates the same random key names each time.
     private lazy var seed = UInt64.random(in: .min ... .max)
     private let sequence: UInt64
     /// The script's KEYS, with the database's prefix.
@@ -73,8 +73,8 @@ final class ScriptCall: @unchecked Sendable {
 
     private func enterGate(of slot: Slot) {
         isInGate = true
-        // The previous script calls this closure as it ends. Defer the work, or a series of failing scripts would
-        // recurse.
+        // The previous script on this slot calls this closure when it ends. Continue in a new task, so that a series of
+        // failing scripts does not cause deep recursion.
         session.shared.scriptGate.enter(slot) { [self] in
             session.loop.eventLoop.executeFairly { [self] in read(Array(Set(keys))) }
         }
@@ -133,8 +133,8 @@ final class ScriptCall: @unchecked Sendable {
     private func read(_ keys: [[UInt8]]) {
         var batch = RequestBatch()
         for (index, key) in keys.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(index)) } }
-        // Read all keys from one snapshot. Reads are normally validated at commit, but a script that fails never
-        // commits.
+        // Read all keys from one snapshot. Inconsistent reads would normally be detected at commit, but a script that
+        // fails never reaches the commit.
         batch.joinLast(keys.count)
         // If the values exceed a quarter of the reply budget, the script moves to the leader. The leader needs less
         // memory, because it runs one script at a time and reads keys on demand.
@@ -232,7 +232,7 @@ final class ScriptCall: @unchecked Sendable {
         guard let script = beginWatch() else { return false }
 
         var view = start
-        // Wrongly assuming that a key is absent could make the script loop forever.
+        // Stop treating unread keys as absent, because a wrong guess could make the script loop forever.
         view.stopGuessing()
         let (shared, eventLoop) = (session.shared, session.loop.eventLoop)
         let translator = RedisSession(

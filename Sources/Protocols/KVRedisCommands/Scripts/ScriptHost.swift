@@ -6,7 +6,7 @@ import NIOCore
 
 /// The outcome of one run of a script.
 enum ScriptOutcome {
-    /// The reply in RESP, and the actions that wait until the script's writes have taken effect.
+    /// The script succeeded with this RESP reply; the actions must run after its writes have taken effect.
     case answer([UInt8], actions: [@Sendable () -> Void])
     /// The script failed with this error line.
     case failure(String)
@@ -19,9 +19,9 @@ enum ScriptOutcome {
 final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     /// The base cost of one Redis command, measured in script steps; the command's bytes are charged separately.
     private static var callSteps: Int { 250 }
-    /// The limit on deferred actions, such as published messages.
+    /// The maximum number of actions, such as PUBLISH, that a script may defer until it commits.
     ///
-    /// It also applies to runs without a step limit.
+    /// The value is derived from the step limit, but also applies to scripts that run without a step limit.
     private var actionsMax: Int { settings.stepsMax / Self.callSteps }
     private var settings: ScriptSettings { session.shared.settings.scripts }
 

@@ -7,7 +7,7 @@ struct ScriptInput: Sendable {
 
     let keys: [[UInt8]]
     let arguments: [[UInt8]]
-    /// Whether the command ends in `_RO`.
+    /// Whether the script was called with a read-only command, such as EVAL_RO or FCALL_RO.
     let isReadOnly: Bool
 }
 
@@ -59,7 +59,7 @@ struct ScriptLauncher: CommandHandlers {
     /// Starts a script; later commands wait until it has ended.
     func start(_ order: ScriptOrder) {
         let call = ScriptCall(order, session, session.dispatcher.beginExclusive())
-        // Deferred, because this command must first be consumed from the input.
+        // Start in a later task, because the current command must first be removed from the input buffer.
         loop.eventLoop.execute { call.begin() }
     }
 

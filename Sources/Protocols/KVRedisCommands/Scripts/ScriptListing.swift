@@ -11,15 +11,15 @@ struct ScriptListing {
     ///
     /// The limit keeps a long SCAN loop from evicting other clients' cursors.
     private static let usedCursorsMax = 2
-    /// Limits on cursor lookups at other nodes.
+    /// Limits on how often a script may ask other nodes to resolve a SCAN cursor, and how long it waits for them.
     ///
-    /// They are low, because the group's writes are blocked during a lookup.
+    /// The limits are low, because the group's writes are blocked during each lookup.
     private static let questionsMax = 4
     private static let answerMillisecondsMax = 250
 
-    /// Maps each unused cursor that this run created to the cursor from which its scan started.
+    /// For each SCAN cursor that this run has received but not yet used, the cursor with which that scan started.
     ///
-    /// The starting cursor stays valid, because the script may fail or run again.
+    /// The starting cursor must stay valid, because the script may fail or be retried.
     private var origins: [UInt64: UInt64] = [:]
     private var used: [UInt64] = []
     private var questionCount = 0
@@ -48,11 +48,11 @@ struct ScriptListing {
             throw RESPError.line("ERR this server keeps no cursors for scripts; use KEYS")
         }
         let options = try ScanOptions(arguments)
-        // If the cursor is unknown, restart the scan, which is allowed because SCAN may repeat keys. Returning an error
-        // would permanently break a script that stores its cursor.
+        // Looking up another node's cursor blocks the thread, so it must not happen on an event loop. Reading an empty
+        // page first forces the script to move to the leader.
         //
-        // Looking up another node's cursor with `ask(_:for:)` blocks, so it must not happen on an event loop. Request
-        // an empty page beforehand, because doing so moves the script to the leader.
+        // If the cursor is unknown, restart the scan; SCAN is allowed to repeat keys. An error would permanently break
+        // a script that saves its cursor between calls.
         if positions.isForeign(cursor) { _ = try keys.page(in: database, matching: nil, count: 0, bytesMax: bytesMax) }
         let found = positions.isForeign(cursor) ? ask(service, for: cursor) : positions.find(cursor)
         if found == nil, cursor != 0 { hasRestarted = true }

@@ -22,13 +22,13 @@ struct ScriptPlacement {
         case hereWithoutKeys
         /// The script runs on the event loop once its keys have been read; all of them are in the given slot.
         case here(Slot)
-        /// At the leader of this key's group.
+        /// The script runs on the leader of the group that owns the given key.
         case leader([UInt8])
     }
 
     /// How a run at this node ended; the strings are error lines.
     enum RunEnd {
-        /// `hasRoom` says whether the answer fits into the memory for replies.
+        /// The script returned an answer; `hasRoom` is true if the answer fits into the memory budget for replies.
         case answered(hasRoom: Bool)
         case interrupted(ScriptInterruption)
         case failed(String)
@@ -45,9 +45,9 @@ struct ScriptPlacement {
 
     enum Step: Equatable {
         case commit
-        /// Drop the run, reserve memory for its answer, and start again.
+        /// Discard the result, wait until memory is reserved for the answer, and then run the script again.
         case waitForRoom(then: Place)
-        /// Read all keys that the run used, and run again.
+        /// Read all keys that the script accessed, and then run the script again.
         case readAgain
         /// Run the script again on the long-script thread; if that thread is not available, call `moveForLength`.
         case runOnThread
@@ -82,7 +82,8 @@ struct ScriptPlacement {
             if hasRoom || hasHadThread { return .commit }
             guard let first = keys.first else { return .waitForRoom(then: .hereWithoutKeys) }
             guard isUpgraded else { return .commit }
-            // Retry at the leader. On this node, rereading the keys could block on the script's own reserved memory.
+            // Retry at the leader. A retry on this node would need memory to read the keys again, and could end up
+            // waiting for the memory that is reserved for its own answer.
             isAtLeader = true
             return .waitForRoom(then: .leader(first))
         case .interrupted(.needsLeader(let key)): return .move(move(to: keys.first ?? key, isLong: false))
@@ -105,7 +106,9 @@ struct ScriptPlacement {
         return move(to: first, isLong: false)
     }
 
-    /// Moves the script to the leader if its changes are too large for one transaction; nil if they fit.
+    /// Decides to move the script to the leader if its writes are too large for one transaction.
+    ///
+    /// Returns nil if the writes fit.
     mutating func move(forChangedBytes count: Int) -> Move? { count > Limits.valueBytesMax ? moveForLength() : nil }
 
     mutating func moveForLength() -> Move { move(to: keys.first ?? [], isLong: true) }

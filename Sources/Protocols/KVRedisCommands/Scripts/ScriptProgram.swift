@@ -21,7 +21,7 @@ struct ScriptOrder: Sendable {
     var isOverDataLimit = false
     /// Whether all writes are refused because of `min-replicas-to-write`.
     var lacksReplicas = false
-    /// Whether the command ends in `_RO`; known only at the client's node.
+    /// Whether the script was called with an `_RO` command, such as FCALL_RO; this is not sent to the leader.
     var isNamedReadOnly = false
     /// Set if the client uses tracking, so that the answer must list the keys that were read.
     ///
@@ -56,9 +56,11 @@ struct ScriptProgram {
     }
 
     let order: ScriptOrder
-    /// Nil if the client has not logged in.
+    /// The user on whose behalf the script runs; nil if the client has not logged in.
     let user: Principal?
-    /// Whether the lower `brief` limits apply, because the script names no key that its user may access.
+    /// Whether the script runs under the lower limits of `ScriptSettings.brief`.
+    ///
+    /// This is the case if the script declares no keys and its user does not have access to all keys.
     let isBrief: Bool
     /// The limit on the answer's size, if any.
     ///
@@ -75,7 +77,8 @@ struct ScriptProgram {
     init?(_ bytes: UnsafeRawBufferPointer, _ cache: ScriptCache) throws {
         var reader = ByteReader(bytes)
         let flags = Flags(rawValue: try reader.readByte())
-        // Before feature level 5, this byte was the digest's length.
+        // Before feature level 5, this byte held the digest's length. An invalid database number therefore indicates an
+        // older sender.
         guard let database = Database(try reader.readByte()) else {
             throw RESPError.line("ERR the script came through a node of an earlier version; finish the upgrade")
         }

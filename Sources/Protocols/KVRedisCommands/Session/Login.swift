@@ -36,7 +36,7 @@ struct Login: SessionPart {
     func refusal(of entry: CommandTable.Entry) -> String? {
         guard let control = shared.authenticator?.control, control.isRequired else { return nil }
         if service.isLocked {
-            // This also covers a user who was removed after logging in.
+            // Start the login timeout here too, in case the client had logged in but its user has since been removed.
             startTimeout()
             return entry.flags.contains(.open) ? nil : Self.noAuthentication
         }
@@ -75,7 +75,8 @@ struct Login: SessionPart {
                     ])
                 )
             }
-            // Deferred, because the command must first be consumed from the input.
+            // Finish the login in a later task, because the current command must first be removed from the input
+            // buffer.
             loop.eventLoop.execute {
                 if case .failure = result {
                     session.auditor.noteDenial(.auth, of: 0, user: authenticator.knownName(name))

@@ -17,7 +17,7 @@ final class LoopContext: @unchecked Sendable {
     }
 
     let eventLoop: any EventLoop
-    /// Created when the first client on this event loop subscribes or enables tracking.
+    /// The subscribers on this event loop; nil until a client subscribes or enables tracking.
     var subscribers: LoopSubscribers?
     let scripts: ScriptPace
     private let operations: [OperationMetrics]
@@ -54,7 +54,7 @@ final class LoopContext: @unchecked Sendable {
         schedule()
     }
 
-    /// Counts an operation that was answered; its latency is taken at the end of the turn.
+    /// Counts an answered command; its latency is measured at the end of the event loop's turn.
     func record(_ command: CommandTable.Index, _ outcome: OperationOutcome, startedAt: UInt64) {
         guard isCounting || slowLog.isOn else { return }
         let last = runs.count - 1
@@ -69,7 +69,7 @@ final class LoopContext: @unchecked Sendable {
     private func schedule() {
         if isScheduled { return }
         isScheduled = true
-        // The same as `executeFairly`, without its allocation.
+        // This is an inlined version of `executeFairly`, which saves an allocation.
         eventLoop.execute { [self] in
             if let turns = SocketTurns.due { turns.hold(on: eventLoop) { self.endTurn() } } else { endTurn() }
         }

@@ -18,7 +18,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     private enum Ending {
         /// The connection closes once all of its commands have been answered.
         case orderly
-        /// Like `orderly`, but the last reply is an error that the client needs time to read.
+        /// The session ends as in `.orderly`, but the connection lingers so that the client can read a final error.
         case afterError
         /// The session sends no further output.
         case aborted
@@ -241,7 +241,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         return true
     }
 
-    /// Closes in a later task, because closing frees the input that a running command still reads.
+    /// Closes the session in a later task, because a running command may still be reading the input that closing frees.
     func closeSoon() { eventLoop.execute { self.closeNow() } }
 
     package func closeNow() { transport?.close() }

@@ -57,7 +57,7 @@ package struct ClientActivity {
     package let answeredAt: UInt64
     /// When an incomplete command began to arrive; nil if there is none.
     package let incompleteSince: UInt64?
-    /// Whether the client waits for the node.
+    /// Whether the client is waiting for a response from this node.
     package let isWaiting: Bool
     package let expectsPushes: Bool
 }

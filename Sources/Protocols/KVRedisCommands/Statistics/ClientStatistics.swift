@@ -8,7 +8,7 @@ import Synchronization
 struct ClientStatistics: SessionPart {
     struct State {
         fileprivate var times: CommandTimes
-        /// Whether the load last recorded for CLIENT LIST was above zero.
+        /// Whether the `ClientUsage.Load` that was last recorded for this client had any nonzero sizes.
         fileprivate var isLoaded = false
         fileprivate var commandAt = NIODeadline.now().uptimeNanoseconds
         fileprivate var answeredAt: UInt64 = 0
@@ -37,7 +37,7 @@ struct ClientStatistics: SessionPart {
         )
     }
 
-    /// Keeps the latest command out of the slow requests, because it blocks on purpose.
+    /// Prevents the latest command from being reported as slow, because it is a blocking command.
     func excuseLastCommand() { state.times.excuseLast() }
 
     /// Updates the client's activity after a series of commands was read.
@@ -45,8 +45,8 @@ struct ClientStatistics: SessionPart {
     /// It takes a lock only if the client has buffered data or a transaction.
     func noteBurst() {
         state.commandAt = session.dispatcher.current.startedAt
-        // These commands may produce no output, so schedule a flush explicitly. The flush ends their latency
-        // measurement.
+        // A command's latency is measured when the output is flushed. Schedule a flush explicitly, in case the commands
+        // produce no output.
         if session.replies.isEmpty || session.dispatcher.replyMode != .on { session.markDirty() }
         let usage = info.usage
         usage.command.store(session.dispatcher.current.command, ordering: .relaxed)

@@ -4,7 +4,9 @@ import KVRequests
 /// Times a connection's commands from arrival to reply, for the node's slow log.
 struct CommandTimes {
     struct Entry {
-        /// The command's first reply slot; its slots end at the next entry's `sequence`.
+        /// The sequence number of the command's first reply slot.
+        ///
+        /// The command owns all slots from there up to the first slot of the next entry.
         var sequence: UInt64
         var startedAt: UInt64
         var key: KeyStart
@@ -12,8 +14,9 @@ struct CommandTimes {
         var waitsOnPurpose = false
     }
 
-    /// The maximum number of calls of the same command that are reported together, so that one pipeline cannot flood
-    /// the slow log.
+    /// The maximum number of slow log entries for the same command in one report.
+    ///
+    /// Further calls are merged into the last entry, so that one pipeline cannot flood the slow log.
     static let alikeMax = 4
 
     /// The duration at which a command counts as slow, or 0 if commands are not timed.

@@ -28,11 +28,12 @@ extension RESPShared {
         }
     }
 
-    /// The calls since CONFIG RESETSTAT.
+    /// The call statistics of each command since the last CONFIG RESETSTAT.
     ///
-    /// This subtracts a baseline, because the counters also feed the metrics and cannot be reset.
+    /// The underlying counters cannot be reset, because the metrics use them too. Their values at the time of the reset
+    /// are subtracted instead.
     var recentCommandTotals: [CommandTotal] {
-        // Read the baseline first, so that the totals are at least as recent.
+        // Read the baseline first, so that a concurrent reset cannot make it newer than the totals.
         let baseline = totalsAtReset.withLock { $0 }
         var totals = commandTotals
         for (index, before) in baseline.enumerated() {

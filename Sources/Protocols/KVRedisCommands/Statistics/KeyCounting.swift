@@ -28,7 +28,7 @@ struct KeyCounting {
         }
     }
 
-    /// Which count a caller gets.
+    /// How a request for the key count is answered: from an earlier result, or by waiting for a new one.
     enum Answer: Equatable {
         case known(KeyCensus)
         /// The caller gets the result of the count that is in progress or is about to start.
@@ -37,7 +37,7 @@ struct KeyCounting {
         case next
     }
 
-    /// A count is quick if it takes at most this many nanoseconds.
+    /// If counting the keys takes longer than this many nanoseconds, further counting is throttled.
     static let quickMax: UInt64 = 50_000_000
 
     private(set) var last: (count: KeyCensus, moment: Moment)?
@@ -46,12 +46,12 @@ struct KeyCounting {
     private var next: Moment?
     private var startedAt: UInt64 = 0
     private var isQuick = true
-    /// The earliest time at which a slow count may be repeated.
+    /// The earliest time at which the keys may be counted again, if counting them was slow last time.
     private var dueAt: UInt64 = 0
 
     /// Decides how to answer a request for the key count.
     ///
-    /// If the call changes the `present` property, the caller must start a count.
+    /// If this call changes `self.present`, the caller must start counting the keys.
     mutating func ask(_ moment: Moment, now: UInt64) -> Answer {
         if let last, last.moment == moment { return .known(last.count) }
         if let present {

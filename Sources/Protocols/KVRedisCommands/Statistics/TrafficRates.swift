@@ -4,7 +4,7 @@ import Synchronization
 ///
 /// The rates are averages since the previous INFO call, so no background sampling is needed.
 final class TrafficRates: Sendable {
-    /// Totals, or their growth per second.
+    /// Counts of commands and bytes, used both for running totals and for per-second rates.
     struct Amounts: Equatable {
         var commands = 0.0
         var inputBytes = 0.0

@@ -15,7 +15,9 @@ struct OwnWrites {
 
     var expectsEvents: Bool { !expected.isEmpty }
 
-    /// The minimum number of events that a successful command causes for each key, not counting the event `new`.
+    /// The minimum number of keyspace events that a successful command causes for each of its keys.
+    ///
+    /// The "new" event, which reports that a key was created, is not counted.
     static func eventCount(of command: String, _ arguments: Arguments) -> Int {
         switch command {
         case "set" where arguments.count == 5: arguments.matches(3, "EX") || arguments.matches(3, "PX") ? 2 : 0

@@ -1,14 +1,15 @@
 import KVBase
 
-/// Tells whether a key may have changed since a call to `mark()`, in constant memory.
+/// Detects whether a key may have changed since a call to `mark()`.
 ///
-/// Keys share hash buckets, so false positives are possible. It never misses a change.
+/// Keys are hashed into a fixed number of buckets, so memory use is constant. False positives are possible, but no
+/// change is ever missed.
 struct RecentChanges {
     private static let bucketCount = 16_384
 
     /// The number of changes so far.
     private var count: UInt64 = 0
-    /// The number of each bucket's latest change; empty until the first mark.
+    /// For each bucket of keys, the sequence number of its latest change; empty until `mark()` is first called.
     private var latest: [UInt64] = []
 
     mutating func mark() -> UInt64 {

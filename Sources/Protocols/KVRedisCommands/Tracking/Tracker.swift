@@ -16,7 +16,7 @@ final class Tracker {
     /// `TrackedKeys` lazily removes trackers that have no session.
     var session: RedisSession?
     var options: TrackingOptions
-    /// Whether CLIENT CACHING has reversed the default for the next command or transaction.
+    /// Whether the client has sent CLIENT CACHING, which overrides OPTIN or OPTOUT for its next command or transaction.
     var hasException = false
     var isRedirectBroken = false
     /// Whether the client may have cached something since it was last told to forget everything.

@@ -17,7 +17,7 @@ struct Tracking: CommandHandlers {
     /// If more than this many redirected invalidations are queued, the client's whole cache is invalidated instead.
     static let redirectedInvalidationsMax = 4_096
 
-    /// Nil while tracking is off.
+    /// The client's tracking state; nil while tracking is off.
     var tracker: Tracker? { state.tracker }
     private var trackedKeys: TrackedKeys { session.subscriber.subscribers.tracked }
 
@@ -66,7 +66,7 @@ struct Tracking: CommandHandlers {
         session.subscriber.replyWhenSettled(holdingCommands: true) { output, _ in output.writeSimple("OK") }
     }
 
-    /// A client may not send pushes to another user's connection.
+    /// Throws unless the target of REDIRECT exists and belongs to the same user; administrators may choose any target.
     private func checkRedirect(to id: UInt64) throws(RESPError) {
         guard let target = shared.session(id), service.isAdministrator || target.service.name == service.name else {
             throw .line("ERR The client ID you want redirect to does not exist")
@@ -205,9 +205,9 @@ struct Tracking: CommandHandlers {
         session.pushes.push(message)
     }
 
-    /// Invalidates the keys whose events were skipped for NOLOOP.
+    /// Sends the invalidations that NOLOOP suppressed because they seemed to come from this client's own writes.
     ///
-    /// This is needed after a failed write, because those events may then have come from another client.
+    /// This is needed after one of those writes fails, because another client may have caused the events instead.
     func distrustOwnWrites() {
         guard let tracker = state.tracker else { return }
         let keys = tracker.ownWrites.abandon()
@@ -244,7 +244,9 @@ struct Tracking: CommandHandlers {
         if !changed.isEmpty { send(changed, of: tracker) }
     }
 
-    /// For NOLOOP, notes that a script at this node is about to set these stored keys.
+    /// Records that a script on this node is about to write these keys, so that NOLOOP can skip the resulting events.
+    ///
+    /// The keys include their database prefix.
     func trackWrites(to keys: [[UInt8]]) {
         guard let tracker = state.tracker, tracker.options.skipsOwnWrites else { return }
         for key in keys {

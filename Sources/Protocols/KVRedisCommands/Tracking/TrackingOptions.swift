@@ -65,7 +65,7 @@ struct TrackingOptions {
             try Self.checkOverlap(of: prefix, with: kept[...], "an existing")
             try Self.checkOverlap(of: prefix, with: prefixes[(index + 1)...], "another provided")
         }
-        // The empty prefix covers all others.
+        // BCAST without a prefix tracks all keys. Store only the empty prefix, which makes any others redundant.
         prefixes = isBroadcast && prefixes.isEmpty ? [[]] : kept + prefixes
         try checkPrefixCount()
     }

@@ -24,7 +24,7 @@ struct CommandQueue {
     private(set) var byteCount = 0
     /// Whether a command was refused on arrival, which makes EXEC fail.
     var isRefused = false
-    /// The restriction on which keys the transaction may combine; nil if it may combine any keys.
+    /// Checks that the transaction's keys all belong to one group; nil if no such check applies.
     var group: TransactionGroup?
     /// Whether all queued commands are read-only.
     private(set) var onlyReads = true

@@ -19,7 +19,7 @@ struct Transaction: CommandHandlers {
         "cluster", "dbsize", "flushall", "flushdb", "info", "keys", "randomkey", "scan", "wait",
     ]
 
-    /// Nil outside MULTI.
+    /// The commands queued since MULTI; nil if no transaction is open.
     var queue: CommandQueue? { state.queue }
     var watch: WatchedKeys { state.watch }
     var isOpen: Bool { state.queue != nil }

@@ -8,7 +8,7 @@ import KVRequests
 struct TransactionGroup {
     private let layout: ShardLayout
     private var first: (name: String, group: GroupID)?
-    /// Set if the watched keys are already in different groups.
+    /// The error to report if the watched keys belong to different groups; otherwise nil.
     private var watchRefusal: ServiceError?
 
     /// Returns nil if a single group owns all keys of the cluster, since no check is needed then.
@@ -20,7 +20,7 @@ struct TransactionGroup {
         }
     }
 
-    /// Returns an error if the transaction's keys would span several groups with this key.
+    /// Returns an error if adding this key would make the transaction span more than one group.
     mutating func admit(_ key: UnsafeRawBufferPointer) -> ServiceError? {
         let group = layout.locate(Slot(key: key)).group
         guard watchRefusal == nil, group != first?.group else { return watchRefusal }

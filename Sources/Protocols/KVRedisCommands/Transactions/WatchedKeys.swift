@@ -24,10 +24,10 @@ struct WatchedKeys {
         byteCount += keys.reduce(0) { $0 + $1.count + 80 }
     }
 
-    /// Records the versions that were read.
+    /// Records the key versions that WATCH has read.
     ///
-    /// A key that is already watched keeps the older version. A permission error does not break the next EXEC,
-    /// as in Redis, because a pool may pass the connection to another caller.
+    /// A key that is already watched keeps its older version. As in Redis, a permission error does not make the next
+    /// EXEC fail, because a connection pool may hand the connection to another caller.
     mutating func take(_ aggregate: Aggregate) {
         if let line = aggregate.errorLine {
             guard !line.hasPrefix("NOPERM") else {

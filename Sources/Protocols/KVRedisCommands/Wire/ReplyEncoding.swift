@@ -66,7 +66,7 @@ extension ByteBuffer {
         if isRESP3 { writeHead(UInt8(ascii: "%"), Int64(count)) } else { writeArrayHead(2 * count) }
     }
 
-    /// The head of a set; in RESP2 an array.
+    /// Writes the header of a set, which RESP2 sends as an array.
     mutating func writeSetHead(_ count: Int, isRESP3: Bool) {
         writeHead(isRESP3 ? UInt8(ascii: "~") : UInt8(ascii: "*"), Int64(count))
     }

@@ -85,7 +85,7 @@ package enum TabletInspection {
         let live = Set(
             manifest.tables.map(\.name) + [manifest.path.map { String($0.dropFirst(directory.count + 1)) } ?? ""]
         )
-        // An unreadable directory has already been reported.
+        // Ignore a failure to list the directory, because it has already been reported.
         for name in (try? fileSystem.list(directory)) ?? [] where !live.contains(name) {
             if name.hasSuffix(".sst"), !manifest.findings.isEmpty {
                 report.notes.append(

@@ -1,6 +1,6 @@
-/// Feeds a `BlockCursor` with the blocks of a sorted level, or of one level-0 table.
+/// Supplies a `BlockCursor` with the blocks of a sorted level, or of one level-0 table.
 ///
-/// It is called once for each block, not for each entry.
+/// Its methods are called once per block, not once per entry.
 final class SSTableRun {
     private let level: Level
     private let first: Int

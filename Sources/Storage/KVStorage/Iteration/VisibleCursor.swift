@@ -57,7 +57,7 @@ final class VisibleCursor {
         try settleBackward()
     }
 
-    /// The first key at or after `key`.
+    /// Moves the cursor to the first key at or after `key`.
     func seek(_ key: ByteView) throws(StorageError) {
         if let lower, lower.withView({ compareBytes(key, $0) }) < 0 { return try seekToFirst() }
         isValid = false
@@ -66,7 +66,7 @@ final class VisibleCursor {
         try settleForward(skippingSaved: false)
     }
 
-    /// The last key at or before `key`.
+    /// Moves the cursor to the last key at or before `key`.
     func seekForPrevious(_ key: ByteView) throws(StorageError) {
         if let upper, upper.withView({ compareBytes(key, $0) }) >= 0 { return try seekToLast() }
         isValid = false
@@ -85,7 +85,8 @@ final class VisibleCursor {
             savedKey.append(merge.key)
             try merge.next()
         } else {
-            // `savedKey` is the current key, and the merge is positioned before all its versions.
+            // The cursor was moving backward, so the merge cursor is before all versions of the current key
+            // (`savedKey`). Seek past those versions.
             isForward = true
             try merge.seek(savedKey.view, 0)
         }

@@ -34,7 +34,8 @@ final class ManifestStore: @unchecked Sendable {
 
     /// Appends an edit and returns after it is durable.
     ///
-    /// - Throws: `file`. The edit may or may not be on disk then, and a new MANIFEST must be started.
+    /// - Throws: `StorageError.file` if the write fails. The edit may or may not be on disk, so the caller must start a
+    ///   new MANIFEST.
     func append(_ edit: VersionEdit) throws(StorageError) {
         guard let writer else { throw .closed }
         do throws(LogError) {
@@ -238,7 +239,7 @@ enum CurrentFile {
     }
 }
 
-/// The state that a MANIFEST's edits add up to.
+/// The tablet state that results from applying all edits in a MANIFEST.
 struct ManifestState {
     var tables: [UInt64: VersionEdit.Added] = [:]
     var mark = TabletMark()

@@ -9,7 +9,7 @@ struct AnchorHints: ~Copyable {
 
     private static let arenaBytesPerSlot = 128
 
-    /// Allocated on the first call to `note`, so that small memtables use no memory for hints.
+    /// The hash table, which is allocated when the first hint is stored so that small memtables need no memory for it.
     private let slots = Atomic<Slot?>(nil)
     private let slotCount: Int
 

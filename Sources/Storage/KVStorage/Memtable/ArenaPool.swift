@@ -39,7 +39,9 @@ final class ArenaPool: Sendable {
     private static let bytesMin = 1 << 20
 
     private let arenas = Mutex<[Arena]>([])
-    /// The remaining budget, in bytes, for reused arenas that are in use at the same time.
+    /// The number of bytes that the pool may still hand out as reused arenas.
+    ///
+    /// An arena's size is subtracted when it is reused, and added back when it is returned.
     private let reusableBytes: Atomic<Int>
 
     init(reusedBytesMax: Int) { reusableBytes = Atomic(reusedBytesMax) }

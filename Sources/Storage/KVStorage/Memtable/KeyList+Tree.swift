@@ -120,7 +120,8 @@ extension KeyList {
     func rank(_ node: UInt32, _ order: UInt64, _ key: ByteView, strictly: Bool, isGuess: Bool = false) -> Int {
         let number = Self.number(key, skip(node))
         let numbers = numbers(node)
-        // Count over all slots without branching, to avoid mispredictions. Unused slots never hold a smaller number.
+        // Count the smaller entries without branching, to avoid branch mispredictions. It is safe to include unused
+        // slots, because they never compare as smaller.
         var position = 0
         for slot in 0..<Self.slotsMax {
             let isBefore = numbers[slot].load(ordering: .relaxed) < number
@@ -144,7 +145,7 @@ extension KeyList {
         return rankAmongEqual(node, order, key, number, from: position, strictly: strictly)
     }
 
-    /// Breaks ties between equal numbers by comparing the full keys.
+    /// Finds the key's position among entries with the same eight-byte key fragment, by comparing the full keys.
     @inline(never)
     private func rankAmongEqual(
         _ node: UInt32,
@@ -209,7 +210,9 @@ extension KeyList {
         }
     }
 
-    /// Descends the tree to the anchor at which to start walking; 0 if the tree changed meanwhile.
+    /// Searches the tree for the anchor at which a linear search for `key` should start.
+    ///
+    /// Returns 0 if the tree was changed concurrently, in which case the caller retries.
     @inline(__always)
     private func lead(to key: ByteView, strictly: Bool) -> UInt32 {
         let side = compareCommon(key)

@@ -216,7 +216,8 @@ struct KeyList {
         let (anchorBefore, anchor, _) = search(key, strictly: true)
         let before = anchorBefore == Self.head ? 0 : anchorBefore
         guard anchor != 0, compareBytes(self.key(anchor), key) == 0 else { return before }
-        // The anchor is the oldest version, so if it sorts before the tag, it is the answer.
+        // The anchor is the key's oldest version, and so sorts last. If even that version is newer than `tag`, return
+        // it.
         if self.tag(anchor) > tag { return anchor }
         var found = before
         var node = newest(anchor)

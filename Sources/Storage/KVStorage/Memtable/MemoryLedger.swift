@@ -30,7 +30,9 @@ final class MemoryLedger: Sendable {
     /// After this many freed bytes, the allocator is asked to give memory back to the system.
     private static let trimBytesMin = 8 << 20
 
-    /// Whether enough was freed since the last trim to justify walking the heap; true for one caller only.
+    /// Whether enough memory has been freed to make trimming the heap worthwhile.
+    ///
+    /// Returning true resets the count of freed bytes, so concurrent callers do not all trim.
     func shouldTrim() -> Bool {
         let freed = freedBytes.load(ordering: .relaxed)
         guard freed >= Self.trimBytesMin else { return false }

@@ -12,7 +12,7 @@ extension Memtable {
     /// This follows because each node has at least seven entries, unless it is the last node of its level.
     static let levelsMax = 12
 
-    /// A node that a search went through, and how many of its entries are at or before the key.
+    /// One node on a search path; `position` is the number of the node's entries that sort at or before the key.
     struct Step {
         var node: UInt32
         var position: Int
@@ -131,7 +131,8 @@ extension Memtable {
         let slot = Int(truncatingIfNeeded: free)
         list.numbers(node)[slot].store(number(of: anchor, list.skip(node)), ordering: .relaxed)
         list.children(node)[slot].store(child, ordering: .releasing)
-        // Insert the slot's four-bit number into `order` at `position`, and shift the later used slots up.
+        // The `order` word is a list of four-bit slot numbers. Insert the new slot at index `position`, and shift the
+        // used slots after it up by one.
         let shift = 4 &+ 4 &* UInt64(truncatingIfNeeded: position)
         let below = (1 &<< shift) &- 1
         let through = (1 &<< (4 &+ 4 &* count)) &- 1
@@ -158,7 +159,9 @@ extension Memtable {
 
     // MARK: Numbers that tell keys apart
 
-    /// Whether all entries of a node store the same eight key bytes, which forces every search to compare full keys.
+    /// Whether the eight-byte key fragments in a node are all equal.
+    ///
+    /// Every search in such a node has to compare full keys.
     @inline(__always)
     private func isBlunt(_ node: UInt32, _ order: UInt64) -> Bool {
         let count = Int(truncatingIfNeeded: order & 15)
@@ -193,7 +196,7 @@ extension Memtable {
         return other
     }
 
-    /// Copies a node, recomputing its numbers from the key bytes after `skip`.
+    /// Returns a copy of a node whose eight-byte key fragments are taken from offset `skip` of each key.
     private func replace(_ node: UInt32, _ order: UInt64, _ level: Int, skip: Int) -> UInt32 {
         let other = makeNode(level: level, skip: skip, first: list.firstAnchor(node), next: nextAnchor(node))
         copy(0..<Int(order & 15), of: node, order, to: other)
@@ -251,7 +254,7 @@ extension Memtable {
         if list.firstAnchor(node) == KeyList.head {
             setChild(widened(list.child(wide, now, 0), to: skip), at: 0, of: wide)
         }
-        // An only child is both the first and the last.
+        // This is not an `else` branch, because a node's only child is both its first and its last child.
         if nextAnchor(node) == 0 { setChild(widened(list.child(wide, now, last), to: skip), at: last, of: wide) }
         return wide
     }

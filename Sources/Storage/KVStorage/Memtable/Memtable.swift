@@ -56,7 +56,7 @@ final class Memtable: @unchecked Sendable {
     private var treeEnd = 0
     /// The number of tree nodes that were replaced by copies.
     var replacedNodes = 0
-    /// Whether the tree may still rely on a prefix common to all keys.
+    /// Whether the tree may skip a prefix that all keys share; once false, it stays false.
     var mayRelyOnCommon = true
 
     /// The prefetched anchors of the next batch's keys, in batch order; 0 for an absent key.
@@ -135,10 +135,10 @@ final class Memtable: @unchecked Sendable {
     /// The size of a huge page.
     private static let largePage = 2 << 20
 
-    /// Switches a busy arena to huge pages, because a search touches many pages.
+    /// Switches the arena to huge pages, which speed up searches in a large memtable.
     ///
-    /// Arenas do not start with huge pages, because even a nearly idle tablet would then use two, one at each end of
-    /// its arena.
+    /// A new arena uses normal pages. It fills from both ends, so even a nearly idle tablet would otherwise occupy two
+    /// huge pages.
     private func useLargePages() {
         usesLargePages = true
         guard capacity > 2 * Self.largePage else { return }
@@ -222,7 +222,7 @@ final class Memtable: @unchecked Sendable {
             if anchor != 0, compareBytes(list.key(anchor), key) == 0 { return addVersion(anchor, key, tag, value) }
         }
         if mayRelyOnCommon, list.compareCommon(key) != 0 { shortenCommonPrefix(key) }
-        // Keys often arrive in order.
+        // Keys often arrive in sorted order, so compare with the last key before searching the tree.
         let order = lastAnchor == KeyList.head ? -1 : compareBytes(list.key(lastAnchor), key)
         if order == 0 { return addVersion(lastAnchor, key, tag, value) }
         if order < 0 {
@@ -242,7 +242,8 @@ final class Memtable: @unchecked Sendable {
         if isFound { return addVersion(before, key, tag, value) }
         isInOrder = false
         let node = storeNode(key, tag, value, flag: 0)
-        // Prefer the successor from the leaf, because reading the predecessor's link may miss the cache.
+        // Use the next anchor that the tree search found, if any. Looking it up in the list could cause a CPU cache
+        // miss.
         link(node, after: before, before: next != 0 ? next : list.anchor(after: before))
         plant(node)
         noteAnchor(node, of: key)
@@ -261,7 +262,8 @@ final class Memtable: @unchecked Sendable {
 
     @inline(__always)
     private func noteAnchor(_ anchor: UInt32, of key: ByteView) {
-        // Skip hints while the memtable is nearly empty, because they would add over 50 % to its memory.
+        // Do not record lookup hints while the memtable is nearly empty. They would increase the memtable's memory use
+        // by over 50 %.
         if isWorthPrefetching, used > capacity / 16 { hints.note(anchor, hash: hashKey(key)) }
     }
 
@@ -284,7 +286,8 @@ final class Memtable: @unchecked Sendable {
         isInOrder = false
         let older = list.newest(anchor)
         precondition(list.tag(older) < tag, "version \(tag) after \(list.tag(older))")
-        // Refresh the hint: the key may predate the hints, or another key may have taken its slot.
+        // Store the lookup hint again. The key may have been inserted before hints were enabled, or a colliding key may
+        // have overwritten its hint.
         noteAnchor(anchor, of: key)
         if rewriting.covers(key), overwrite(older, tag, value) { return }
         let node = storeNode(key, tag, value, flag: KeyList.versionBit)

@@ -10,7 +10,7 @@ import CMemory
 package struct ReadPrefetch {
     /// The maximum number of reads to prefetch at a time, chosen so that their data fits into the L1 cache.
     package static let readsMax = 32
-    /// How much of a row is fetched; the processor fetches the rest by itself when the value is copied.
+    /// The number of bytes to prefetch from each row; the hardware prefetcher loads the rest as the value is copied.
     private static let rowBytes = 320
 
     private struct Read {

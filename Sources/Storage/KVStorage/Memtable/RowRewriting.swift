@@ -16,7 +16,7 @@ struct RowRewriting {
     /// Rows may be overwritten if their key starts with this byte; -1 disables overwriting.
     private let prefix: Int
     private let overwrittenBytesMax: Int
-    /// The memory that overwriting has saved so far.
+    /// The number of bytes saved so far by overwriting rows in place instead of adding new versions.
     private(set) var overwrittenBytes = 0
     private var pinnedSequence = UInt64.max
     private var spareBytes = 0

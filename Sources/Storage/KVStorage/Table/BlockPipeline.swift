@@ -35,7 +35,7 @@ final class BlockPipeline: @unchecked Sendable {
 
     /// A piece is queued once it has this many raw bytes.
     private static let pieceBytes = 128 * 1024
-    /// The limit on queued raw bytes, which the last block may exceed.
+    /// The queue is full once it holds this many uncompressed bytes; the last block added may overshoot the limit.
     private static let waitingBytesMax = 4 * pieceBytes
 
     private let codec: BlockCodec
@@ -72,7 +72,7 @@ final class BlockPipeline: @unchecked Sendable {
     ///
     /// With `isLast`, it returns pieces until the queue is empty.
     func next(isLast: Bool = false) -> Piece? {
-        // A helper would start too late to speed up the last piece.
+        // Do not start a helper thread for the last piece, because it would start too late to save any time.
         if isLast, !current.entries.isEmpty { handOn(callsHelper: false) }
         guard isLast || waitingBytes >= Self.waitingBytesMax else { return nil }
         gate.lock()

@@ -9,7 +9,7 @@ enum BloomFilter {
     /// The size of the filter's trailer, which holds the line count and the probe count as u32 values.
     static let trailerBytes = 8
 
-    /// The filter over the keys with these hashes.
+    /// Builds a Bloom filter from key hashes, and appends it to `buffer`.
     static func build(_ hashes: KeyHashes, into buffer: GrowBuffer) {
         let lines = max(1, (hashes.count * bitsPerKey + 511) / 512)
         let bytes = buffer.appendUninitialized(lines * lineBytes)

@@ -49,7 +49,7 @@ final class Compressor {
 }
 
 /// A zstd decompression context and an input buffer, borrowed from a pool to read one block.
-// SENDABLE: the pool hands it to one thread at a time.
+// SENDABLE: the pool lends each instance to one thread at a time.
 final class ReadScratch: @unchecked Sendable {
     private let context: OpaquePointer?
     let stored = GrowBuffer(capacity: 16 * 1024)

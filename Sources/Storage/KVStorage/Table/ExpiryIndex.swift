@@ -8,9 +8,9 @@ struct ExpiryIndex: Equatable, Sendable {
         let steps: Range<UInt64>
         /// The byte range of the page's (step, block) pairs.
         let bytes: Range<Int>
-        /// The page's checksum, which lets the page be verified when it is later read on its own.
+        /// The page's checksum, for verifying the page when it is later read on its own.
         ///
-        /// It is computed when the whole block has just been verified.
+        /// The checksum is computed while the index is decoded, right after the enclosing block has been verified.
         let checksum: UInt32
     }
 
@@ -83,7 +83,7 @@ struct ExpiryIndexBuilder {
         if pair != pairs.last { pairs.append(pair) }
     }
 
-    /// Both results are empty if no row expires.
+    /// Returns the encoded index and the time range that it covers; both are empty if no row expires.
     mutating func finish() -> (bytes: [UInt8], steps: Range<UInt64>) {
         pairs.sort()
         var (bytes, page) = ([UInt8](), [UInt8]())

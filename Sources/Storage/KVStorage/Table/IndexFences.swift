@@ -79,7 +79,8 @@ final class IndexFences: @unchecked Sendable {
             if numbers[middle] < number { low = middle &+ 1 } else { high = middle }
         }
         guard low < count, numbers[low] == number else { return low..<low }
-        // Binary-search for the end of the equal numbers, because there can be many if keys share long prefixes.
+        // Use a second binary search to find the last entry that equals `number`. If keys share long prefixes, there
+        // can be many such entries.
         var end = count
         high = low &+ 1
         while high < end {

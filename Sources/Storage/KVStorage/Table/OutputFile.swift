@@ -41,7 +41,8 @@ final class OutputFile {
         written += UInt64(pending.count)
         pending.removeAll()
         guard written - hastened >= Self.writebackBytes else { return }
-        // Leave out the partial last page, or the next write would block on it.
+        // Exclude the partly filled last page, because the next write to that page would have to wait for its
+        // writeback.
         let end = written & ~4095
         file.startWriteback(hastened..<end)
         hastened = end

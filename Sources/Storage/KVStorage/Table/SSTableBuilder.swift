@@ -125,7 +125,7 @@ final class SSTableBuilder {
         if sequence > sequenceMax { sequenceMax = sequence }
     }
 
-    /// Adds a range deletion; at any time before `finish`.
+    /// Adds a range deletion; this may be called at any time before `finish()`.
     func addRange(_ tombstone: RangeTombstone) {
         ranges.append(tombstone)
         sequenceMin = min(sequenceMin, tombstone.sequence)
@@ -359,7 +359,7 @@ enum SSTableChecksum {
     }
 }
 
-/// Short keys for the index.
+/// Computes the short keys that separate adjacent data blocks in a table's index.
 enum KeySeparator {
     /// Appends a short key `s` with `last <= s < next`, or `last` itself if `next` is nil.
     static func append(between last: ByteView, _ next: ByteView?, to buffer: GrowBuffer) {

@@ -67,7 +67,7 @@ func paddedNumber(_ number: UInt64) -> String {
     return String(repeating: "0", count: max(0, 8 - digits.count)) + digits
 }
 
-/// Where a block lies in its file, its header included.
+/// The offset and length of a block in its file, including the block's header.
 struct BlockHandle: Equatable, Sendable {
     var offset: UInt64
     var length: UInt32
@@ -80,6 +80,6 @@ struct BlockHandle: Equatable, Sendable {
 enum SSTableReason: UInt64, Sendable {
     case flush = 1
     case compaction = 2
-    /// Only earlier releases wrote such tables.
+    /// The table was ingested; only earlier releases wrote tables for this reason.
     case ingest = 3
 }

@@ -277,7 +277,7 @@ struct SSTableFooter {
         } catch { throw corrupt("footer: \(error)") }
     }
 
-    /// Checks the first 32 bytes.
+    /// Validates the table's 32-byte header.
     static func checkHeader(_ file: any File, uid: UInt64) throws(StorageError) {
         let bytes = try read(file, 0, SSTableFormat.headerSize)
         let isGood = bytes.withUnsafeBytes { raw in

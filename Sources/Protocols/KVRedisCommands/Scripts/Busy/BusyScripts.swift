@@ -75,7 +75,9 @@ final class BusyScripts: Sendable {
         for continuation in waiting { continuation.resume() }
     }
 
-    /// Cancels a script, and returns false if it has ended or runs at a leader.
+    /// Cancels a running script.
+    ///
+    /// Returns false if the script has already ended, or was sent to a leader.
     func kill(_ script: WatchedScript) -> Bool {
         change { state in
             guard state.killable === script else { return false }

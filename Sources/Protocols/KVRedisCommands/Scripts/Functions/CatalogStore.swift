@@ -100,7 +100,9 @@ struct CatalogStore: SessionPart {
         }
     }
 
-    /// Sends one request for the catalog's key; a failure goes to `completion`.
+    /// Sends a request that reads or writes the stored catalog.
+    ///
+    /// Calls `next` with the reply on success, and `completion` with the error on failure.
     private func askAboutCatalog<Value>(
         _ request: CatalogRequest,
         _ completion: @escaping CatalogCompletion<Value>,

@@ -14,7 +14,7 @@ struct FunctionCatalog: Equatable, Sendable {
     static let librariesMax = 1_024
     private static let format: UInt8 = 1
 
-    /// In the order in which they were loaded.
+    /// The libraries, in the order in which they were loaded.
     private(set) var libraries: [FunctionLibrary] = []
     /// All functions, keyed by lowercase name.
     private var entries: [String: (script: CachedScript, function: LibraryFunction)] = [:]

@@ -96,7 +96,7 @@ struct FunctionCommands: CommandHandlers {
         for index in 2..<(arguments.count - 1) where !arguments.matches(index, "REPLACE") {
             throw .line("ERR Unknown option given: \(arguments.shown(index, bytesMax: 128))")
         }
-        // The first line of the source names the library.
+        // Write the first line of the source to the audit log, because that line contains the library's name.
         try permitChange("LOAD", String(arguments.shown(arguments.count - 1, bytesMax: 128).prefix { !$0.isNewline }))
         if session.admission.isOverDataLimit { throw session.admission.dataLimitRefusal() }
         let library = try FunctionLibrary(Array(arguments[arguments.count - 1]), shared.scripts.functionEngine)

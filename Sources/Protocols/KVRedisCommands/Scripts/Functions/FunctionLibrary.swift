@@ -8,7 +8,7 @@ struct LibraryFunction: Equatable, Sendable {
     let flags: ScriptFlags
 }
 
-/// The source that FUNCTION LOAD was given, and the functions that it registers.
+/// A library loaded with FUNCTION LOAD, consisting of its source code and the functions that it registers.
 struct FunctionLibrary: Equatable, Sendable {
     let name: String
     let script: CachedScript

@@ -12,11 +12,15 @@ struct LoadedScripts {
     /// This is safe because SCRIPT FLUSH waits for all leases to expire before it answers.
     var leaseEnd = NIODeadline.distantPast
 
-    /// Records the time of the last SCRIPT FLUSH as read from the cluster, and returns whether the cache was cleared.
+    /// Clears the cache if the cluster reports a different time for the last SCRIPT FLUSH.
     ///
-    /// `before` is the value that `flushedAt` had when the read started. If `time` is older than `flushedAt` and
-    /// another read has updated `flushedAt` meanwhile, this read is stale and is ignored. Otherwise an older `time`
-    /// means that the cluster has gone back to older data.
+    /// A reported time can be older than the cached one for two reasons. If another read has updated the cached time
+    /// meanwhile, this read is stale and is ignored. Otherwise the cluster has reverted to older data.
+    ///
+    /// - Parameters:
+    ///   - time: The flush time that was read from the cluster.
+    ///   - before: The cached flush time when that read started.
+    /// - Returns: Whether the cache was cleared.
     mutating func learn(flushedAt time: UInt64, before: UInt64) -> Bool {
         guard time > flushedAt || (time < flushedAt && before == flushedAt) else { return false }
         removeAll()

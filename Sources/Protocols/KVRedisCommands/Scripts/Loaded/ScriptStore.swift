@@ -11,7 +11,7 @@ import Synchronization
 struct ScriptStore: Sendable {
     typealias Completion = @Sendable (RESPError?) -> Void
 
-    /// The summary and at most one bucket, with the versions of their keys.
+    /// The result of reading the stored scripts: the summary, at most one bucket, and the versions of the keys read.
     private struct Reading {
         var summary = ScriptSummary()
         var bucket = ScriptBucket()
@@ -57,7 +57,7 @@ struct ScriptStore: Sendable {
         eventLoop.now < shared.loadedScripts.withLock({ $0.leaseEnd }) || !isUpgraded ? shared.script(digest) : nil
     }
 
-    /// Brings `RESPShared.script` up to date for these digests.
+    /// Updates this listener's cache from the cluster, so that it has the stored scripts with these digests.
     func fetch(_ digests: [String], _ done: @escaping Completion) {
         read(bucket: nil) { result in
             let missing = Set(digests).filter { ScriptBucket.number(of: $0) != nil && shared.script($0) == nil }
@@ -73,7 +73,9 @@ struct ScriptStore: Sendable {
         }
     }
 
-    /// Reads one bucket at a time, which bounds the memory.
+    /// Fetches and caches scripts, given their digests grouped by bucket.
+    ///
+    /// The buckets are read one at a time to limit memory use.
     private func fetch(buckets: [[String]], _ done: @escaping Completion) {
         guard let digests = buckets.last else { return done(nil) }
         read(bucket: ScriptBucket.number(of: digests[0]), done) { reading in
@@ -148,7 +150,9 @@ struct ScriptStore: Sendable {
 
     // MARK: Flushing
 
-    /// Removes all scripts, and waits until the other listeners' leases have ended.
+    /// Removes all stored scripts.
+    ///
+    /// Before calling `done`, it waits for one lease period, so that no other listener still uses a cached copy.
     func flush(_ done: @escaping Completion) {
         let end: Completion = { error in eventLoop.scheduleTask(in: lease) { done(isUpgraded ? error : nil) } }
         inTurn(end) { flush(tries: 0, $0) }

@@ -26,7 +26,7 @@ struct ScriptSummary: Sendable {
 
     /// The time of the last SCRIPT FLUSH in milliseconds since 1970; every flush increases it.
     var flushedAt: UInt64 = 0
-    /// The sum of `CachedScript.loadedSize`.
+    /// The total size of all stored scripts, as measured by `CachedScript.loadedSize`.
     var size = 0
 
     var encoded: [UInt8] {

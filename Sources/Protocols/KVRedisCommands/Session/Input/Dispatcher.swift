@@ -4,7 +4,7 @@ import KVTelemetry
 import NIOCore
 import Synchronization
 
-/// Which commands are answered.
+/// The mode set by CLIENT REPLY, which determines whether commands get replies.
 enum ReplyMode {
     case on
     case off
@@ -231,7 +231,7 @@ struct Dispatcher: SessionPart {
         rejectOrAbort(index, RESPError.wrongArity(shared.table.commands[index].name).text)
     }
 
-    /// Like `reject`, but an EXEC ends its transaction, as in Redis.
+    /// Rejects a command; if the command is EXEC, the transaction is also discarded, as in Redis.
     func rejectOrAbort(_ index: Int, _ line: String) {
         guard shared.table.commands[index].name == "exec" else { return reject(index, line) }
         session.transaction.reset()

@@ -10,7 +10,7 @@ final class Capture {
         var shape: ReplyShape
         /// The number of the command's requests; 0 if it was answered immediately.
         var requests: Int
-        /// The parameters that `shape` needs.
+        /// Additional data that some reply shapes need to encode the reply.
         var detail: Aggregate?
         /// The encoded reply of a command that was answered immediately.
         var answer: ByteBuffer?
@@ -75,7 +75,7 @@ extension ByteBuffer {
     }
 }
 
-/// The replies of a transaction do not match its requests.
+/// Thrown if the replies of a transaction do not match its requests.
 private struct DecodingFailure: Error {}
 
 /// Matches a transaction's replies with its commands, and writes each command's reply.
@@ -117,7 +117,7 @@ private struct PartWriter {
         guard isWhole, index == parts.count else { throw DecodingFailure() }
     }
 
-    /// Writes the immediate replies that come next in order.
+    /// Writes the stored replies of commands that were answered immediately, up to the next command that was not.
     private mutating func writeAnswers(to output: inout ByteBuffer) {
         while index < parts.count, let answer = parts[index].answer {
             let start = output.writerIndex

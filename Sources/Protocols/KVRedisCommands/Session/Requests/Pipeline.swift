@@ -20,7 +20,7 @@ struct Pipeline: SessionPart {
     final class State {
         fileprivate var batch = RequestBatch()
         fileprivate var window: PipelineWindow
-        /// Requests that were added and not yet answered; one command can have many.
+        /// The number of unanswered requests to the service; one command can make many requests.
         fileprivate var requestsInFlight = 0
         /// Unanswered reads and writes of submitted batches.
         fileprivate var submitted = (reads: 0, writes: 0)
@@ -113,7 +113,7 @@ struct Pipeline: SessionPart {
         submitBatch()
         state.loneCommand = LoneCommand(sequence: sequence, start: start)
         startLoneCommand()
-        // `start` retains the session, and a closed session would never release it.
+        // Break a retain cycle: the `start` closure retains the session, and a closed session never runs the closure.
         if session.isClosed { state.loneCommand = nil }
     }
 
@@ -197,7 +197,7 @@ struct Pipeline: SessionPart {
         guard entry.flags.contains(.readOnly), entry.flags.isDisjoint(with: [.alone, .mayBeLong]), entry.firstKey == 1,
             entry.lastKey == 1 || arguments.count == 2, entry.accepts(argumentCount: arguments.count),
             state.batch.items.count <= Self.lookedAtMax,
-            // The largest value must fit a transaction's reply, including the framing.
+            // A transaction's reply must have room for a value of the maximum size, plus framing.
             shared.limits.valueBytesMax <= SessionLimits.transactionReplyBytesMax / 2
         else { return false }
         let key = arguments[1]

@@ -74,7 +74,9 @@ package final class BlockCache: Sendable {
         withExtendedLifetime(evicted) {}
     }
 
-    /// Returns the base of a fresh range of uids; multiples of the golden ratio keep the ranges far apart.
+    /// Returns the start of a new range of ids for cache keys.
+    ///
+    /// A counter is multiplied by the 64-bit golden ratio constant, which keeps the ranges far apart.
     func makeSpace() -> UInt64 { spaceCount.add(1, ordering: .relaxed).newValue &* 0x9e37_79b9_7f4a_7c15 }
 
     /// Caches a block if the same block was already offered recently.
@@ -90,7 +92,7 @@ package final class BlockCache: Sendable {
         withExtendedLifetime(evicted) {}
     }
 
-    /// Changes the capacity, and returns the bytes that this evicted.
+    /// Changes the capacity, and returns the number of bytes that were evicted as a result.
     func resize(to bytesMax: Int) -> Int {
         guard capacity.exchange(bytesMax, ordering: .relaxed) != bytesMax else { return 0 }
         return shards.reduce(0) { sum, shard in
@@ -101,8 +103,8 @@ package final class BlockCache: Sendable {
 
     /// Sets how many blocks the event loops may read directly from the page cache; further reads go to workers.
     ///
-    /// Each block takes a few microseconds to decompress, so the allowance covers one loop iteration and is then
-    /// renewed.
+    /// The limit exists because each block takes a few microseconds to decompress. The caller resets it for each
+    /// iteration of the event loop.
     package func allowInlineReads(_ count: Int) { inlineReadsLeft.store(count, ordering: .relaxed) }
 
     @inline(__always)

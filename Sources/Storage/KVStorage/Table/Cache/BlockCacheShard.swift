@@ -121,7 +121,7 @@ final class BlockCacheShard: @unchecked Sendable {
         return evicted
     }
 
-    /// Where the key is, or the empty bucket where it would be.
+    /// Returns the index of the bucket that holds the key, or of the empty bucket in which to insert it.
     @inline(__always)
     private func bucket(of key: BlockKey, _ hash: UInt64) -> Int {
         var index = Int(truncatingIfNeeded: hash) & mask

@@ -27,7 +27,9 @@ struct BlockScanner {
         patience = 16 * size + 256 << 20
     }
 
-    /// The next block; nil at the end, after an I/O error, or when `patience` runs out.
+    /// Returns the next valid block.
+    ///
+    /// Returns nil at the end of the file, after an I/O error, or once too many bytes have failed their checksums.
     mutating func next() -> (InspectedBlock.Kind, BlockHandle)? {
         while patience > 0, offset + UInt64(SSTableFormat.blockHeaderSize) <= end {
             if let header = bytes(at: offset, SSTableFormat.blockHeaderSize), let found = block(header) {

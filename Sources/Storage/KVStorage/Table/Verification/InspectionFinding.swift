@@ -20,7 +20,7 @@ package struct InspectionFinding: Error, Equatable, Sendable, CustomStringConver
     package var length: UInt64
     /// Describes the expected and the actual content.
     package var what: String
-    /// Which part of the file it is, such as "data block 3".
+    /// The affected part of the file, such as "data block 3".
     package var part: String?
     /// The first affected key, in stored form.
     package var firstKey: [UInt8]?
@@ -46,7 +46,7 @@ package struct InspectionFinding: Error, Equatable, Sendable, CustomStringConver
         self.part = part
     }
 
-    /// A file that could not be read.
+    /// Creates a finding for a file that could not be read.
     package init(unreadable file: String, _ what: String) {
         self.init(file: file, offset: 0, length: 0, what: what)
         isInputOutput = true

@@ -82,7 +82,7 @@ extension SSTableInspector {
 
     private func previousSeparator(of block: InspectedBlock) -> [UInt8]? {
         guard block.number > 0 else { return nil }
-        // Data blocks come first and in order.
+        // The `blocks` array starts with the data blocks in file order, so a data block's number is also its index.
         let index = block.number - 1
         guard index < blocks.count, blocks[index].kind == .data else { return nil }
         return blocks[index].separator

@@ -76,7 +76,7 @@ package final class SSTableInspector {
     /// When the table was created, in milliseconds since 1970; nil if the header is unreadable.
     package private(set) var createdMilliseconds: UInt64?
     package private(set) var ranges: [InspectedRange] = []
-    /// Whether the blocks were found by the index, so that none can be missing.
+    /// Whether the list of blocks came from the table's index, and is therefore complete.
     package private(set) var isIndexed = false
     /// Whether `ranges` is known to be complete, even if it is empty.
     package private(set) var knowsRanges = false
