@@ -101,7 +101,7 @@ package struct ReadyRead: Sendable, Equatable {
 /// A follower that needs a snapshot.
 package struct SnapshotRequest: Sendable, Equatable {
     package var replica: ReplicaID
-    /// The minimum index of the snapshot.
+    /// The snapshot must cover the log at least through this index.
     package var atLeast: LogIndex
 }
 
@@ -135,7 +135,7 @@ package struct EntryRequest: Sendable, Equatable {
 
 /// An event for traces and tests; recorded only if tracing is enabled.
 package enum RaftEvent: Sendable, Equatable {
-    /// `leader` is nil if no leader is known yet.
+    /// The replica became a follower; `leader` is nil if it does not know the leader yet.
     case becameFollower(term: Term, leader: ReplicaID?)
     /// The replica asks for pre-votes for `term + 1`.
     case becamePreCandidate(term: Term)
@@ -149,7 +149,9 @@ package enum RaftEvent: Sendable, Equatable {
     case steppedDown(term: Term, lostQuorum: Bool)
     /// A campaign did not start, because a committed configuration change is unapplied or the replica is ineligible.
     case campaignRefused(hasUnappliedChange: Bool)
-    /// A follower refused the append after `index`; its log may match the leader's at `hint`.
+    /// A follower refused the entries that follow `index`.
+    ///
+    /// `hint` is the highest index at which the follower's log may match the leader's log.
     case appendRefused(by: ReplicaID, index: LogIndex, hint: LogIndex)
     /// A follower lost entries that it had acknowledged.
     case acknowledgedLogMissing(at: ReplicaID, match: LogIndex, last: LogIndex)

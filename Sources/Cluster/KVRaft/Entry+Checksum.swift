@@ -18,7 +18,9 @@ extension Entry {
 /// An entry to append; the core assigns its index and term.
 package struct ProposedEntry: Sendable, Equatable {
     package var kind: EntryKind
-    /// The leader's wall time, in milliseconds since 1970, at least `RaftCore.lastTime`.
+    /// The leader's wall time, in milliseconds since 1970.
+    ///
+    /// It must not be earlier than `RaftCore.lastTime`.
     package var time: UInt64
     /// The result of `Entry.checksum`.
     package var checksum: UInt32

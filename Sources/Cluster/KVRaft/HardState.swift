@@ -8,7 +8,7 @@ package struct HardState: Sendable, Equatable {
     package var term: Term
     /// The candidate that this replica voted for in `term`.
     package var vote: ReplicaID?
-    /// The highest index known to be committed; may lag.
+    /// The highest index that is known to be committed; the group's actual commit index may be higher.
     package var commit: LogIndex
 
     package init(term: Term = 0, vote: ReplicaID? = nil, commit: LogIndex = 0) {

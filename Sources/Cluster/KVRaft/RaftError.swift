@@ -19,6 +19,8 @@ package enum RaftError: Error, Sendable, Equatable {
     case malformed(String)
     /// Committed or acknowledged entries are missing from the log.
     case logLost(last: LogIndex, needed: LogIndex)
-    /// The leader's entry at this index differs from the one committed here, so a majority lost acknowledged data.
+    /// The leader's entry at this index conflicts with an entry that this replica has committed.
+    ///
+    /// That is possible only if a majority has lost acknowledged data.
     case committedElsewise(LogIndex)
 }

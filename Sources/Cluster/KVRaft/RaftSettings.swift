@@ -54,7 +54,9 @@ package struct RaftSettings: Sendable {
     package var uncommittedBytesMax = 64 << 20
     /// The limit on bytes to apply in one batch of effects; a single entry may be larger.
     package var applyPageBytesMax = 4 << 20
-    /// The limit on bytes that the host is still applying; one page may exceed it.
+    /// The maximum total size of the entries that the host has been given but has not yet applied.
+    ///
+    /// The last batch of entries may exceed this limit.
     package var applyingBytesMax = 16 << 20
     /// The maximum number of reads that wait for their read index.
     package var pendingReadsMax = 64 << 10
@@ -62,7 +64,7 @@ package struct RaftSettings: Sendable {
     package var group = GroupID(0)
     /// Whether `Effects.events` is filled.
     package var tracesEvents = false
-    /// Deliberate bugs, which show that the tests can find them.
+    /// Bugs that a test enables on purpose, to prove that the tests detect them.
     package var plantedBugs: PlantedBugs = []
 
     package init() {}

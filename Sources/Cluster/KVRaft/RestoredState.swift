@@ -26,7 +26,7 @@ package struct RestoredState: Sendable {
     /// The time of the newest entry; used if `entries` is empty.
     package var lastTime: UInt64
 
-    /// The defaults describe a replica that has never run.
+    /// Creates a state; the default arguments describe a replica that has never run.
     package init(
         replica: ReplicaID,
         hardState: HardState = HardState(),

@@ -22,7 +22,7 @@ package struct ProxiedRequests: Sendable, Equatable {
     /// The sender's number for this batch.
     package var id: UInt64
     package var group: GroupID
-    /// Encoded requests with their consistency, in the form of ProxyFormat.
+    /// The requests and their consistency levels, encoded in `ProxyFormat`.
     package var payload: [UInt8]
 
     package init(id: UInt64, group: GroupID, payload: [UInt8]) {
@@ -58,9 +58,9 @@ package struct SnapshotChunk: Sendable, Equatable {
     package var file: String
     /// Where in the file the bytes belong.
     package var offset: UInt64
-    /// Whether this ends the file.
+    /// Whether this is the last chunk of its file.
     package var endsFile: Bool
-    /// Whether this ends the snapshot.
+    /// Whether this is the last chunk of the snapshot.
     package var endsSnapshot: Bool
     /// CRC32C of `bytes`.
     package var checksum: UInt32

@@ -41,7 +41,7 @@ package protocol PeerReceiver: AnyObject, Sendable {
     func peerSaysRemoved(_ node: NodeID, reason: String)
     /// A peer refused this node for a reason other than removal or duplication; the transport will retry.
     func peerRefuses(_ node: NodeID, reason: String)
-    /// A peer reports that another live process with this node's identity is connected to it.
+    /// Called when a peer reports that it is already connected to another running process with this node's identity.
     func peerSaysDuplicate(_ node: NodeID, reason: String)
     /// Called on a handshake with a node of another cluster.
     ///
@@ -57,7 +57,7 @@ package protocol PeerReceiver: AnyObject, Sendable {
     var clockReading: ClockReading { get }
     /// A node answered a ping with this clock reading.
     func peerClock(_ node: NodeID, shows reading: ClockReading, roundTripNanoseconds: UInt64)
-    /// Messages arrived, in the order they were sent.
+    /// Handles messages from a node, in the order in which they were sent.
     func receive(_ messages: [PeerMessage], from node: NodeID)
 }
 
@@ -75,7 +75,7 @@ package struct PeerHello: Sendable, Equatable {
     package var addresses: [String: String]
     /// Whether the node has never voted or acknowledged anything.
     ///
-    /// If so, a new incarnation under a known id is harmless.
+    /// Such a node can safely connect with a known node id but a new incarnation.
     package var isBlank: Bool
     /// A random id chosen at process start; 0 if not sent.
     ///

@@ -25,7 +25,7 @@ public struct ChangeStatus: Sendable, Equatable, Codable {
     public var oldest: String?
     /// The newest position of the change stream in text form, or nil while the stream is off.
     public var newest: String?
-    /// How many consumers are waiting at the node that answered.
+    /// The number of consumers that are waiting for changes on the node that sent this status.
     public var watches: Int = 0
 
     package init(retention: Retention? = nil) {

@@ -105,11 +105,11 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         }
     }
 
-    /// The reason why the driver does not take a step.
+    /// Explains why the placement driver is waiting instead of taking its next step.
     public struct Wait: Sendable, Equatable, Codable {
         /// The placement goal that is delayed.
         public var goal: String
-        /// Whether the wait lasts until an operator acts or the cluster changes.
+        /// Whether placement cannot continue until an operator acts or the cluster changes.
         public var isBlocked: Bool
         /// The reason, and the remedy if there is one.
         public var text: String
@@ -131,7 +131,9 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
     public var isEnabled: Bool = false
     /// Whether the driver is paused, and so starts no new steps.
     public var isPaused: Bool = false
-    /// Whether the driver has nothing left that it can do; some goals may still be blocked.
+    /// Whether the placement driver has no more steps that it can take.
+    ///
+    /// Blocked goals may still be unmet.
     public var isAtRest: Bool = false
     /// The desired number of replicas of each group; the number of voters if placement is off.
     public var replicas: Int = 0

@@ -35,7 +35,7 @@ public struct ClusterShards: Sendable, Equatable, Codable {
     ///
     /// Numbers of removed groups are not reused.
     public var nextGroup: String?
-    /// The shards by number.
+    /// All shards, sorted by shard number.
     public var shards: [Shard]
 
     package init(leader: NodeID?, groups: [GroupID], shards: [Shard]) {

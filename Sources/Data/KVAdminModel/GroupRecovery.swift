@@ -2,7 +2,7 @@ package import KVBase
 
 /// The result of recovering a group that lost its majority: which replica survives, and what is lost.
 public struct GroupRecovery: Sendable, Equatable, Codable {
-    /// True if the recovery was requested for real; false for a dry run.
+    /// Whether the recovery will be carried out; false for a dry run.
     public var accepted: Bool
     /// The node of the surviving replica.
     public var survivor: String

@@ -26,7 +26,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         public var lastIndex: UInt64
         /// The size on disk of the node's log, which all groups share.
         public var logBytes: UInt64
-        /// On the leader: how many entries each other node is behind.
+        /// The number of entries by which each follower's node lags behind; only the leader reports this.
         public var lag: [String: UInt64]
         /// The ids of the shards that the group holds.
         public var shards: [String]
@@ -244,7 +244,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
     public var disks: [Disk] = []
     /// The outgoing snapshot transfers.
     public var snapshots: [Snapshot] = []
-    /// The group of each slot, in ascending order; empty if unknown.
+    /// The slot ranges in ascending order, each with the group that owns it; empty if unknown.
     package var slotRanges: [SlotRange] = []
     /// The addresses that this node advertises to clients, by protocol.
     package var addresses: [String: String] = [:]

@@ -63,7 +63,7 @@ package enum CollectionEngine {
         _ context: CommandContext
     ) throws -> CommandOutcome {
         var context = context
-        // The caller records the events of the whole command.
+        // Do not record keyspace events here, because the caller records them for the whole command.
         context.recordsEvents = false
         let workspace = Workspace(rows, context, slot: nil, packedElementsMax: CollectionLimits.packedElementsMax)
         let call = Call(.load, [], workspace)

@@ -106,8 +106,8 @@ extension RaftCore {
             askForSnapshot(position)
             return
         }
-        // The logs cannot match above the hinted index, nor at entries with a term above the hinted term. Using both
-        // hints skips a whole term with each probe.
+        // The logs cannot match after `hintIndex`, or at any entry whose term is higher than `hintTerm`. By using both
+        // hints, each probe can skip a whole term.
         var hint = refusal.hintIndex
         if refusal.hintTerm > 0 { hint = log.terms.highest(atMost: refusal.hintTerm, through: hint).index }
         guard tracker[position].refused(at: refusal.index, hint: hint) else { return }

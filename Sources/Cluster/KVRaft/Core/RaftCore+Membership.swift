@@ -57,7 +57,7 @@ extension RaftCore {
         } catch {
             throw .configurationRefused(error)
         }
-        // This replica's own progress stays valid even if it was removed and added again.
+        // Do not reset this replica's own progress, even if the change removes the replica and adds it again.
         switchTo(changed, anew: change.replaced(in: changed).filter { $0 != replica })
         return changed
     }

@@ -39,7 +39,8 @@ extension RaftCore {
             previousIndex: tracker[position].next - 1,
             previousTerm: previousTerm,
             commit: log.commit,
-            // Lets a follower detect early that it was started from an old copy of its files.
+            // In a probe, tell the follower which index it has acknowledged. If its log is shorter, it learns early
+            // that it was started from an old copy of its files.
             acknowledged: tracker[position].state == .probe ? tracker[position].match : 0,
             entries: entries
         )
@@ -116,7 +117,8 @@ extension RaftCore {
                 return
             }
             try check(entries, for: request)
-            // The window had room when the entries were requested, and nothing has been sent since.
+            // There is no need to check the in-flight window again. It had room when the entries were requested, and
+            // nothing has been sent since.
             guard !entries.isEmpty, let previousTerm = log.term(at: request.first - 1) else { return }
             send(
                 append: entries,

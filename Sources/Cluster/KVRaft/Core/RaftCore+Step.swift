@@ -88,7 +88,8 @@ extension RaftCore {
         guard message.to == replica, message.from != replica, message.from.rawValue != 0 else {
             throw .malformed("a \(kind) from \(message.from) to \(message.to) at \(replica)")
         }
-        // The limit is a power of two, so comparing the bitwise OR of the numbers with it checks them all.
+        // Check all the numbers in one comparison, by combining them with bitwise OR. This works because the limit is a
+        // power of two.
         let numbers = message.term | fields.logTerm | fields.index | fields.commit | fields.rejectHint
         guard numbers < Self.numberMax, message.term > 0 else {
             throw .malformed("a \(kind) with a number past the limit, term \(message.term)")
@@ -110,7 +111,7 @@ extension RaftCore {
         }
     }
 
-    /// The sender leads this term: follow it.
+    /// Accepts `sender` as the leader of the current term.
     private mutating func follow(_ sender: ReplicaID) throws(RaftError) {
         defer { promise() }
         switch role {
@@ -121,8 +122,8 @@ extension RaftCore {
         case .follower:
             electionElapsed = 0
             lostLeader = false
-            // Each term has at most one leader, so `leader` differs from the sender only if it is nil. In that case, no
-            // forwarded reads are pending.
+            // Each term has at most one leader, so this condition holds only if no leader was known yet. No reads can
+            // have been forwarded in that case, so none must be failed.
             if leader != sender {
                 leader = sender
                 trace(.becameFollower(term: term, leader: sender))
@@ -176,7 +177,7 @@ extension RaftCore {
                 min(heartbeatInterval - heartbeatElapsed, settings.electionTicks - electionElapsed - 1)
             )
         }
-        // A replica that cannot be elected has no deadline.
+        // A replica that cannot be elected does not need to wake up for its election timer.
         return isPromotable ? max(1, electionTimeout - electionElapsed - 1) : Int.max
     }
 

@@ -19,7 +19,7 @@ package import KVBase
 ///
 /// The core traps if the host breaks its contract. Bad input from a peer throws instead.
 package struct RaftCore: Sendable {
-    /// Terms and indexes must be below this limit, so that the sum of two cannot overflow.
+    /// The exclusive upper limit for terms and indexes, which ensures that adding two of them cannot overflow.
     package static let numberMax: UInt64 = 1 << 62
 
     package let replica: ReplicaID
@@ -68,7 +68,10 @@ package struct RaftCore: Sendable {
     package var now: UInt64 = 0
     /// The number of ticks for which this replica must not vote, because a leader may hold a lease.
     var promiseTicks = 0
-    /// While set, a leader skips its quorum checks and its followers do not time out; safety is not affected.
+    /// Whether election timers are suspended.
+    ///
+    /// If so, a leader skips its quorum checks, and a follower keeps waiting for its leader. This does not affect
+    /// safety.
     package var toleratesSilence = false
     var forwardedReads: ForwardedReads
 
@@ -77,7 +80,7 @@ package struct RaftCore: Sendable {
     var durableTerm: Term
     var durableVote: ReplicaID?
 
-    /// Pages of entries that the host is still applying.
+    /// The batches of entries that the host has been given but has not finished applying.
     var applyPages: Deque<ApplyPage> = []
     var applyingBytes = 0
     var isReadingToApply = false
@@ -119,7 +122,8 @@ package struct RaftCore: Sendable {
         reportedRole.term = term
         commitEarlierChanges()
         drawElectionTimeout()
-        // The replica may have promised not to vote just before it stopped.
+        // Just before it stopped, this replica may have promised a leader not to vote. Keep that promise after the
+        // restart.
         promise()
     }
 
@@ -155,7 +159,7 @@ package struct RaftCore: Sendable {
 
     private var isSettledVoter: Bool { tracker.configuration.isVoter(replica) && installing == nil }
 
-    /// The extra election timeouts that a rebuilding replica waits before it campaigns.
+    /// How much longer than usual a rebuilding replica waits before it campaigns, in election timeouts.
     static let patienceTimeouts = 4
 
     /// Whether an entry of the current term is committed, which a leader needs in order to serve reads.
@@ -208,7 +212,7 @@ package struct ReplicaProgress: Sendable, Equatable {
     /// The index of the next entry to send to the replica.
     package var next: LogIndex
     package var state: ReplicationState
-    /// In the `snapshot` state, the minimum index of the snapshot.
+    /// The log index that the snapshot in flight must at least cover; used only in the `snapshot` state.
     package var pendingSnapshot: LogIndex
     /// Whether the replica receives the log but does not vote.
     package var isLearner: Bool

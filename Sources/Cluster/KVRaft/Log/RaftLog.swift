@@ -134,7 +134,9 @@ package struct RaftLog: Sendable {
         if !plantedBugs.contains(.stalePersistedAckAccepted) { writes.shorten(to: index) }
     }
 
-    /// Hands out the unwritten entries and returns the write's ticket, or nil if there is nothing to write.
+    /// Appends the entries that the host must write next to the `unwritten` array.
+    ///
+    /// Returns the ticket that identifies this write, or nil if there is nothing to write.
     mutating func takeUnwritten(
         hardState: HardState,
         hardStateChanged: Bool,
@@ -143,7 +145,8 @@ package struct RaftLog: Sendable {
         guard given < lastIndex || hardStateChanged else { return nil }
         unwritten.append(contentsOf: entries.suffix(Int(lastIndex - given)))
         given = lastIndex
-        // `lastIndex` is right even without new entries, because writes become durable in order.
+        // Record `lastIndex` even if this write has no entries. Writes become durable in order, so all entries through
+        // that index are durable once this write is.
         return writes.add(last: lastIndex, term: hardState.term, vote: hardState.vote)
     }
 
@@ -156,7 +159,8 @@ package struct RaftLog: Sendable {
 
     // MARK: Committing and applying
 
-    /// Raises the commit index; lower ones are ignored.
+    /// Raises the commit index to `index`, unless it is already higher.
+    ///
     /// - Precondition: `index <= lastIndex`.
     mutating func commit(through index: LogIndex) {
         precondition(index <= lastIndex, "committing \(index) of \(lastIndex)")

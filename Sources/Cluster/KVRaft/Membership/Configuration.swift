@@ -48,7 +48,7 @@ package struct Configuration: Sendable, Equatable {
 
     package func isLearner(_ replica: ReplicaID) -> Bool { learners.contains(replica) }
 
-    /// Whether a replica is a voter or a learner.
+    /// Whether a replica belongs to this configuration, either as a voter or as a learner.
     package func contains(_ replica: ReplicaID) -> Bool { isVoter(replica) || isLearner(replica) }
 
     /// All voters and learners, in ascending order.

@@ -44,7 +44,7 @@ extension Message {
     /// The last entry that the sender knows to be committed.
     package struct KnownCommit: Sendable, Equatable {
         package var index: LogIndex = 0
-        /// Zero if the sender does not know the entry's term.
+        /// The term of the committed entry; 0 if the sender does not know it.
         package var term: Term = 0
     }
 
@@ -126,7 +126,9 @@ extension Message {
 
         /// The newest state on which a majority agrees.
         package var agreedState = StateDigest()
-        /// Whether disks are full, so that the leader refuses all writes except those that remove data.
+        /// Whether the leader refuses writes because disks are full.
+        ///
+        /// Writes that remove data are still accepted.
         package var refusesWrites = false
         /// The encoded list of replicas that cannot take over leadership, because they lag or do not respond.
         package var standings: [UInt8] = []
@@ -134,7 +136,9 @@ extension Message {
 
     package struct HeartbeatResponse: Sendable, Equatable {
         package var readRound: UInt64
-        /// The longest lease that the leader may rely on; this follower withholds its vote at least that long.
+        /// How long this follower promises not to vote.
+        ///
+        /// The leader must not rely on a longer lease.
         package var leaseNanoseconds: UInt64
 
         // The host sets and reads the following fields; the core ignores them.

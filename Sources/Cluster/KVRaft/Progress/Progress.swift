@@ -27,7 +27,7 @@ struct Progress: Sendable {
     /// The index of the next entry to send to the replica.
     var next: LogIndex
     var state: ReplicationState = .probe
-    /// In the `snapshot` state, the minimum index of the snapshot in flight.
+    /// The log index that the snapshot in flight must at least cover; used only in the `snapshot` state.
     var pendingSnapshot: LogIndex = 0
     /// Whether the replica has responded since the last quorum check.
     var isRecentlyActive: Bool
@@ -37,7 +37,8 @@ struct Progress: Sendable {
     var awaitsEntries = false
     /// Whether a heartbeat response may start a probe.
     ///
-    /// Set once per heartbeat interval, so that the extra heartbeats of reads cause no extra probes.
+    /// The flag is set only once per heartbeat interval. Otherwise, the extra heartbeats that confirm reads would cause
+    /// extra probes.
     var mayProbe = true
     var isLearner: Bool
     /// The highest commit index sent to the replica.

@@ -4,7 +4,9 @@ import KVBase
 struct ProgressTracker: Sendable {
     private(set) var configuration: Configuration
     private(set) var quorum: JointQuorum
-    /// Sorted by replica id; a group is small, so a linear search is faster than a dictionary.
+    /// The progress of each replica, sorted by replica id.
+    ///
+    /// Groups are small, so a linear search is faster than a dictionary.
     private(set) var replicas: [Progress]
     private var votes: [ReplicaID: Bool] = [:]
     /// The quorum before the last configuration change; used only by a bug that tests inject.

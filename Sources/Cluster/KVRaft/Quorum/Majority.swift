@@ -9,15 +9,16 @@ package enum VoteOutcome: Sendable, Equatable {
     case won
 }
 
-/// More than half of a set of voters.
+/// A quorum that consists of more than half of a set of voters.
 ///
-/// The empty set agrees to everything, which makes it neutral in a joint quorum.
+/// If the set is empty, the quorum is always satisfied. An empty half of a joint quorum therefore has no effect.
 package struct Majority: Sendable, Equatable {
     /// The voters, in order and without repetition.
     package let voters: [ReplicaID]
 
-    /// The majority of these voters.
-    /// - Precondition: `voters` ascends strictly.
+    /// Creates a majority quorum of the given voters.
+    ///
+    /// - Precondition: `voters` is in ascending order and has no duplicates.
     package init(_ voters: [ReplicaID]) {
         self.voters = voters
     }

@@ -24,7 +24,9 @@ struct ForwardedReads: Sendable {
         return startIfIdle()
     }
 
-    /// Removes and returns the contexts of the answered request; empty if the response is stale.
+    /// Handles the leader's response to a read-index request, and returns the contexts of the reads that waited for it.
+    ///
+    /// The result is empty if the response belongs to an earlier request.
     mutating func answered(_ answered: UInt64) -> [UInt64] {
         guard answered == number else { return [] }
         defer { inFlight = [] }

@@ -24,7 +24,8 @@ struct LeaderLease: Sendable {
         self.sent = nil
     }
 
-    /// Starts the lease when the response arrives, which is unsafe; only tests that inject this bug use it.
+    /// A deliberately wrong variant for tests, which starts the lease when the response arrives instead of when the
+    /// round was sent.
     mutating func roundConfirmed(at now: UInt64) {
         if sent != nil { sent = now }
         roundConfirmed()

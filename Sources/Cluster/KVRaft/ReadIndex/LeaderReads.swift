@@ -56,7 +56,7 @@ struct LeaderReads: Sendable {
     /// Whether the round in flight may have been sent only to the quickest followers.
     var awaitsQuickest: Bool { !quickest.isEmpty && started > confirmed }
 
-    /// The next read that is ready, or nil.
+    /// Removes and returns the oldest read if a quorum has confirmed its round; otherwise returns nil.
     mutating func takeReady() -> Read? {
         guard let first = waiting.first, first.position <= confirmed else { return nil }
         return waiting.removeFirst()

@@ -20,7 +20,7 @@ package final class GroupHost: @unchecked Sendable {
     let largeReads = LargeReads()
     /// Limits how much reply data the `readers` and `scanners` may queue for the home scheduler.
     let answerGate = AnswerGate()
-    /// Nil if the node has no memory limit.
+    /// Limits the memory that replies may use; nil if the node has no memory limit.
     package var replyBudget: ReplyBudget?
     /// The node's clock, whose wall time is corrected against the other nodes.
     package let clock: SteadyClock
@@ -32,7 +32,7 @@ package final class GroupHost: @unchecked Sendable {
     package let log: NodeLog
     /// Collects the messages to send at the end of the turn.
     package let outbox: Outbox
-    /// Schedules the work at the end of the turn.
+    /// Runs the node's batched work once, at the end of the home scheduler's current turn.
     package let turnEnd: TurnEnd
 
     /// Request latencies, by stage.
@@ -112,7 +112,9 @@ package protocol GroupObserver: AnyObject {
     func groupChanged(_ group: GroupReplica)
     /// A configuration entry is being applied.
     func configurationChanged(_ group: GroupReplica)
-    /// Routes a request again that this replica did not execute because it is no longer the leader.
+    /// Passes a request back to the router.
+    ///
+    /// This replica did not execute the request, because it is no longer the leader.
     func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin)
     /// The replica stopped because its data or log is damaged; it no longer votes, acknowledges or applies.
     func groupStopped(_ group: GroupReplica, reason: String)
@@ -145,12 +147,17 @@ package protocol GroupObserver: AnyObject {
     var shardLocator: ShardLocator? { get }
     /// Whether the cluster's feature level permits raised size limits (`Allowance`) and writes logged in parts.
     var hasLargeWrites: Bool { get }
-    /// Returns `hasLargeWrites`; if that is false, asks the cluster to raise its feature level.
+    /// Returns whether the cluster's feature level allows large writes.
+    ///
+    /// If it does not, this also asks the cluster to raise the level.
+    ///
     /// - Throws: if the level cannot be raised.
     func requestLargeWrites() throws(ServiceError) -> Bool
     /// The leader executor ran `count` requests that used keys of several slots.
     func spannedSlots(_ group: GroupReplica, count: Int)
-    /// Called while clients are blocked, after a collection write is queued; the observer may queue more writes.
+    /// Called after a write to a collection is queued, but only if some client is waiting in a blocking command.
+    ///
+    /// The observer may respond by queuing further writes.
     func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer)
     /// The kinds of key events that leaders must record.
     var eventDemand: EventDemand { get }
@@ -173,11 +180,11 @@ extension GroupObserver {
     package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {}
     package func historyChanged(_ group: GroupReplica) {}
 
-    /// By default, no other group has frozen the shard.
+    /// The default implementation, which reports that the source group has not frozen the shard yet.
     package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource { .awaited }
-    /// By default, no other group is adopting the shard.
+    /// The default implementation, which reports that no other group is adopting the shard.
     package func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking { .settled }
-    /// By default, the request is rerouted as if it had found no leader.
+    /// Reroutes a request whose shard is moving, in the same way as a request that found no leader.
     package func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
         reroute(bytes, item: item, origin: origin)
     }

@@ -9,7 +9,7 @@ package struct GroupMembership: Sendable, Equatable {
     package struct Stamp: Sendable, Equatable {
         /// The proposing node's applied index in group 0.
         package var viewIndex: LogIndex
-        /// Whether the entry changes nothing and only confirms the configuration before it.
+        /// Whether the configuration entry only confirms the previous configuration, without changing it.
         package var isSeal: Bool
 
         package init(viewIndex: LogIndex, isSeal: Bool = false) {
@@ -58,7 +58,8 @@ package struct GroupMembership: Sendable, Equatable {
     package var configuration: Configuration
     /// Where each replica lives.
     package private(set) var nodes: [ReplicaID: NodeID]
-    /// The stamp of the newest change; nil until the group changes with placement on.
+    /// The stamp of the latest configuration change; nil if the configuration has never changed while placement was
+    /// enabled.
     package private(set) var stamp: Stamp?
 
     package init(configuration: Configuration, nodes: [ReplicaID: NodeID]) {

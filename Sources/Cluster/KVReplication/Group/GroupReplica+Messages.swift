@@ -25,7 +25,8 @@ extension GroupReplica {
         // This replica may not yet have applied the membership change that adds the sender. Remember the sender's node,
         // so that a reply can reach it.
         if membership.node(of: message.from) == nil {
-            // Evict the oldest id: removed replicas also count as unknown senders, and must not crowd out a new leader.
+            // If the table is full, evict the lowest replica id. Removed replicas also count as unknown senders, and
+            // they must not leave a new leader without a place in the table.
             if unknownSenders.count >= Self.unknownSendersMax, let oldest = unknownSenders.keys.min() {
                 unknownSenders[oldest] = nil
             }

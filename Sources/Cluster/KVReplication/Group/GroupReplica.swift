@@ -127,7 +127,7 @@ package final class GroupReplica: @unchecked Sendable {
         host.turnEnd.ask()
     }
 
-    /// Checks whether storage is full or behind, and looks for damaged tablets.
+    /// Checks for a full disk, for a backlog of flushes, and for damaged tablets.
     ///
     /// This queries every tablet, so it runs once per tick or flush instead of once per write.
     func noteStorage() {

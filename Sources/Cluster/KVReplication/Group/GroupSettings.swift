@@ -13,7 +13,7 @@ package struct GroupSettings: Sendable {
     package var leases = false
     /// Whether a leader confirms reads with only the fastest majority of voters; see `RaftSettings`.
     package var asksQuickestForReads = true
-    /// The size at which an entry takes no more requests; a single request may be larger.
+    /// The size at which the leader stops adding requests to an entry; a single request may be larger.
     package var entryBytesMax = 64 * 1024
     /// The size limit of an append message; a single entry may be larger.
     package var appendBytesMax = 1024 * 1024
@@ -23,20 +23,24 @@ package struct GroupSettings: Sendable {
     package var appendBytesInFlightMax = 16 * 1024 * 1024
     /// The limit on queued and uncommitted bytes; further writes are refused as "overloaded".
     package var uncommittedBytesMax = 64 * 1024 * 1024
-    /// With this many log writes in flight, the next proposal waits and collects more requests.
+    /// The number of unfinished log writes at which the leader delays its next proposal.
+    ///
+    /// While it is delayed, the proposal collects more requests.
     package var logWritesInFlightMax = 1
     package var atomicLimits = AtomicLimits()
     /// How many reads may wait for a heartbeat round to confirm leadership.
     package var readsWaitingMax = 200_000
     /// The maximum number of scan and key-count requests that may wait for their read index to be applied.
     package var barriersMax = 1_000
-    /// How long a request may wait; a logged write then fails with "outcome unknown", and a read with "timeout".
+    /// The time after which a waiting request fails.
+    ///
+    /// A write that is already logged fails with "outcome unknown", and a read fails with "timeout".
     package var requestTimeoutNanoseconds: UInt64 = 5_000_000_000
     /// The limit on bytes applied in one turn; at least one entry is applied.
     package var applyBytesMax = 64 * 1024
     /// The limit on bytes of values returned in one turn; at least one read is served.
     package var readBytesMax = 1024 * 1024
-    /// The bytes of log kept before the truncation point, for lagging followers.
+    /// How many bytes of already flushed log entries are kept, so that lagging followers can catch up.
     package var retainedLogBytes: UInt64 = 512 * 1024 * 1024
     /// The number of entries kept for lagging followers; 0 means that only the byte limit applies.
     package var retainedLogEntries: UInt64 = 0
@@ -49,9 +53,11 @@ package struct GroupSettings: Sendable {
     package var snapshotChunkBytes = 256 * 1024
     /// The longest delay before a follower campaigns after its leader closed the connection.
     package var quickElectionNanosecondsMax: UInt64 = 20_000_000
-    /// A leader transfers leadership if its log stalls for this long while a majority already holds the entries.
+    /// How long a leader's own log writes may stall before it transfers leadership.
+    ///
+    /// This applies only if a majority has already stored the entries.
     package var slowDiskNanoseconds: UInt64 = 1_000_000_000
-    /// The minimum interval between leadership transfers by an unfit leader.
+    /// The minimum time between two attempts of a leader to give up leadership, for example because its disk is slow.
     package var slowDiskRestNanoseconds: UInt64 = 10_000_000_000
 
     /// How long a node may be silent before it counts as down; at least a second, to tolerate short pauses.

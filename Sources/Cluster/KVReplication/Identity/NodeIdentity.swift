@@ -77,7 +77,8 @@ package struct NodeIdentity: Equatable, Sendable {
                 "\(text): cluster.name, cluster.shards and cluster.nodes must have their original values;"
                 + " correct them or node.data_dir"
         }
-        // The cluster now tracks its own members and addresses, so only the name must match.
+        // Once formed, a cluster tracks its own members and addresses, so only the configured cluster name must still
+        // match.
         guard let own = self.nameDigest, let nameDigest, own != nameDigest else { return nil }
         return "\(text): cluster.name is not what the cluster was created with; correct it or node.data_dir"
     }

@@ -8,7 +8,7 @@ package struct GroupManifestReport: Sendable {
     package var path: String
     /// The state in the last readable record, if any.
     package var state: GroupManifestState?
-    /// Nil if the membership cannot be decoded.
+    /// The group's membership; nil if it is missing or cannot be decoded.
     package var membership: GroupMembership?
     /// The number of readable records.
     package var recordCount = 0

@@ -61,9 +61,9 @@ package enum NodeLogRecord: Sendable {
 ///
 /// Records after the first damage are not included.
 package struct OfflineNodeLog: Sendable {
-    /// The groups, as recovery would find them.
+    /// The state of each group's log, as a node would recover it at startup.
     package let groups: [GroupID: RecoveredLog.Group]
-    /// The files and how the log ends.
+    /// The log's segment files, and whether the log ends cleanly, with a torn write, or with damage.
     package let contents: LogContents
     private let indexes: [GroupID: GroupLogIndex]
     private let fileSystem: any FileSystem

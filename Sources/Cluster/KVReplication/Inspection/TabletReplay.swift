@@ -21,7 +21,7 @@ package final class TabletReplay {
         applier = EntryApplier([ShardStateMachine(shard: shard, store: tablet, epoch: epoch)])
     }
 
-    /// The shard's progress so far.
+    /// The tablet's mark, which shows how far the log has been replayed.
     package var mark: TabletMark { applier[shard]?.mark ?? TabletMark() }
 
     /// Applies the next entry, unless the tablet has already applied it.

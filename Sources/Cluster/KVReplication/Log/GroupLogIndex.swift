@@ -17,7 +17,8 @@ struct GroupLogIndex {
     private(set) var seekPoints: [SeekPoint] = []
     private var terms: [TermStart] = []
 
-    /// The location of the record that holds the entry `first`.
+    /// A position from which the log can be read: an entry's index, and the location of the record that holds that
+    /// entry.
     struct SeekPoint: Equatable {
         let first: LogIndex
         let record: LogRecordLocation

@@ -35,7 +35,9 @@ final class LogThread: @unchecked Sendable {
             case forget(GroupID, completion: @Sendable () -> Void)
         }
         var done: [Done] = []
-        /// The new segments, with their start positions and capacities; their opening records are durable.
+        /// The segments that this batch started, with their start positions and capacities.
+        ///
+        /// The first record of each of these segments is durable.
         var begun: [(number: UInt32, start: UInt64, bytes: UInt64)] = []
         /// When the write began, returned and was synced, in monotonic nanoseconds.
         var times: (began: UInt64, written: UInt64, synced: UInt64) = (0, 0, 0)
@@ -169,7 +171,9 @@ final class LogThread: @unchecked Sendable {
         return told
     }
 
-    /// Closes the log even though work is waiting for disk space; that work was never acknowledged.
+    /// Carries out a queued request to close the log, although earlier work is still waiting for disk space.
+    ///
+    /// Dropping that work is safe, because it was never acknowledged.
     private func closeWithoutRoom(_ waiting: ArraySlice<Work>, _ batch: inout Batch) {
         guard batch.waitsFor != nil, !hasFailed else { return }
         let mustClose = waiting.contains { if case .close = $0 { true } else { false } }
@@ -346,7 +350,7 @@ final class LogThread: @unchecked Sendable {
         do throws(LogError) {
             try writer.markSynced()
         } catch .segmentUnavailable(_) {
-            // The sync mark stays in the writer's buffer, and is written with the next batch.
+            // No segment is available. The sync mark stays in the writer's buffer, and is written with the next batch.
         } catch {
             hasFailed = true
             var batch = Batch()

@@ -11,11 +11,17 @@ package struct NodeLogOptions: Sendable {
     ///
     /// It is 1/16 of `segmentBytes` and at least 8 KiB, or 0 if `segmentBytes` is below 32 KiB.
     var spareBytes: UInt64 { segmentBytes < 32 << 10 ? 0 : max(8 << 10, segmentBytes / 16) }
-    /// The maximum number of small segments on a full disk; at the limit, even deletions wait for a log truncation.
+    /// The maximum number of small reserve segments that the log may use while the disk is full.
+    ///
+    /// Once they are used up, even deletions must wait until the log is truncated.
     static let smallSegmentsMax = 4
-    /// Returns the disk space that a new segment must leave free; small segments ignore it.
+    /// Returns how much disk space must remain free after a new segment is created.
+    ///
+    /// This does not apply to the small segments that are created on a full disk.
     package var bytesToLeave: (@Sendable () -> UInt64)?
-    /// Called with the path of each dropped segment; returns true to take over the file, or false to have it deleted.
+    /// Called with the path of each dropped segment.
+    ///
+    /// If the closure returns true, it takes ownership of the file; otherwise the log deletes the file.
     package var keepsFile: (@Sendable (String) -> Bool)?
     /// The number of queued bytes above which `isOverloaded` is true.
     package var queueBytesMax = 64 << 20
@@ -98,7 +104,7 @@ package struct NodeLogEvents: Sendable {
 /// A group that keeps the oldest segment from being dropped.
 package struct PinnedLog: Equatable, Sendable {
     package var group: GroupID
-    /// The index that the group's truncation point must reach.
+    /// The index through which the group must flush before the oldest segment can be dropped.
     package var throughIndex: LogIndex
     /// How many bytes the log holds.
     package var bytes: UInt64
@@ -131,7 +137,7 @@ package final class NodeLog: @unchecked Sendable {
     package private(set) var segmentsDropped = 0
     /// How many batches became durable.
     package private(set) var batchCount = 0
-    /// How many pieces of work became durable.
+    /// The number of appends (`NodeLogWork`) that have become durable.
     package private(set) var workCount = 0
     package private(set) var timings = LogTimings()
     /// When the latest write began and ended, in monotonic nanoseconds; completion handlers use this for metrics.
@@ -142,7 +148,7 @@ package final class NodeLog: @unchecked Sendable {
     let pool: any WorkerPool
     let home: any Scheduler
     var groups: [GroupID: GroupLogIndex]
-    /// The index through which each group has released its entries.
+    /// For each group, the index through which the log may drop entries; set by `truncatePrefix`.
     private var released: [GroupID: LogIndex] = [:]
     private let options: NodeLogOptions
     private let preparer: SegmentPreparer
@@ -391,7 +397,7 @@ package final class NodeLog: @unchecked Sendable {
         preparer.leaveRoom(neededBytes ?? 0)
     }
 
-    /// Called with nil when the next segment's file is ready, or with the reason why it is not.
+    /// Handles the outcome of creating the next segment's file; `reason` is the error, or nil if the file is ready.
     func preparerChanged(_ reason: FileError?) {
         if isStuck, reason != nil { thread?.retry() }
         spaceChanged(reason)

@@ -21,7 +21,9 @@ enum NodeLogFormat {
     static let entryHeaderBytes = 8 + 1 + 8 + 4 + 4
     static let stateBytes = 4 + 8 + 8 + 8
     static let groupStateBytes = stateBytes + 8 + 8
-    /// Longer runs of entries are split into several records, so that reading old entries wastes little I/O.
+    /// The maximum total size of the entries in one record.
+    ///
+    /// Larger appends are split into several records, so that reading a few old entries wastes little I/O.
     static let runBytesMax = 1 << 20
 
     static func size(of entry: Entry) -> Int { entryHeaderBytes + entry.payload.count }

@@ -1,10 +1,10 @@
 import KVBase
 import KVLog
 
-/// The log's segments, and the groups that pin each one.
+/// Tracks the log's segments, and which groups still need (pin) each segment.
 ///
-/// The oldest segment may be dropped once the next one's opening record is durable, and every group has truncated the
-/// entries in it. Overwritten entries pin nothing.
+/// The oldest segment may be dropped once every group has truncated its entries in that segment. In addition, the first
+/// record of the next segment must be durable. Entries that were overwritten do not pin a segment.
 struct NodeLogSegments {
     struct Segment: Equatable {
         let number: UInt32
@@ -17,11 +17,13 @@ struct NodeLogSegments {
         var lastIndexes: [GroupID: LogIndex] = [:]
     }
 
-    /// Oldest first; the last one is being written.
+    /// The segments, oldest first; the last segment is the one being written.
     private(set) var segments: [Segment] = []
-    /// The position after the last byte of the log, as far as is known.
+    /// The log position just after the last byte that is known to be written.
     private(set) var end: UInt64 = 0
-    /// The newest segment whose opening record is durable; only earlier segments may be dropped.
+    /// The number of the newest segment whose first record is durable.
+    ///
+    /// That record holds the state of all groups, so only earlier segments may be dropped.
     private(set) var openedThrough: UInt32 = 0
 
     /// How many bytes the segments hold together.
@@ -84,7 +86,7 @@ struct NodeLogSegments {
         for index in segments.indices { segments[index].lastIndexes[group] = nil }
     }
 
-    /// The groups that have unreleased entries in the oldest segment.
+    /// Returns the groups that still need entries in the oldest segment, each with its last index in that segment.
     func pins(_ releasedThrough: (GroupID) -> LogIndex) -> [(group: GroupID, through: LogIndex)] {
         guard let oldest = segments.first else { return [] }
         return oldest.lastIndexes.filter { $0.value > releasedThrough($0.key) }.map {

@@ -55,7 +55,9 @@ package final class GroupLoops {
     /// Moves a group to another loop if the load is uneven; call it about once a second.
     package func rebalance(_ groups: [GroupReplica]) { balance.endPeriod(keeping: Set(groups.map(\.id))) }
 
-    /// Returns false if there is too little work for a round.
+    /// Runs one round of the groups' jobs on the event loops.
+    ///
+    /// Returns false, and runs nothing, if there is too little work to justify a round.
     private func runRound(
         _ groups: [GroupReplica],
         work: (GroupReplica) -> Int,
@@ -69,7 +71,8 @@ package final class GroupLoops {
         let isWorthWaking = workByLoop.count { $0 >= workMin } > 1
         guard isWorthWaking || due.count(where: { $0.work >= workMin }) > 1 else { return false }
 
-        // Run the jobs even if the busy groups all share one loop, so that `balance` measures their load.
+        // Run the jobs even if all busy groups share one loop. `LoopBalance` needs their measured load to spread them
+        // over the loops.
         let jobs = due.compactMap { group, _ in
             begin(group).map { (job: $0, group: group.id, loop: balance.loop(of: group.id)) }
         }

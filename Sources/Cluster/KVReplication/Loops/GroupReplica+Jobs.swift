@@ -58,8 +58,8 @@ extension GroupReplica {
 
     private func answer(_ lookups: ReadLookups, now: UInt64) {
         for batch in lookups.untouched.reversed() { reads.putBack(batch) }
-        // Another group's job may have stopped this replica. If so, reroute this job's reads here, because `stop` did
-        // not see them.
+        // Another group's job may have stopped this replica. `stop` could not reroute the reads that this job was
+        // holding, so reroute them here.
         guard stopReason == nil else {
             for batch in lookups.tried.map(\.batch) + reads.takeAll() { returnToRouter(batch) }
             return

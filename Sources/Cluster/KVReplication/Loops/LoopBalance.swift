@@ -7,7 +7,9 @@ import KVBase
 struct LoopBalance {
     private struct Seat {
         var loop: Int
-        /// The recent working time in nanoseconds; it halves in each period.
+        /// The time recently spent on the group's jobs, in nanoseconds.
+        ///
+        /// The value is halved at the end of each period.
         var load: UInt64 = 0
     }
 

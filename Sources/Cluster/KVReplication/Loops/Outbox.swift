@@ -6,7 +6,7 @@ package import KVTransport
 /// SENDABLE: touched on the home scheduler only.
 package final class Outbox: @unchecked Sendable {
     private var queued: [NodeID: [PeerMessage]] = [:]
-    /// Nil until the node starts.
+    /// The transport that sends the messages; nil until the node starts.
     package private(set) var transport: (any PeerTransport)?
 
     /// An outbox that drops everything until a transport is attached.

@@ -22,7 +22,7 @@ package struct GroupManifestState: Equatable, Sendable {
         package var shard: ShardID
         /// The shard's epoch when the tablet was created.
         package var epoch: Epoch
-        /// Unique among all tablet directories that the group ever had.
+        /// A serial number that is never reused for another tablet directory of this group.
         package var number: UInt64
 
         package init(shard: ShardID, epoch: Epoch, number: UInt64) {
@@ -51,7 +51,9 @@ package struct GroupManifestState: Equatable, Sendable {
     package var truncatedIndex: LogIndex = 0
     /// The term of the entry at `truncatedIndex`.
     package var truncatedTerm: Term = 0
-    /// The index of the last installed snapshot; a log that ends before it is obsolete, not damaged.
+    /// The index of the last installed snapshot.
+    ///
+    /// If the log ends before this index, the snapshot has superseded the log, and no entries were lost.
     package var installedIndex: LogIndex = 0
     /// The id of this node's replica, or 0 if the replica still uses the id from the group's initial membership.
     package var replica: UInt64 = 0
@@ -59,17 +61,23 @@ package struct GroupManifestState: Equatable, Sendable {
     ///
     /// The jump skips any versions that the lost replicas may have issued.
     package var versionsIndex: LogIndex = 0
-    /// The moment of the recovery, in microseconds since 1970.
+    /// The value from which key versions continue after a recovery.
+    ///
+    /// It is the time of the recovery, in microseconds since 1970.
     package var versionsFrom: UInt64 = 0
     /// The lowest replica id from which messages are accepted.
     ///
     /// A recovery sets this value if placement is on.
     package var peerReplicaMin: UInt64 = 0
-    /// After a recovery with placement on: the term from which this replica resumed.
+    /// The term in which this replica resumed after its group was recovered.
+    ///
+    /// It is 0 if there was no recovery, or if the cluster does not use placement.
     package var recoveryTerm: Term = 0
     /// Whether the manifest file is padded, so that its size reveals truncation (`LogFormat.isPadded`).
     package var isFilePadded = false
-    /// The live tablets; other directories are left-overs.
+    /// The tablets that are in use.
+    ///
+    /// A tablet directory that is not listed here is obsolete.
     package var tablets: [TabletName] = []
     package var nextNumber: UInt64 = 1
     /// The shards that have left this group.

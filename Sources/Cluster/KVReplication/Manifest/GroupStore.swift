@@ -28,7 +28,7 @@ package final class GroupStore: @unchecked Sendable {
     }
 
     package let directory: String
-    /// Held by everything that uses files in the directory.
+    /// Keeps the directory from being deleted; every user of the directory's files holds this lease.
     package let lease = GroupDirectory.Lease()
     private let durable: DurableState<GroupManifestState>
     private let file: ManifestFile

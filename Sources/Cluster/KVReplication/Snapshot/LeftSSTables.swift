@@ -8,7 +8,9 @@ struct LeftSSTables {
     /// When the transfer ended, in monotonic nanoseconds.
     let since: UInt64
 
-    /// How long the tables are kept; a later snapshot is sent in full.
+    /// How long the tables are kept for reuse.
+    ///
+    /// A snapshot that starts after that time must be sent in full.
     private static let usefulNanoseconds: UInt64 = 3_600_000_000_000
 
     /// Whether the next snapshot may still reuse the tables.

@@ -41,7 +41,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     private var sentBefore: UInt64 = 0
     /// How many bytes arrived from other nodes.
     package private(set) var receivedBytes: UInt64 = 0
-    /// How many bytes were not sent, since receivers had them from an earlier transfer.
+    /// The number of bytes that did not have to be sent, because the receivers kept them from an earlier transfer.
     package private(set) var reusedBytes: UInt64 = 0
     /// The total size of the tables that were received but not installed.
     package var keptBytes: UInt64 {
@@ -79,7 +79,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         lastTransfer = host.clock.wallMilliseconds
     }
 
-    /// Makes a group known, so that its snapshots can be received.
+    /// Registers a replica with the coordinator, so that the replica can receive snapshots.
     package func host(_ group: GroupReplica) {
         groups[group.id] = group
         // A read error is ignored here, and surfaces when a snapshot arrives.
@@ -121,7 +121,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             end(target, group, other, succeeded: false)
         }
         guard preparing[target] == nil else {
-            // The checkpoint in progress may be for the node's earlier replica. The core will ask again.
+            // A checkpoint is already being created for this node, but possibly for a replica that has since been
+            // replaced. Report a failure, so that the Raft core requests the snapshot again.
             group.snapshotFailed(to: request.replica)
             return false
         }
@@ -138,7 +139,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         }
         guard outgoing[target] == nil else { return false }
         guard hasRoomToSend(group, to: request.replica) else {
-            // The core asks again after the next heartbeat.
+            // Too many transfers are running. The Raft core requests the snapshot again after the next heartbeat.
             group.snapshotFailed(to: request.replica)
             return false
         }
@@ -177,7 +178,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     /// Classifies a failure to create a snapshot.
     private static func setback(_ error: any Error) -> SnapshotRetries.Setback {
         switch error {
-        // These errors clear as soon as the group has applied or flushed something.
+        // These errors are temporary: they go away once the group has applied more entries or flushed a memtable.
         case is SnapshotReceiver.Refusal, StorageError.memtablesFull, StorageError.closed:
             .postponed("the snapshot cannot be created: \(error)")
         default: .refused("the snapshot cannot be created: \(error)")
@@ -236,7 +237,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             // All tables were read successfully.
             damages[target.group] = nil
         } else if sender.wasAnswered || !host.isPlacementOn {
-            // With placement on, a missing answer does not count as a failure: the receiver may just have been busy.
+            // If the cluster uses placement, an unanswered transfer is not counted as failed, because the receiver may
+            // just have been busy.
             failedCount += 1
         }
         sentBefore += sender.sentBytes
@@ -317,7 +319,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             host.turnEnd.ask()
             return
         }
-        // A deposed leader must not keep displacing the new leader's transfer.
+        // Only the current leader may replace a running transfer. Otherwise a deposed leader could keep interrupting
+        // the new leader's transfer.
         if incoming[chunk.group] != nil, let leader = group.leaderNode, leader != node { return }
         // If too many transfers are running, ignore the manifest. The sender will repeat it.
         let bytes = chunk.announcedBytes

@@ -40,7 +40,9 @@ final class SnapshotSender: @unchecked Sendable {
     private var isOver = false
     private var unsent: SnapshotChunk?
     private var position: (file: Int, offset: UInt64) = (0, 0)
-    /// The start of each chunk that may need resending, by chunk number; the first chunk is the manifest.
+    /// The file and offset at which each unacknowledged chunk starts, so that the chunk can be resent.
+    ///
+    /// The keys are chunk numbers; the first chunk is the manifest.
     private var positions: [UInt64: (file: Int, offset: UInt64)] = [:]
     /// Incremented on each rewind, so that the results of earlier reads are discarded.
     private var reading: UInt64 = 0
@@ -137,7 +139,7 @@ final class SnapshotSender: @unchecked Sendable {
     /// If the acknowledgement is for the manifest, `held` lists the files that the receiver already has.
     func progressed(chunks: UInt64, held: [UInt32], now: UInt64) {
         guard !isOver, chunks <= sentCount, !isDelivered else { return }
-        // Zero chunks means that the receiver restarted and has forgotten this transfer.
+        // If the acknowledged count falls back to zero, the receiver has restarted and forgotten this transfer.
         if chunks == 0, acknowledged > 0 { return rewind(to: 0, now: now) }
         if chunks > acknowledged { lastHeard = now }
         if acknowledged == 0, chunks > 0 { leaveOut(held) }

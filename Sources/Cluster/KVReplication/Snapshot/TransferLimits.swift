@@ -30,7 +30,7 @@ struct TransferLimits {
 }
 
 extension GroupReplica {
-    /// The approximate size of a snapshot that is made now.
+    /// An estimate of how large a snapshot of this replica would be.
     var snapshotBytes: UInt64 {
         machine.activeTablets.reduce(0) {
             $0 + $1.tablet.statistics.bytesPerLevel.reduce(UInt64($1.tablet.activeMemtableBytes), +)

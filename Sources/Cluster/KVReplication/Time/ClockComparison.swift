@@ -39,7 +39,7 @@ package struct ClockComparison: Sendable, Equatable {
             let end = sorted[first...].firstIndex { $0 - sorted[first] > Self.toleranceMilliseconds } ?? sorted.endIndex
             if end - first > best.count { best = sorted[first..<end] }
         }
-        // One clock is not a majority, even if its node is alone.
+        // At least two clocks must agree. A single clock never counts as a majority, even in a one-node cluster.
         guard best.count > max(memberCount / 2, 1) else { return }
         let right = best[best.startIndex + best.count / 2]
         majority = right

@@ -5,7 +5,8 @@
 package struct LogClock: Sendable {
     /// The highest time that was logged, in milliseconds since 1970.
     private var logged: UInt64 = 0
-    /// The base of the extrapolation: the logged time was `start` at the monotonic time `startedAt`.
+    /// The point from which the logged time is extrapolated: a logged timestamp, and the monotonic time at which it was
+    /// seen.
     private var start: UInt64 = 0
     private var startedAt: UInt64 = 0
 
@@ -17,7 +18,9 @@ package struct LogClock: Sendable {
 
     package init() {}
 
-    /// Records an entry's time, seen at `now` in monotonic nanoseconds.
+    /// Records the timestamp of a log entry.
+    ///
+    /// `now` is the current monotonic time, in nanoseconds.
     package mutating func note(_ time: UInt64, at now: UInt64) {
         guard time > logged else { return }
         logged = time

@@ -18,7 +18,7 @@ package struct SteadyTime: Sendable {
         let offset: Int64
         let confidence: TimeConfidence
 
-        /// `offset` is the peer's time minus this host's monotonic time, in milliseconds.
+        /// Describes a peer's time; `offset` is that time minus this host's monotonic time, in milliseconds.
         package init(offset: Int64, confidence: TimeConfidence) {
             self.offset = offset
             self.confidence = confidence
@@ -35,20 +35,23 @@ package struct SteadyTime: Sendable {
     package private(set) var confidence = TimeConfidence.unchecked
     /// When the offset was last adjusted, in monotonic nanoseconds.
     private var adjustedAt: UInt64
-    /// The local clock's offset after a jump, and when it jumped.
+    /// The last observed jump of the local clock: the clock's new offset, and the time at which the jump was first
+    /// seen.
     private var jump: (offset: Int64, since: UInt64)?
     /// The last logged time minus the monotonic time at which it was seen, in milliseconds.
     private var loggedOffset = Int64.min
 
     /// How long a jump of the local clock must persist before it is adopted.
     private static let jumpNanosecondsMin: UInt64 = 600_000_000_000
-    /// Small errors are corrected at 1% of the elapsed time.
+    /// Limits the speed at which small clock errors are corrected, to 1/100 of the elapsed time.
     private static let slewDivisor: UInt64 = 100
     private static let adjustNanosecondsMin: UInt64 = 1_000_000_000
-    /// Times count as equal up to this difference.
+    /// The largest difference at which two clock readings are treated as equal.
     private static let noiseMillisecondsMax: UInt64 = 20
 
-    /// Starts from the local clock; `own` is its wall time minus monotonic time, in milliseconds.
+    /// Creates an estimate that starts from the local clock.
+    ///
+    /// The `own` argument is the local wall time minus the monotonic time, in milliseconds.
     package init(own: Int64, now: UInt64) {
         offset = own
         adjustedAt = now
@@ -72,8 +75,8 @@ package struct SteadyTime: Sendable {
     /// All readings are wall time minus this host's monotonic time, in milliseconds.
     package mutating func observe(_ clocks: ClockComparison, peers: [Peer] = [], own: Int64, now: UInt64) {
         if confidence == .unchecked, clocks.readings.count > 1 {
-            // Start with the clock nearest to the last logged time. If that guess is wrong, it affects the expiry of
-            // the fewest keys.
+            // Start with the clock that is nearest to the last logged time. If that clock is wrong, this choice
+            // minimizes the number of keys that expire at the wrong time.
             confidence = .guessed
             set(Self.nearest(of: clocks.readings, to: loggedOffset), now)
         }
@@ -94,15 +97,16 @@ package struct SteadyTime: Sendable {
 
     private mutating func follow(_ median: ClosedRange<Int64>, peers: [Peer], _ now: UInt64) {
         let times = peers.filter { $0.confidence == confidence }.map(\.offset)
-        // All nodes must choose the same bound of `median`, so take the bound nearest to the earliest time among the
-        // nodes. Earlier is safer, because moving time backward cannot expire a key early.
+        // The median is known only as a range, and all nodes must choose the same end of that range. Choose the end
+        // that is nearest to the earliest of the nodes' times. An earlier time is safer, because it cannot expire a key
+        // too soon.
         let target = Self.nearest(of: [median.lowerBound, median.upperBound], to: times.reduce(offset, min))
         if confidence < .confirmed, Self.isSame(median.lowerBound, median.upperBound) {
             confidence = .confirmed
             set(target, now)
         } else if !Self.isSame(offset, target), times.contains(where: { Self.isSame($0, target) }) {
-            // A peer is already at the target, so jump to it. This node may have drifted, because NTP also changes the
-            // rate of the monotonic clock when it corrects the wall clock.
+            // A peer already uses the target time, so adopt that time immediately. This node may have drifted, because
+            // NTP also changes the rate of the monotonic clock when it corrects the wall clock.
             set(target, now)
         } else if Self.isFar(target, from: offset) {
             set(median.contains(offset) ? offset : target, now)

@@ -6,7 +6,9 @@ struct Algebra {
     enum Aggregate { case sum, minimum, maximum }
 
     private let operation: Operation
-    /// Nil stands for an absent key, which counts as empty.
+    /// The input sets.
+    ///
+    /// An element is nil if its key does not exist, and is then treated as an empty set.
     private let sets: [StoredCollection?]
     private let workspace: Workspace
     var weights: [Double]
@@ -22,7 +24,7 @@ struct Algebra {
         weights = Array(repeating: 1, count: sets.count)
     }
 
-    /// The number of members, up to `limit`; 0 is no limit.
+    /// Counts the members of the result, stopping at `limit` unless `limit` is 0.
     func count(limit: Int) throws -> Int {
         var count = 0
         try visit { _ in

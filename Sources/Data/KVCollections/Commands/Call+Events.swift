@@ -27,7 +27,8 @@ extension Call {
         func end(_ index: Int, _ left: KeyEvent, _ right: KeyEvent) -> KeyEvent {
             arguments[index].matches("LEFT") ? left : right
         }
-        // The position of LEFT, RIGHT, MIN or MAX, which follows the count and the keys.
+        // The index of the LEFT, RIGHT, MIN or MAX argument of LMPOP and ZMPOP. It comes after the key count and the
+        // keys.
         var endIndex: Int { Int(arguments[0].integer ?? 0) + 1 }
         switch command {
         case .lmove: return [(end(3, .lpush, .rpush), arguments[1]), (end(2, .lpop, .rpop), arguments[0])]

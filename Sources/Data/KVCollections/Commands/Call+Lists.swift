@@ -142,7 +142,10 @@ extension Call {
         for index in found ?? [] { reply(index) }
     }
 
-    /// The indices at which an element occurs; a limit of 0 is no limit.
+    /// Returns the indices at which an element occurs in a list.
+    ///
+    /// `countMax` limits the number of matches, and `lengthMax` the number of elements examined. For both, 0 means no
+    /// limit.
     private func indices(
         of wanted: Bytes,
         in list: StoredCollection,

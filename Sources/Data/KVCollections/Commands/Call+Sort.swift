@@ -85,7 +85,7 @@ extension Call {
             let text = try options.weights.map { try lookUp($0, member) } ?? member
             try workspace.hold(options.weights == nil ? 0 : text?.count ?? 0)
             guard !options.isAlphabetic, let text else { return (text, 0) }
-            // Redis reads a weight as a C string.
+            // Stop at the first zero byte, because Redis parses the weight as a C string.
             guard let number = text.prefix(while: { $0 != 0 }).lenientScore else {
                 throw ServiceError.refused("One or more scores can't be converted into double")
             }

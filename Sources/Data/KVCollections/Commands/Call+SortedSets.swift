@@ -46,7 +46,7 @@ extension Call {
 
     private func addOptions() throws -> AddOptions {
         var options = AddOptions(increments: command == .zincrby)
-        // Skip option parsing if the argument does not start with a letter, as every option does.
+        // Every option starts with a letter, so skip option parsing if the argument after the key does not.
         guard arguments[1].first ?? 0 > UInt8(ascii: "9") else { return try checked(options) }
         while options.first < arguments.count {
             switch arguments[options.first] {

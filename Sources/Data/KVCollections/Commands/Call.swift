@@ -15,7 +15,7 @@ final class Call {
     var draws = Draws(seed: 0, 0)
     var result: [UInt8] = []
     var rest: Listing?
-    /// The events recorded by `notice`.
+    /// The keyspace events that the command has recorded with `notice(_:_:)`.
     var notices: [(event: KeyEvent, key: Bytes)] = []
     private var edited: [StoredCollection] = []
 
@@ -113,7 +113,9 @@ final class Call {
         return Int(number)
     }
 
-    /// An integer of at least `minimum`; anything else is refused with `message`.
+    /// Parses the argument at `index` as an integer.
+    ///
+    /// If it is not an integer or is below `minimum`, this throws an error with the text `message`.
     func integer(_ index: Int, atLeast minimum: Int, _ message: String) throws -> Int {
         guard let number = arguments[index].integer, number >= minimum else { throw ServiceError.refused(message) }
         return Int(number)
@@ -133,7 +135,9 @@ final class Call {
         return score
     }
 
-    /// True if the argument is `first`, false if it is `second`; otherwise throws a syntax error.
+    /// Parses an argument that must be one of two keywords.
+    ///
+    /// Returns true for the first keyword and false for the second. Any other argument causes a syntax error.
     func choice(_ index: Int, _ first: StaticString, or second: StaticString) throws -> Bool {
         guard arguments[index].matches(first) || arguments[index].matches(second) else { throw ServiceError.syntax }
         return arguments[index].matches(first)

@@ -55,8 +55,8 @@ package struct CommandSeries {
         }
         guard isWhole, case .success(let replies) = outcome.result else { return nil }
         (self.steps, self.replies, changes, workBytes) = (steps, replies, outcome.changes, outcome.workBytes)
-        // The key's own row is no larger than `workBytes`, because each of its bytes was either read or passed as an
-        // argument.
+        // Use `workBytes` as an upper bound for the size of the key's row. Every byte of that row was either read or
+        // passed as an argument, and both count as work.
         changedBytesMax = workspace.changedBytesPeak + 2 * workBytes
     }
 

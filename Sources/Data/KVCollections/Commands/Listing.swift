@@ -17,7 +17,7 @@ package struct Listing: Sendable {
     /// The remaining ranks of a list, a sorted set or a stream.
     var ranks = 0..<0
     var isReversed = false
-    /// The next position in a hash or a set.
+    /// The scan cursor at which the listing of a hash or a set continues.
     var position: UInt64 = 0
 }
 

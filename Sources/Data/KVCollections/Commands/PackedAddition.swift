@@ -48,7 +48,7 @@ package struct PackedAddition: PackedEdit {
         writer.write(member)
         writer.write(UInt64(valueBytes))
         if let value {
-            // The flags of a field without expiry.
+            // Write the field's flags byte, which is 0 because the field has no expiry time.
             writer.write(0)
             writer.write(value)
         }
@@ -74,9 +74,10 @@ package struct PackedAddition: PackedEdit {
         return reader.isAtEnd
     }
 
-    /// Finds the element's position.
+    /// Finds the position at which the element must be written.
     ///
-    /// Returns true if the element is new, or is a field with an inline value and no expiry.
+    /// Returns true if this fast path can handle the element. That is the case for a new element, and for an existing
+    /// hash field that has an inline value and no expiry time.
     private mutating func place(_ command: CollectionCommand) throws -> Bool {
         var (reader, start) = (CellReader(cells), command == .lpush ? 0 : cells.count)
         while type != .list, !reader.isAtEnd {

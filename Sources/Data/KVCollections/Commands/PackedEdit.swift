@@ -6,7 +6,9 @@ package import KVRequests
 /// For such commands, `CollectionEngine` spends most of its time allocating. A fast path must produce exactly the same
 /// row and reply as the engine. Unusual or invalid commands are left to the engine.
 package protocol PackedEdit {
-    /// Returns nil if the fast path does not apply; `row` is nil for an absent key.
+    /// Prepares the edit, or returns nil if the fast path cannot handle the request.
+    ///
+    /// `row` is nil if the key does not exist.
     init?(_ request: CollectionRequest, on row: (kind: ValueKind, bytes: UnsafeRawBufferPointer)?)
 
     var type: ValueType { get }

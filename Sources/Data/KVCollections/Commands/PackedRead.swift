@@ -34,7 +34,7 @@ package struct PackedRead {
         guard reader.isAtEnd else { return nil }
     }
 
-    /// The reply's tokens; nil unless the row is a packed collection of the command's type.
+    /// Returns the encoded reply; nil if the row is not a packed collection of the type that the command expects.
     package func reply(from row: (kind: ValueKind, bytes: UnsafeRawBufferPointer)) -> [UInt8]? {
         guard let (cells, count) = PackedAddition.cells(of: row, type) else { return nil }
         switch selection {

@@ -37,7 +37,9 @@ package struct PackedRemoval: PackedEdit {
         writer.write(UnsafeRawBufferPointer(rebasing: cells[removed.upperBound...]))
     }
 
-    /// Returns whether the arguments name exactly one element, and the collection has it.
+    /// Locates the element to remove.
+    ///
+    /// Returns false if the element does not exist, or if the fast path cannot handle the request.
     private mutating func find(_ request: CollectionRequest) throws -> Bool {
         var arguments = CellReader(request.encodedArguments)
         _ = try arguments.readView()
@@ -56,7 +58,8 @@ package struct PackedRemoval: PackedEdit {
             let value = try reader.readView()
             if type == .sortedSet { _ = try key.readWord() }
             if let wanted, key.rest.count != wanted.count || compare(key.rest, wanted) != 0 { continue }
-            // The first byte holds the field's flags. Fields with flags are left to the engine.
+            // The first byte of a hash value holds the field's flags. If any flag is set, `CollectionEngine` must
+            // handle the command.
             guard type != .hash || value.first == 0 else { return false }
             removed = start..<reader.offset
             if wanted == nil { reply = .bytes(key.rest) }

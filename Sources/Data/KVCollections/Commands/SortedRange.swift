@@ -70,7 +70,7 @@ enum SortedRange {
 }
 
 extension Bytes {
-    /// The number as C's `strtod` reads it.
+    /// These bytes parsed as a number, by the lenient rules of C's `strtod`; nil if they are not a number.
     var lenientScore: Double? {
         if isEmpty { return 0 }
         return score ?? Double(drop { $0 == UInt8(ascii: " ") }.text).flatMap { $0.isNaN ? nil : $0 }

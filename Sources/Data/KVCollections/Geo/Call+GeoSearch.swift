@@ -11,7 +11,7 @@ extension Call {
         var size: Int { member.count + 64 }
     }
 
-    /// The work of measuring one candidate's distance, in the unit of `Workspace.spend`.
+    /// The cost that is charged to the command's work budget for computing the distance to one candidate.
     private static let candidateWorkBytes = 256
     /// A search with COUNT discards its worst matches once it has collected `2 * COUNT + surplusMatchesMax` matches.
     private static let surplusMatchesMax = 1_024

@@ -1,6 +1,8 @@
 /// The circle or box to search.
 struct GeoArea {
-    /// Lengths are in the command's unit, and are not negative.
+    /// The shape and size of the area.
+    ///
+    /// Lengths are in the unit that the command specifies, and are never negative.
     enum Shape {
         case circle(radius: Double)
         case box(width: Double, height: Double)

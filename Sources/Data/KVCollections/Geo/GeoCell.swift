@@ -40,7 +40,7 @@ struct GeoCell: Equatable {
     var south: Double { edge(row, GeoPoint.latitudeMax) }
     var north: Double { edge(row &+ 1, GeoPoint.latitudeMax) }
 
-    /// A neighbour; the grid wraps around in both directions.
+    /// Returns the cell that is the given number of steps to the east and north; the grid wraps around at its edges.
     func moved(east: Int = 0, north: Int = 0) -> GeoCell {
         var cell = self
         if east != 0 { cell.column = UInt32((Int(column) + east) & (1 << level - 1)) }

@@ -3,7 +3,7 @@
 /// The formulas use the same order of operations as Redis, so that rounding is identical.
 struct GeoPoint {
     static let longitudeMax = 180.0
-    /// The edge of the Web Mercator map.
+    /// The highest latitude that the Web Mercator projection covers, in degrees.
     static let latitudeMax = 85.051_128_78
     static let earthRadiusMeters = 6_372_797.560_856
     static let radiansPerDegree = Double.pi / 180
@@ -37,7 +37,9 @@ struct GeoPoint {
 }
 
 extension GeoPoint {
-    /// The center of the cell that a score encodes; every score is accepted.
+    /// Decodes a sorted set's score into the center of its geohash cell.
+    ///
+    /// Any score is accepted.
     init(score: Double) {
         let cell = GeoCell(score: score)
         self.init(

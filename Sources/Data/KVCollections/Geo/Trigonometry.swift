@@ -43,7 +43,9 @@ private struct Series {
 
     private var coefficients = [DoubleDouble(1)]
 
-    /// `ratio` returns the coefficient at `index` divided by the previous coefficient.
+    /// Creates a series with `count` coefficients.
+    ///
+    /// The `ratio` closure returns the coefficient at an index divided by the previous coefficient.
     init(count: Int, ratio: (_ index: Double) -> (numerator: Double, denominator: Double)) {
         for index in 1..<count {
             let (numerator, denominator) = ratio(Double(index))

@@ -15,7 +15,9 @@ struct HyperLogLog {
         bytes += SparseRun(value: 0, length: Format.registerCount).bytes
     }
 
-    /// Checks the header only.
+    /// Wraps an encoded HyperLogLog.
+    ///
+    /// This validates the header, but not the registers.
     init(_ bytes: [UInt8]) throws(ServiceError) {
         guard bytes.count >= Format.headerSize, bytes.starts(with: Format.magic),
             let encoding = Format.Encoding(rawValue: bytes[Format.encodingOffset]),
@@ -95,9 +97,10 @@ struct HyperLogLog {
 
     // MARK: Sparse
 
-    /// Splits the register's run, and returns whether the register changed.
+    /// Raises a register to `value` in the sparse encoding, by splitting the run that contains the register.
     ///
-    /// Returns nil, and changes nothing, if the encoding would outgrow `sparseSizeMax`.
+    /// Returns whether the register changed. Returns nil, and changes nothing, if the encoding would outgrow
+    /// `sparseSizeMax`.
     private mutating func raiseSparse(_ index: Int, to value: UInt8) throws(ServiceError) -> Bool? {
         var (previous, start, end, first) = (Format.headerSize, Format.headerSize, Format.headerSize, 0)
         while let run = SparseRun.read(bytes, at: &end) {

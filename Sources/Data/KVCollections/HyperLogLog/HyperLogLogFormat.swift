@@ -57,7 +57,7 @@ struct SparseRun {
         return SparseRun(value: 0, length: (Int(first & 0x3f) << 8 | Int(bytes[offset - 1])) + 1)
     }
 
-    /// An empty run has no bytes.
+    /// The run's encoding, which is empty if the run's length is 0.
     var bytes: [UInt8] {
         if length == 0 { return [] }
         if value > 0 { return [0x80 | (value - 1) << 2 | UInt8(length - 1)] }

@@ -21,7 +21,8 @@ struct Registers {
         return Int64(exactly: (0.721_347_520_444_481_703_680 * count * count / sum).rounded()) ?? .min
     }
 
-    /// Corrects for the share of registers that are still zero.
+    /// The σ function of Ertl's estimator, which corrects the estimate for the fraction of registers that are still
+    /// zero.
     private static func sigma(_ share: Double) -> Double {
         guard share < 1 else { return .infinity }
         var (power, weight, sum) = (share, 1.0, share)
@@ -33,7 +34,10 @@ struct Registers {
         }
     }
 
-    /// Corrects for saturated registers; `share` is the fraction that is not saturated.
+    /// The τ function of Ertl's estimator, which corrects the estimate for registers that have reached their maximum
+    /// value.
+    ///
+    /// `share` is the fraction of registers that are below that maximum.
     private static func tau(_ share: Double) -> Double {
         guard share > 0, share < 1 else { return 0 }
         var (root, weight, sum) = (share, 0.5, 1 - share)

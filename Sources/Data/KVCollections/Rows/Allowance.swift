@@ -7,7 +7,9 @@ package struct Allowance: Sendable {
 
     package static var unlimited: Allowance { Allowance(bytes: .max) }
 
-    /// The raised size limit; 0 leaves the fixed limits in force.
+    /// The size limit that the leader granted, in bytes.
+    ///
+    /// If it is 0, only the built-in limits apply.
     private let bytes: Int
     private let readBytes: Int
     package var use = Use.unused
@@ -20,7 +22,9 @@ package struct Allowance: Sendable {
     /// Whether the allowance covers `count` bytes; call it only after the fixed limit has been exceeded.
     package mutating func admits(_ count: Int) -> Bool { note(fits: count <= bytes) }
 
-    /// Checks the size of rows, which may be twice the allowance because a sorted set stores each member twice.
+    /// Returns whether rows with a total size of `rowBytes` are allowed.
+    ///
+    /// Rows may take twice the granted size, because a sorted set stores each member twice.
     package mutating func admits(rowBytes: Int) -> Bool { admits(rowBytes / 2) }
 
     mutating func admits(workBytes: Int) -> Bool { note(fits: workBytes <= readBytes) }

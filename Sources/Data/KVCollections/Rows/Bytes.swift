@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-/// An argument or an element, which shares the memory of its request or its page.
+/// The bytes of an argument or an element, as a slice of the request or page that contains them.
 package typealias Bytes = ArraySlice<UInt8>
 
 /// Compares bytewise; the result is negative, zero or positive.
@@ -42,12 +42,14 @@ extension Bytes {
     /// Whether these bytes equal `word`, ignoring case; `word` must be in upper case.
     func matches(_ word: StaticString) -> Bool { withUnsafeBytes { isWord($0, word) } }
 
-    /// Faster than `==`, which compares one byte at a time through a protocol.
+    /// Returns whether two slices hold the same bytes.
+    ///
+    /// This is faster than `==`, which compares one byte at a time through a protocol.
     func equals(_ other: Bytes) -> Bool { count == other.count && compared(to: other) == 0 }
 
     func compared(to other: Bytes) -> Int { withUnsafeBytes { a in other.withUnsafeBytes { compare(a, $0) } } }
 
-    /// Decodes with a reader; offsets in the reader count from `startIndex`.
+    /// Calls `body` with a reader over these bytes; the reader's offset 0 is the slice's first byte.
     func read<Value>(_ body: (inout ByteReader) throws -> Value) rethrows -> Value {
         try withUnsafeBytes {
             var reader = ByteReader($0)

@@ -61,7 +61,9 @@ package struct PageKey: Hashable, Comparable, Sendable {
     package enum Part: UInt8, Sendable {
         /// The row that stores the collection's key, so that the garbage collector can find the owner of the pages.
         case head = 0
-        /// A hash bucket of a `MemberTable`; the page number is the first hash position that the bucket covers.
+        /// A hash bucket of a `MemberTable`.
+        ///
+        /// A bucket covers a range of hash positions, and the start of that range is its page number.
         case bucket = 1
         /// A node of the tree, or a long value.
         case node = 2

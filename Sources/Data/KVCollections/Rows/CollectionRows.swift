@@ -20,10 +20,10 @@ extension CollectionRows {
     package func willChange(_ key: PageKey) {}
 }
 
-/// A key's own row.
+/// The row that is stored under a client's key, as opposed to the rows that hold a collection's pages.
 package struct KeyRow: Sendable, Equatable {
     package var kind: ValueKind
-    /// In milliseconds since 1970; 0 for never.
+    /// The key's expiry time, in milliseconds since 1970; 0 if the key never expires.
     package var expiresAt: UInt64
     package var bytes: [UInt8]
     /// The key's version when the row was read.
@@ -48,11 +48,11 @@ package struct KeyRow: Sendable, Equatable {
 
 /// Why a command stops without a result; it can run again under other conditions.
 package enum Interruption: Error {
-    /// The command must read the disk, or needs more work than an event loop may spend.
+    /// The command must run on a worker, because it has to read from disk or would block an event loop for too long.
     case needsWorker
     /// A key or field has expired by the leader's clock, but the logged time has not caught up yet.
     case needsTime
-    /// The command would gather more than `CommandContext.heldBytesMax`.
+    /// The command needs more memory than `CommandContext.heldBytesMax` allows.
     case needsMemory
 }
 
@@ -60,11 +60,13 @@ package enum Interruption: Error {
 package struct CommandContext: Sendable {
     /// The logged time, which decides what has expired.
     package var time: UInt64
-    /// The leader's clock.
+    /// The current time by the leader's clock.
     ///
-    /// A read is interrupted if it finds an expiry between `time` and `wallTime`.
+    /// A read is interrupted if it finds a key or field that has expired by this time, but not yet by the logged time.
     package var wallTime: UInt64
-    /// The shard's last revision; new collections take their ids from the numbers after it.
+    /// The shard's current revision.
+    ///
+    /// The following revision numbers serve as ids for new collections.
     package var revision: UInt64 = 0
     /// A number that is the same on all replicas and unknown to clients; it seeds hashing and random removals.
     package var secret: UInt64 = 0

@@ -50,7 +50,7 @@ package struct PageChanges: Sequence, Sendable {
     /// Returns a changed page's new contents, `.some(nil)` if the page was removed, or nil if it has not changed.
     package subscript(key: PageKey) -> [UInt8]?? { position(of: key).map { entries[$0].page } }
 
-    /// How much `byteCount` would grow with `merge`.
+    /// Returns how much `byteCount` would grow if the given changes were merged into this set.
     package func growth(byMerging other: PageChanges) -> Int {
         guard !isEmpty else { return other.byteCount }
         return other.entries.reduce(other.byteCount) { sum, change in

@@ -7,7 +7,7 @@ package struct RowChanges {
     package var pages = PageChanges()
     /// How many revision numbers the command used as ids for new collections.
     package var idsUsed: UInt64 = 0
-    /// Empty unless `CommandContext.recordsEvents` is set.
+    /// The keyspace events of these changes; empty unless `CommandContext.recordsEvents` is set.
     package var events = KeyEvents()
 
     package init() {}
@@ -41,14 +41,16 @@ final class Workspace {
 
     // MARK: Rows
 
-    /// The row of a key as it was before the command.
+    /// Returns a key's stored row, ignoring any changes that this command has made.
     func row(of key: Bytes) throws -> KeyRow? {
         let row = try rows.row(of: key)
         try spend((row?.bytes.count ?? 0) + CollectionFormat.accessWorkBytes)
         return row
     }
 
-    /// Like `row(of:)`, but not counted as work, because only some replicas call it.
+    /// Like `row(of:)`, but not charged to the command's work budget.
+    ///
+    /// Only some replicas call this method, and all replicas must count the same amount of work.
     func uncountedRow(of key: Bytes) throws -> KeyRow? { try rows.row(of: key) }
 
     func set(_ key: Bytes, to row: KeyRow?) { changes.keys.append((key, row)) }

@@ -49,7 +49,9 @@ extension Call {
         text.matches("-") ? .zero : text.matches("+") ? .max : try streamID(text, missingSequence: missingSequence)
     }
 
-    /// The first or the last id of a range; a leading parenthesis excludes the id itself.
+    /// Parses an argument as the start or the end of a range of stream ids, and returns an inclusive bound.
+    ///
+    /// If the argument starts with `(`, the id that it names is excluded from the range.
     func bound(_ index: Int, isStart: Bool) throws -> StreamID {
         let (text, missing) = (arguments[index], isStart ? 0 : UInt64.max)
         guard text.count > 1, text.first == UInt8(ascii: "(") else {
@@ -79,7 +81,9 @@ extension Call {
         for field in fields { try reply(field) }
     }
 
-    /// Whether this entry still fits into a reply that may be truncated; the first entry always fits.
+    /// Whether the reply has room for another stream entry, given that it already holds `count` entries.
+    ///
+    /// The first entry always fits.
     func hasRoom(for entry: StreamEntry?, after count: Int) -> Bool {
         // Each field takes one byte more in the reply than in storage, so twice the stored size is an upper bound.
         count == 0 || result.count + 2 * (entry?.encodedFields.count ?? 0) <= StreamFormat.replyBytesMax

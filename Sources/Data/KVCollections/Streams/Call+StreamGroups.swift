@@ -127,8 +127,9 @@ extension Call {
         let ranks = try stream.ranks(group.pendingPrefix, from: first, through: last)
         let owned = try consumer.map { try stream.ranks($0.ownedPrefix, from: first, through: last) }
         try replyWithHeader {
-            // Read the consumer's index unless scanning the group is cheaper. IDLE can filter out any number of
-            // entries, so assume that the whole index must then be read.
+            // Use the consumer's index of pending entries, unless scanning all of the group's pending entries is
+            // cheaper. The IDLE option can filter out any number of entries, so with IDLE, assume that the whole index
+            // must be read.
             if let owned, !StoredStream.isScanCheaper(idleMin > 0 ? owned : owned.prefix(wanted), ranks) {
                 try stream.visit(owned) { (entry: OwnedEntry) in try show(stream.pending(entry)) }
             } else {

@@ -7,9 +7,9 @@ import KVRequests
 /// One stream of XREAD or XREADGROUP.
 private struct StreamSource {
     let stream: StoredStream
-    /// Read the entries after this id.
+    /// The id after which reading starts.
     ///
-    /// Nil stands for `>`: entries not yet delivered to the group.
+    /// It is nil if the argument was `>`, which selects the entries that were not yet delivered to the group.
     let after: StreamID?
 }
 
@@ -109,7 +109,8 @@ extension Call {
             if options.expectsAcknowledgement { consumer.activeAt = current.now }
             count = ids.count
         }
-        // An empty read changes no row. kv's RESP server updates the consumer's seen time with a separate request.
+        // If nothing was delivered, do not write the consumer's record. The RESP server updates `seenAt` with a
+        // separate request in that case.
         guard count > 0 else { return nil }
         consumer.seenAt = current.now
         try current.put(consumer)

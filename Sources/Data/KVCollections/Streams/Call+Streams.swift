@@ -19,7 +19,7 @@ private struct TrimOptions {
     var end = 1
 }
 
-/// The id that XADD asks for.
+/// The id argument of XADD, which determines the id of the new entry.
 private enum NewID {
     case automatic
     case nextSequence(milliseconds: UInt64)

@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-// Whole streams: reading and writing them as items, and verifying them.
+// Exports a whole stream as items, imports it from items, and verifies its consistency.
 
 extension StoredStream {
     /// The number of items in an export of this stream.

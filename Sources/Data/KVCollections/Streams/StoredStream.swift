@@ -68,7 +68,7 @@ final class StoredStream {
 
     // MARK: Ranges
 
-    /// The ranks of the records under a prefix.
+    /// Returns the ranks of the records whose key starts with `prefix`.
     func ranks(_ prefix: [UInt8]) throws -> Range<Int> { try range(rank(of: prefix), end(of: prefix)) }
 
     /// Returns the ranks of the records whose key starts with `prefix` and whose id is in `first...last`.
@@ -107,7 +107,8 @@ final class StoredStream {
 
     private func end(of prefix: [UInt8]) throws -> Int {
         guard prefix[0] != StreamSection.entry.rawValue else { return records.count }
-        // The increment cannot overflow: a prefix ends with a section or a varint, whose last byte is below 128.
+        // Incrementing the last byte cannot overflow. That byte is either a `StreamSection` tag or the end of a varint,
+        // so it is below 128.
         return try rank(of: prefix.dropLast() + [prefix[prefix.count - 1] + 1])
     }
 

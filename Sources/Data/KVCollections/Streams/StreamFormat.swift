@@ -25,7 +25,7 @@ enum StreamFormat {
     ///
     /// Trimming with `~` removes only whole blocks of entries.
     static let blockBytesMax = 4_096
-    /// The entries per block if the request's `packedElementsMax` is 0.
+    /// The default number of entries in a block; used if the request's `packedElementsMax` is 0.
     static let blockEntriesDefault = 100
     /// The maximum number of blocks that approximate trimming removes if the command has no LIMIT option.
     static let blocksMax = 100
@@ -48,7 +48,7 @@ enum StreamSection: UInt8 {
 protocol StreamRecord {
     var key: [UInt8] { get }
     func appendValue(to bytes: inout [UInt8])
-    /// Decodes everything after the first byte.
+    /// Decodes a record from a reader that is positioned after the record's first byte, its `StreamSection`.
     init(_ reader: inout RecordReader) throws
 }
 
@@ -199,7 +199,7 @@ struct StreamEntry: StreamRecord {
 
     func appendValue(to bytes: inout [UInt8]) { bytes += encodedFields }
 
-    /// Each field, followed by its value.
+    /// Decodes the entry's contents into an array of alternating field names and values.
     func fields() throws -> [Bytes] {
         var (reader, fields) = (RecordReader(rest: encodedFields), [Bytes]())
         while !reader.rest.isEmpty { fields.append(try reader.take(Int(reader.count()))) }

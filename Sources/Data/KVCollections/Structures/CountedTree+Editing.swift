@@ -163,8 +163,8 @@ extension CountedTree {
         _ change: (inout Page, inout PageSpace) throws -> Edit
     ) throws -> Edit {
         var (below, isLent) = try space.borrowNode(child.number)
-        // If the child is a leaf, it is certain to change, so drop other references and edit it in place. Branches are
-        // not released, because they may stay unchanged.
+        // A leaf always changes, so drop the other references to its page, which allows editing the page in place. Do
+        // not do that for a branch, which may stay unchanged.
         if height == 1, !isLent { space.workspace.release(space.key(.node, child.number)) }
         let (sizeBefore, bytesMax) = (below.size, self.bytesMax(height - 1, space))
         var edit = try change(&below, &space)
@@ -244,7 +244,8 @@ extension CountedTree {
             piece.separator = page.key(of: first)
             piece.page.replace(0..<first.range.count, key: [], value: page.value(of: first))
         } else if isOrdered, let previous {
-            // The shortest prefix that tells the two leaves apart.
+            // As the separator, use the shortest prefix of this leaf's first key that sorts after the previous leaf's
+            // last key.
             let difference = zip(previous.key, first.key).first { page.bytes[$0] != page.bytes[$1] }
             let shared = difference.map { $1 - first.key.lowerBound } ?? min(previous.key.count, first.key.count)
             piece.separator = page.key(of: first).prefix(shared + 1)
@@ -252,7 +253,7 @@ extension CountedTree {
         return piece
     }
 
-    /// Stores pieces, and returns the cells that refer to them.
+    /// Stores each piece as a tree node, and returns the branch cells that point to those nodes.
     private static func store(_ pieces: [Piece], reusing numbers: [UInt64], _ space: inout PageSpace) throws -> Page {
         var cells = Page()
         for (index, piece) in pieces.enumerated() {
@@ -265,7 +266,8 @@ extension CountedTree {
 
     private func bytesMax(_ height: Int, _ space: PageSpace) -> Int {
         let limits = space.workspace.context.pageLimits
-        // Branches of unordered trees have no separators, so they get the same fan-out from half the bytes.
+        // Branches of unordered trees store no separator keys, so they need only half the size to hold as many
+        // children.
         return height == 0 ? limits.leafBytesMax : limits.branchBytesMax / (isOrdered ? 1 : 2)
     }
 }

@@ -10,7 +10,7 @@ import KVStorage
 /// It also tracks the progress of the oldest entry. That entry may need several attempts, because it can block on the
 /// disk or on another group.
 struct ApplyPipeline {
-    /// The reaction to a failed attempt.
+    /// What the replica does after it has failed to apply an entry.
     enum Recovery {
         /// The failure may be transient: try again after `retryNanoseconds`.
         case retry
@@ -53,7 +53,9 @@ struct ApplyPipeline {
 
     mutating func removeFirst() { queue.removeFirst() }
 
-    /// Remembers the callers of the oldest entry until it is applied; `waiter` is nil if no caller waits on this node.
+    /// Stores the callers that wait for the next entry, so that they can be answered once the entry is applied.
+    ///
+    /// `waiter` is nil if none of the entry's callers is on this node.
     mutating func beginCommands(for waiter: Proposals.Waiter?) {
         origins = waiter?.origins ?? []
         items = waiter?.items ?? []
@@ -104,7 +106,7 @@ struct ApplyPipeline {
 
     mutating func endInstalling() { isInstalling = false }
 
-    /// A snapshot replaced the state: drops the entries and the current wait.
+    /// Drops the queued entries and unblocks the pipeline; called after a snapshot has replaced the state.
     mutating func discardEntries() {
         queue.removeAll()
         isBlocked = false

@@ -146,7 +146,7 @@ extension GroupReplica {
         return false
     }
 
-    /// Hands back the requests that had no effect because their shard is moving.
+    /// Passes requests back to the node to be routed again; they had no effect, because their shard is moving.
     private func returnMoving(_ positions: Set<Int>, _ entry: Entry, _ origins: [Origin]) {
         entry.payload.withUnsafeBytes { payload in
             var reader = EntryReader(payload)
@@ -208,7 +208,7 @@ extension GroupReplica {
             let context = try GroupMembership.Context(decoding: ConfigurationChange(decoding: entry.payload).context)
             membership = membership.changed(to: try core.applyConfiguration(entry), context)
         } catch {
-            // Every replica refuses this change and keeps its configuration.
+            // The change is invalid. Ignoring it is safe, because every replica refuses it in the same way.
             return
         }
         observer?.configurationChanged(self)

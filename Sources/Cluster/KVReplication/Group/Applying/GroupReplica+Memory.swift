@@ -7,7 +7,9 @@ import KVStorage
 // Keeps a replica within the node's memory limit. See docs/design/memory.md.
 
 extension GroupReplica {
-    /// Whether the reply to a read fits the memory budget; if not, the observer takes over the read.
+    /// Whether the reply to a read fits the memory budget.
+    ///
+    /// If it does not, the node (`observer`) either repeats the read later or refuses it.
     @inline(__always)
     func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool {
         bytes < ReplyBudget.chargedBytesMin || observer?.admitsReply(of: bytes, to: request, origin) != false
@@ -38,7 +40,9 @@ extension GroupReplica {
     /// This is the entry's size plus 1/64 of the bytes that were processed to apply it.
     func cost(ofApplied entry: Entry) -> Int { entry.size + (weighedShards?.workBytes ?? 0) / 64 }
 
-    /// The shards whose writes are checked for memory use; nil in group 0, or if the node has no memory limit.
+    /// The state machine that is used to estimate the memory needs of writes.
+    ///
+    /// It is nil in group 0, and if the node has no memory limit.
     private var weighedShards: ShardGroupMachine? { host.replyBudget == nil ? nil : machine as? ShardGroupMachine }
 
     /// Pauses applying, between two entries, until flushes and clients have caught up.

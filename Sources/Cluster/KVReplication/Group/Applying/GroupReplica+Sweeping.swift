@@ -48,8 +48,8 @@ extension GroupReplica {
     func proposeRemovals() {
         while let payload = expirySweep.nextPayload, takesWrites, !mayBeReplaced {
             let time = logTime
-            // Replicas use the entry's timestamp to decide whether a row has expired. With a timestamp earlier than the
-            // search, the rows that were found would not count as expired.
+            // Replicas use the entry's timestamp to decide whether a row has expired. If that timestamp is earlier than
+            // the time that the search used, the rows might not count as expired, so start the search over.
             guard time >= expirySweep.time else { return expirySweep.reset() }
             guard let proposed = try? propose(.commands, payload, time: time) else { return }
             expirySweep.proposed(at: proposed.index)

@@ -107,14 +107,17 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// Whether this replica currently serves the shard at this epoch.
     package func serves(_ shard: ShardID, _ epoch: Epoch) -> Bool { applier[shard]?.serves(epoch) ?? false }
 
-    /// Nil unless the shard is served here under this epoch.
+    /// Returns a reader for a shard; nil if this group does not serve the shard in the given epoch.
     func reader(of shard: ShardID, _ epoch: Epoch) -> ShardReader<Tablet>? {
         applier[shard].flatMap { $0.serves(epoch) ? $0.reader : nil }
     }
 
     package var loggedTime: UInt64 { applier.loggedTime }
 
-    /// Raises the version counters of all shards to `moment`, in microseconds since 1970; `entry` has no commands.
+    /// Raises the version counters of all shards after a recovery.
+    ///
+    /// The new value, `moment`, is a time in microseconds since 1970. `entry` is the empty log entry at which the
+    /// counters are raised.
     func continueRevisions(from moment: UInt64, at entry: Entry) throws(StorageError) {
         for machine in applier.shards { try machine.continueRevisions(from: moment, at: entry) }
     }
@@ -215,7 +218,8 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// Prefetches the values of these GET requests into the CPU cache.
     func prefetch(_ requests: some Sequence<RoutedRequest>) {
         for request in requests where request.item.operation == .get {
-            // Prefetching is only a hint, so decode as `.logged`, which skips validating the slot.
+            // Decoding with `.logged` skips the validation of the key's slot. That is safe here, because prefetching is
+            // only a hint.
             guard let tablet = applier[request.shard]?.store, let key = try? Request(request.bytes, from: .logged).key
             else {
                 continue
@@ -246,7 +250,8 @@ package final class ShardGroupMachine: GroupStateMachine {
         case .answered: return .done
         case .needsTime: return .needsTime
         case .needsDisk:
-            // Entries are applied while the worker reads, so a read of several rows needs a snapshot.
+            // The replica keeps applying entries while the worker reads. A read of several rows therefore needs a
+            // snapshot to see consistent data.
             let reader = decoded.operation == .get || decoded.operation == .head ? machine.reader : machine.readerOfNow
             return .onWorker(reader, loggedTime: loggedTime)
         }

@@ -11,9 +11,10 @@ extension GroupReplica {
         return health.differing.keys.compactMap { membership.node(of: $0) }.ordered()
     }
 
-    /// Samples the state's digest if `index` is a multiple of `ReplicaHealth.interval`.
+    /// Samples the state's digest if `index` is a multiple of `ReplicaHealth.interval`, or if `isOrder` is true.
     ///
-    /// It also samples after each step of a shard move (`isOrder`), because the move waits for the replicas to agree.
+    /// `isOrder` means that the entry was a step of a shard move. A move needs the sample, because it waits until the
+    /// replicas' digests agree.
     func noteHealth(_ index: LogIndex, isOrder: Bool) {
         if isOrder || index % ReplicaHealth.interval == 0 { noteState(at: index) }
     }

@@ -26,7 +26,7 @@ extension GroupReplica {
     /// The reason stored in the quarantine file; nil if there is no such file.
     package var rebuildReason: String? {
         guard host.fileSystem.exists(quarantinePath) else { return nil }
-        // The file's existence is enough, even if its text cannot be read.
+        // If the file exists, the replica must be rebuilt, even if the reason cannot be read.
         let reason = (try? host.fileSystem.readAll(quarantinePath)).map { String(decoding: $0, as: UTF8.self) }
         return reason ?? "a rebuild was pending when the node stopped"
     }
@@ -34,16 +34,17 @@ extension GroupReplica {
     /// After a restart, resumes a recorded quarantine, or stops again if acknowledged entries were lost.
     package func resumeQuarantine() {
         if host.fileSystem.exists(lostLogPath) {
-            // The file's existence is enough, even if its text cannot be read.
+            // If the file exists, the replica must stay stopped, even if the reason cannot be read.
             let reason = (try? host.fileSystem.readAll(lostLogPath)).map { String(decoding: $0, as: UTF8.self) }
             return loseLog(reason ?? "acknowledged entries were lost here")
         }
         if let rebuildReason { quarantine(rebuildReason, isKept: true) }
     }
 
-    /// Whether another replica can lead while this one is rebuilt.
+    /// Whether another replica can lead while this replica is rebuilt.
     ///
-    /// A leader needs an active, replicating voter that is not on `node`. A follower only needs to know a leader.
+    /// On a leader, this is true if another voter is active and replicating; a voter on the given node does not count.
+    /// On a follower, it is true if the leader is known.
     func hasHeir(besides node: NodeID? = nil) -> Bool {
         guard core.role == .leader else { return core.leader != nil }
         let voters = core.configuration.voters
@@ -95,7 +96,8 @@ extension GroupReplica {
         guard isQuarantined else { return }
         activeQuarantine = nil
         counters.rebuilds += 1
-        // If the file stays, the next start merely fetches a needless snapshot.
+        // Ignore errors. If the marker file remains, the replica only fetches an unnecessary snapshot after its next
+        // restart.
         try? host.fileSystem.remove(quarantinePath)
         observer?.groupRebuilt(self)
     }

@@ -14,7 +14,7 @@ package struct ReplicaHealth: Sendable {
     package struct Sample: Sendable, Equatable {
         /// The applied index.
         package let index: LogIndex
-        /// Always below `digestMax`.
+        /// The hash of the replica's state, which is always below `digestMax`.
         package let digest: UInt64
 
         package init(index: LogIndex, digest: UInt64) {
@@ -76,7 +76,9 @@ package struct ReplicaHealth: Sendable {
         if own.contains(majority) { verifiedIndex = max(verifiedIndex, majority.index) }
     }
 
-    /// As leader: records another replica's sample; returns whether the leader itself differs from the majority.
+    /// Records a follower's sample on the leader.
+    ///
+    /// Returns true if the leader's own state differs from the majority's.
     package mutating func reported(
         _ sample: Sample,
         by replica: ReplicaID,

@@ -17,14 +17,14 @@ struct HistoryUpkeep {
 /// Metrics of the change history, aggregated over a replica's shards.
 package struct HistoryNumbers: Sendable {
     package let bytes: UInt64
-    /// In milliseconds since 1970; nil if no change is kept.
+    /// The time of the oldest change in the history, in milliseconds since 1970; nil if the history is empty.
     package let oldestTime: UInt64?
     /// How many trim commands the replica has proposed since the node started.
     package let trims: UInt64
 }
 
 extension GroupReplica {
-    /// Nil if no shard of this replica keeps a history.
+    /// The metrics of the change history; nil if no shard of this replica keeps a history.
     package var historyNumbers: HistoryNumbers? {
         let extents = histories.filter(\.isOn).map(\.extent)
         guard !extents.isEmpty else { return nil }

@@ -17,7 +17,8 @@ extension GroupReplica {
         guard leadership.observe(role: core.role, term: core.term, leader: core.leader) else { return }
         resetStandings()
         if core.role != .leader {
-            // The replica may have won and lost leadership within this turn, so its previous role does not matter.
+            // Clean up even if the last observed role was not leader. The replica may have won and lost leadership
+            // within this turn.
             giveBack()
             health.forgetReports()
             pressure.forgetFollowers()
@@ -64,7 +65,7 @@ extension GroupReplica {
     /// Whether this node's wall clock disagrees with the majority.
     private var hasWrongClock: Bool { membership.node(of: replica).map(host.wrongClocks.contains) ?? false }
 
-    /// As leader: whether the node said in its last answer that its disk is full.
+    /// Whether the follower on `node` last reported a full disk; meaningful only on the leader.
     package func isDiskFull(on node: NodeID) -> Bool {
         pressure.fullReplicas.contains { membership.node(of: $0) == node }
     }

@@ -11,7 +11,7 @@ extension GroupReplica {
         return standings.shortfalls
     }
 
-    /// Why the leader considers this replica unready to take over leadership.
+    /// The reason why this replica could not take over leadership, as reported by the leader; nil if there is none.
     package var ownShortfall: ReplicaStandings.Shortfall? {
         guard stopReason == nil, core.role != .leader else { return nil }
         return standings.shortfalls?.first { $0.replica == replica }
@@ -28,7 +28,7 @@ extension GroupReplica {
         standings.judge(progress, own: replica, commit: core.log.commit, now: host.clock.monotonicNanoseconds)
     }
 
-    /// Called when the leader or the term changes.
+    /// Forgets which replicas were ready to take over leadership; called when the leader or the term changes.
     func resetStandings() {
         standings.reset()
         guard core.role == .leader else { return }

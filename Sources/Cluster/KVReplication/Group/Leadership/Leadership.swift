@@ -16,9 +16,9 @@ struct Leadership {
     private(set) var leaderChanges: UInt64 = 0
     /// How often this replica gave up leadership because it was unfit.
     private(set) var stepsAway: UInt64 = 0
-    /// The most recent leader seen since this replica stopped.
+    /// The latest leader that this replica has heard from after it was stopped.
     ///
-    /// The node needs to know the leader in order to keep forwarding requests.
+    /// The node itself is still running, and needs to know the leader in order to forward requests.
     private(set) var leaderSinceStop: (term: Term, node: NodeID)?
 
     private var known: (role: Role, term: Term, leader: ReplicaID?) = (.follower, 0, nil)

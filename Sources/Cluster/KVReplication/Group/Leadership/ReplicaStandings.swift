@@ -48,7 +48,7 @@ package struct ReplicaStandings: Sendable {
 
     package init(silenceNanoseconds: UInt64) { self.silenceNanoseconds = silenceNanoseconds }
 
-    /// Discards all knowledge after a change of leader or term.
+    /// Forgets everything about the other replicas; called when the leader or the term changes.
     package mutating func reset() { self = ReplicaStandings(silenceNanoseconds: silenceNanoseconds) }
 
     // MARK: At the leader
@@ -85,7 +85,8 @@ package struct ReplicaStandings: Sendable {
             }
             let isSilent = isSilent(other.replica, at: now)
             guard isSilent || !close.contains(other.replica) else { continue }
-            // A new leader has not heard from every replica yet.
+            // A new leader may not have heard from this replica yet, so do not publish the result during a short grace
+            // period.
             if !needsSnapshot, shortfalls == nil, now < began + Self.closeNanoseconds { isKnown = false }
             found.append(
                 Shortfall(
@@ -101,7 +102,8 @@ package struct ReplicaStandings: Sendable {
 
     private mutating func note(_ commit: LogIndex, _ now: UInt64) {
         guard let last = samples.last, last.at + Self.sampleNanoseconds <= now else { return }
-        // The first sample holds the log's last index at the election, so it may be higher than this one.
+        // The samples need not be ascending. The first sample is the log's last index at the election, which may be
+        // higher than the current commit index.
         samples.append((now, commit))
         while samples.count > 2, samples[1].at + Self.behindNanoseconds <= now { samples.removeFirst() }
     }
@@ -111,7 +113,9 @@ package struct ReplicaStandings: Sendable {
     /// The tag that identifies the list of shortfalls among the extra fields ("notes") of a heartbeat.
     private static let noteKind: UInt8 = 1
 
-    /// The shortfalls, encoded for heartbeats (docs/formats/peer-frame.md); empty if unknown.
+    /// The list of replicas that cannot take over leadership, encoded for a heartbeat; empty if the list is unknown.
+    ///
+    /// See docs/formats/peer-frame.md.
     package var note: [UInt8] {
         guard let shortfalls else { return [] }
         var body: [UInt8] = []
@@ -128,7 +132,9 @@ package struct ReplicaStandings: Sendable {
         return note
     }
 
-    /// As follower: reads the shortfalls from a heartbeat, ignoring unknown and malformed notes.
+    /// Decodes the leader's list of replicas that cannot take over leadership, from the notes attached to a heartbeat.
+    ///
+    /// Unknown and malformed notes are ignored.
     package mutating func take(notes: [UInt8]) {
         shortfalls =
             notes.isEmpty

@@ -58,7 +58,8 @@ struct EntryClock {
         while let first = open.first, first.index <= index {
             open.removeFirst()
             guard first.index == index, first.term == term else { continue }
-            // The timestamps come from two threads, so force them into order.
+            // The timestamps were taken on two threads and may be out of order. Clamp them, so that no duration is
+            // negative.
             let began = max(first.began, first.proposed)
             let synced = max(first.synced, began)
             let committed = max(first.committed, synced)

@@ -90,7 +90,10 @@ extension GroupReplica {
         )
     }
 
-    /// Queue lengths: reads and scans that await their index, entries to apply, and uncommitted bytes.
+    /// The sizes of this replica's queues.
+    ///
+    /// They count the pending reads, the pending barriers, the entries that wait to be applied, and the bytes of
+    /// pending writes.
     package var queues: (reads: Int, barriers: Int, applyEntries: Int, proposalBytes: Int) {
         (reads.count, barriers.count, pipeline.count, proposals.bytes)
     }

@@ -32,7 +32,7 @@ package struct GroupTimings: Sendable {
     /// Whether requests are timed at all.
     let isTiming: Bool
 
-    /// If `isTiming` is false, nothing is ever measured.
+    /// Creates empty statistics; if `isTiming` is false, no request is timed.
     package init(slowNanoseconds: UInt64, isTiming: Bool = true) {
         slow = SlowLog(thresholdNanoseconds: slowNanoseconds)
         self.isTiming = isTiming

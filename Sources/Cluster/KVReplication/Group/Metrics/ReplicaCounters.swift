@@ -1,4 +1,4 @@
-/// Events at one replica since its node started.
+/// Counts the events at one replica since its node started.
 struct ReplicaCounters: Sendable {
     /// Appends that were dropped because an entry failed its checksum.
     var damagedAppends: UInt64 = 0
@@ -9,7 +9,7 @@ struct ReplicaCounters: Sendable {
     var leaseReads: UInt64 = 0
     /// Programs that the leader executor ran and logged.
     var programs: UInt64 = 0
-    /// Entries that stored a part of a large write.
+    /// The number of entries that this replica has proposed as parts of large writes.
     var parts: UInt64 = 0
     /// Orphaned collections that the collector found.
     var collections: UInt64 = 0

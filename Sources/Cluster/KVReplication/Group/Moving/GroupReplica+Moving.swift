@@ -34,7 +34,9 @@ package enum ShardSource: Sendable {
 extension GroupReplica {
     /// The interval at which a blocked `ShardOrder` is retried.
     private static let moveCheckNanoseconds: UInt64 = 2_000_000
-    /// How long a replica waits while the source is `.late`, before it fetches a snapshot instead.
+    /// How long a replica waits for the source group to freeze a shard on this node (see `ShardSource.late`).
+    ///
+    /// After that, the replica fetches a snapshot instead.
     private static let lateSourceNanosecondsMax: UInt64 = 10_000_000_000
 
     /// Adopts the shard or starts waiting for it; returns whether the adoption is complete.
@@ -160,7 +162,7 @@ extension GroupReplica {
     /// Home scheduler only.
     package func tablet(of shard: ShardID) -> HostedTablet? { tablets.first { $0.shard == shard } }
 
-    /// Whether this replica's state has matched the majority's since the shard's last `ShardOrder`.
+    /// Whether this replica's digest was verified against the majority's at or after the shard's last `ShardOrder`.
     ///
     /// Home scheduler only.
     package func isAgreed(_ shard: ShardID) -> Bool {
@@ -190,7 +192,8 @@ extension GroupReplica {
 
 /// Whether a group's replica on this node is about to take a shard over.
 package enum ShardTaking: Sendable {
-    /// The replica has adopted the shard, or will never do so from this node's data.
+    /// The replica does not need the shard's old tablet on this node, because it has already adopted the shard or will
+    /// never adopt that tablet.
     case settled
     /// The replica has not yet applied the `adopt` command for the shard.
     case awaited

@@ -12,7 +12,9 @@ import KVStorage
 // because they change no key.
 
 extension GroupReplica {
-    /// Starts the next round once the whole log is applied; only the previous round's entry may still be pending.
+    /// Starts the leader executor's next round, if possible.
+    ///
+    /// All log entries must have been applied, except possibly the entry of the previous round.
     func advanceExecutor() {
         if let round = executor.logging?.round { return logParts(of: round) }
         guard !executor.isRunning, isLeader, !mayBeReplaced, takesWrites, core.log.applied + 1 >= core.lastIndex,

@@ -12,7 +12,9 @@ import KVStorage
 struct LeaderExecutor {
     static let countMax = 4_096
     static let bytesMax = 64 << 20
-    /// Up to this many programs always share one round, because running them takes less time than a commit.
+    /// The number of programs up to which the queue is not split into two rounds.
+    ///
+    /// Running so few programs takes less time than a commit.
     private static let sharedRoundMin = 16
 
     private var waiting: [HeldRequest] = []
@@ -51,10 +53,11 @@ struct LeaderExecutor {
     /// Whether enough programs are queued to justify a new round before the previous round is applied.
     var isWorthContinuing: Bool { waiting.count * 2 >= lastCount ?? 0 }
 
-    /// Takes the programs for a round.
+    /// Removes the programs for the next round from the queue, and returns them.
     ///
-    /// If rounds can overlap, it takes half of all waiting and in-flight programs, or `sharedRoundMin` if that is more.
-    /// One half can then run while the other is being committed.
+    /// If rounds can overlap, the load is split in half, so that one half runs while the other half is being committed.
+    /// The load is the number of waiting and in-flight programs. A round is never limited to fewer than
+    /// `sharedRoundMin` programs.
     mutating func takeRound() -> [HeldRequest] {
         guard let lastCount else { return takeWaiting() }
         let busy = waiting.count + (lastTrial == nil ? 0 : lastCount)

@@ -7,7 +7,7 @@ package struct ViewLease: Sendable {
     package static let nanoseconds: UInt64 = 15_000_000_000
     private static let renewalNanoseconds = nanoseconds / 3
     private static let retryNanoseconds: UInt64 = 20_000_000
-    /// A longer gap between two ticks means that the process was paused.
+    /// If more than this time passes between two ticks, the process is assumed to have been paused.
     private static let pauseNanoseconds: UInt64 = 3_000_000_000
 
     /// Whether the lease is renewed and checked.
@@ -19,7 +19,7 @@ package struct ViewLease: Sendable {
     private var lastTick: UInt64?
     private var distrustsPeersUntil: UInt64 = 0
 
-    /// An expired lease.
+    /// Creates a lease that has already expired.
     package init() {}
 
     /// Called on each tick; returns whether the node must now renew the lease with a read barrier.
@@ -31,7 +31,7 @@ package struct ViewLease: Sendable {
         return true
     }
 
-    /// Records the outcome of the barrier.
+    /// Renews the lease if the read barrier on group 0 succeeded, and schedules the next attempt.
     package mutating func barrierEnded(askedAt: UInt64, hasPassed: Bool) {
         if hasPassed { validUntil = askedAt + Self.nanoseconds }
         renewalDue = askedAt + (hasPassed ? Self.renewalNanoseconds : Self.retryNanoseconds)

@@ -56,7 +56,10 @@ struct DiskAnswer: Sendable {
         reply = .success(part)
     }
 
-    /// Sends the reply to the caller; returns false if the read must be retried after the leader logs the time.
+    /// Sends the reply to the caller.
+    ///
+    /// Returns false if there is no reply yet. The read must then be retried after the leader has advanced the logged
+    /// time.
     func deliver(to origin: Origin, _ shift: MomentShift, isOfTransaction: Bool) -> Bool {
         switch reply {
         case nil: return false

@@ -31,7 +31,10 @@ struct ExpiryReads {
 
     func isTimeLogged(applied: LogIndex) -> Bool { timeIndex.map { applied >= $0 } ?? false }
 
-    /// Removes and returns the reads that arrived before the time was logged; later reads need another entry.
+    /// Removes and returns the reads that were already waiting when the leader proposed the entry that advances the
+    /// logged time.
+    ///
+    /// Reads that arrived later must wait for another such entry.
     mutating func takeCovered() -> [HeldRequest] {
         let covered = Array(reads.prefix(coveredCount))
         reads.removeFirst(coveredCount)

@@ -26,13 +26,14 @@ extension GroupReplica {
     /// The configured, higher limits then apply when the client retries.
     func requestAllowances() {
         guard settings.atomicLimits.raisesFixedLimits, observer?.hasLargeWrites == false else { return }
-        // Deferred, because an entry is being applied.
+        // Make the request in a separate job, because this method is called in the middle of applying an entry.
         host.home.execute { [weak self] in _ = try? self?.observer?.requestLargeWrites() }
     }
 
-    /// Keeps pausing elections while a worker is slow to prepare an entry.
+    /// Extends the suspension of elections for as long as a worker is still preparing the entry at `index`.
     ///
-    /// The pause grows with the elapsed time, because the size of the entry's rows is not known until they are ready.
+    /// The extension is based on the time elapsed so far, because the size of the entry's rows is unknown until the
+    /// worker finishes.
     func watchPreparation(of index: LogIndex, since start: UInt64) {
         _ = host.home.schedule(afterNanoseconds: Self.preparationCheckNanoseconds) { [weak self] in
             guard let self, stopReason == nil, core.log.applied < index else { return }

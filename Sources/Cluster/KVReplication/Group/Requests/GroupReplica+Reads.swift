@@ -167,9 +167,10 @@ extension GroupReplica {
         }
     }
 
-    /// Logs the leader's time, which expires the keys on every replica, and then retries the waiting reads.
+    /// Makes progress on the reads that found an expired key.
     ///
-    /// If leadership has moved, the reads are rerouted, because only the leader's clock decides expiry.
+    /// The leader first logs its current time, so that the keys expire on every replica, and then retries the reads. If
+    /// leadership has moved, the reads are rerouted, because only the leader's clock decides expiry.
     private func retryExpiryReads() {
         if core.role != .leader {
             rerouteExpiryReads()

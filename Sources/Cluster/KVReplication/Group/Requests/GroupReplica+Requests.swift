@@ -75,9 +75,10 @@ extension GroupReplica {
 
     /// Whether the leader may log clients' writes now.
     var takesWrites: Bool {
-        // If storage is behind, writes wait in the bounded proposal queue instead of piling up in memtables.
+        // If flushes have fallen behind, writes wait in the bounded proposal queue instead of piling up in memtables.
         guard !isStorageBehind, !isQuarantined, !host.log.takesNoEntries(proposals.bytes) else { return false }
-        // During a transfer, writes wait: they go to the new leader, or are proposed here if the transfer fails.
+        // Writes wait during a leadership transfer. Afterwards they go to the new leader, or are proposed here if the
+        // transfer failed.
         return core.transferTarget == nil
     }
 
@@ -91,7 +92,8 @@ extension GroupReplica {
             guard let filled = proposals.takeFilled() else { return }
             let payload = addingAllowance(to: payload(of: filled), of: filled)
             guard payload.count <= EntryFormat.payloadBytesMax else {
-                // The entry would not fit in any message, and would block all later commits.
+                // Fail the requests. An entry this large would not fit in any message, so it would block all later
+                // commits.
                 proposals.forget(bytes: filled.bytes)
                 for origin in filled.origins { origin.fail(RequestBatch.outgrownError(bytes: payload.count)) }
                 continue

@@ -19,8 +19,8 @@ extension GroupReplica {
             case .needsTime: expiryReads.append(HeldRequest(request, origin))
             case .needsDisk:
                 view.pin()
-                // Discard a large partial result, because its memory would not be accounted for while it waits for a
-                // worker.
+                // If the partial result is large, discard it and let the worker start over. Results that wait in a
+                // worker's queue are not counted against the memory limit.
                 let begun = part.replies.count < 16 << 10 ? part : GroupView.Part()
                 readOnWorker(begun, of: view, keptAs: nil, for: HeldRequest(request, origin), now: now)
             }

@@ -22,7 +22,9 @@ struct GroupView: Sendable {
 
     /// The maximum size of one part; larger answers are split.
     static let partBytesMax = 4 << 20
-    /// Limits on the reply bytes and the keys read on the home scheduler; a worker handles larger requests.
+    /// The maximum reply size and the maximum number of keys for a read on the home scheduler.
+    ///
+    /// A worker handles larger requests.
     private static let homeBytesMax = 256 << 10
     private static let homeReadsMax = 2_048
 

@@ -6,7 +6,7 @@ import DequeModule
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class LargeReads: @unchecked Sendable {
-    /// The first read is running, and the others wait.
+    /// The queue of large reads; only the first one is running.
     private var reads: Deque<() -> Void> = []
 
     /// Calls `start` once all earlier reads have ended; the caller must call `leave` when its read ends.

@@ -117,7 +117,7 @@ struct PendingReads {
         count += 1
     }
 
-    /// Whether reads wait for a round to begin.
+    /// Whether any reads are waiting for the next round of heartbeats to begin.
     var isFilling: Bool { !filling.items.isEmpty }
 
     /// Whether lease reads are waiting.
@@ -178,7 +178,7 @@ struct PendingReads {
         return batch
     }
 
-    /// Returns unserved reads to the front of the confirmed queue.
+    /// Puts reads that were not served back at the front of the queue of confirmed reads.
     mutating func putBack(_ batch: Batch) {
         confirmed.prepend((batch.index, batch))
         count += batch.items.count
@@ -217,7 +217,7 @@ struct PendingReads {
         for read in takeUnconfirmed().flatMap(\.items) { read.origin.fail(error) }
     }
 
-    /// Answers "timed out" to reads whose time is up.
+    /// Fails the reads whose deadline has passed.
     mutating func expire(at now: UInt64) {
         for context in rounds.filter({ $0.value.isLate(at: now) }).keys.sorted() {
             takeRound(context)?.fail("no majority confirmed leadership in time; try again")

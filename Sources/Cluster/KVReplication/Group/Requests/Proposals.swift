@@ -16,7 +16,9 @@ struct Proposals {
         var transactions = 0
         /// Whether the entry has a compound request, such as a transaction, which may need the leader's size limits.
         var hasCompound = false
-        /// Whether the entry has joined requests (`joinsPrevious`) that might exceed a shard's limit per entry.
+        /// Whether the entry might exceed the limit on what one entry may write to a shard.
+        ///
+        /// This can happen because joined requests (`joinsPrevious`) are added even to a full entry.
         var mayOverflow = false
 
         @inline(__always)
@@ -33,9 +35,10 @@ struct Proposals {
             if Request.isTransaction(request.bytes) { transactions += 1 }
         }
 
-        /// Splits the entry without separating joined requests.
+        /// Splits this batch into several entries.
         ///
-        /// If a run of joined requests might not fit into the current entry, it starts a new entry.
+        /// Requests that are joined to each other must stay in one entry. If they might not all fit into the current
+        /// entry, a new entry is started for them.
         func divided() -> [Filling] {
             entry.payload.withUnsafeBytes { payload in
                 var (reader, requests) = (EntryReader(payload), [RoutedRequest]())
@@ -65,7 +68,7 @@ struct Proposals {
             }
         }
 
-        /// Calls `body` with each request as it was added.
+        /// Calls `body` with each request of the batch, in its original encoding.
         func forEachRequest(_ body: (UnsafeRawBufferPointer, RequestBatch.Item, Origin) -> Void) {
             entry.payload.withUnsafeBytes { payload in
                 var reader = EntryReader(payload)
@@ -92,7 +95,7 @@ struct Proposals {
 
     private(set) var filling: Deque<Filling> = []
     private(set) var waiters: Deque<Waiter> = []
-    /// The total size of the batched and the logged writes.
+    /// The total size of the pending writes, whether or not they have been proposed yet.
     private(set) var bytes = 0
     private let entryBytesMax: Int
     private let plantedBugs: PlantedBugs
@@ -149,7 +152,9 @@ struct Proposals {
         filling.append(next)
     }
 
-    /// Takes the oldest entry that was filled.
+    /// Removes and returns the oldest batch of writes.
+    ///
+    /// A batch that might not fit into one entry is split, and only its first part is returned.
     mutating func takeFilled() -> Filling? {
         guard let filled = filling.popFirst() else { return nil }
         lastEntry = (filled.items.count, filled.entry.size)

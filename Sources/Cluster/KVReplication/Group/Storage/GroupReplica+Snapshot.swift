@@ -182,7 +182,7 @@ extension GroupReplica {
         !keepsLog(manifest) || manifest.index <= core.durableIndex
     }
 
-    /// Closes tablets that are not to be used, and removes them.
+    /// Closes tablets that are no longer needed, and deletes their directories.
     static func remove(_ tablets: [HostedTablet], _ directory: String, _ fileSystem: any FileSystem) {
         for hosted in tablets {
             hosted.tablet.close {

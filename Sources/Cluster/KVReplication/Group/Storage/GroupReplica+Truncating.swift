@@ -5,6 +5,8 @@ import KVStorage
 // Truncates the log: tablets are flushed, the manifest records the truncation point, and the log drops older entries.
 
 extension GroupReplica {
+    /// The index of the truncation point that is durable in the manifest.
+    ///
     /// The applied state never falls behind this index, even after a crash or a rebuild.
     package var durableTruncatedIndex: LogIndex { retention.durableTruncation.index }
 

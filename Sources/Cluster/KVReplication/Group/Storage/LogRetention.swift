@@ -7,7 +7,7 @@ struct LogRetention {
     private(set) var isTruncating = false
     /// The truncation point that is synced to the manifest; the tablets have flushed all entries through it.
     private(set) var durableTruncation: TruncationPoint
-    /// The durable entries that are still in memory, one element for each write.
+    /// Describes the durable entries that are still in memory, as the last index and the size of each log write.
     private var inMemory: Deque<(last: LogIndex, bytes: Int)> = []
     private var memoryBytes = 0
     /// How many bytes of entries may stay in memory.

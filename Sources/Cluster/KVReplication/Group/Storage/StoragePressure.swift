@@ -3,7 +3,7 @@ import KVRaft
 
 /// Combines the state of this node's storage with the other replicas' reports, to decide whether writes can proceed.
 struct StoragePressure {
-    /// The state of this node's log and of the group's tablets on it.
+    /// The condition of the storage on this node: the shared log and this group's tablets.
     struct Local {
         var isDiskFull = false
         /// Whether flushes have fallen behind; if so, the leader proposes no writes.
@@ -42,7 +42,9 @@ struct StoragePressure {
         !fullReplicas.isEmpty && configuration.quorum.outcome { !fullReplicas.contains($0) } != .won
     }
 
-    /// Whether a write is accepted; with `joinsPrevious`, it is accepted only if the previous write was.
+    /// Returns whether a write is accepted, which normally depends on the `fits` argument.
+    ///
+    /// A write that is joined to the previous write gets the same decision as that write.
     mutating func admitWrite(fits: Bool, joinsPrevious: Bool) -> Bool {
         if !joinsPrevious { didRefuseLastWrite = !fits }
         return !didRefuseLastWrite

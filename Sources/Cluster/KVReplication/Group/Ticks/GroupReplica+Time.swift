@@ -23,7 +23,7 @@ extension GroupReplica {
     /// Smaller offsets are ignored, because clients' clocks differ by this much anyway.
     private static let shiftMillisecondsMin: UInt64 = 1_000
 
-    /// The latest time in the log or the state, in milliseconds since 1970.
+    /// The latest timestamp that the log or the state machine has recorded, in milliseconds since 1970.
     package var lastLoggedTime: UInt64 { max(core.log.lastTime, machine.loggedTime) }
 
     /// The timestamp for a new entry, in milliseconds; it may be ahead of real time.
@@ -32,7 +32,7 @@ extension GroupReplica {
         return logClock.time(at: host.clock.monotonicNanoseconds, real: host.clock.wallMilliseconds)
     }
 
-    /// Advances `logClock` to the latest time in the log or the state.
+    /// Advances `logClock` to the latest timestamp that the log or the state machine has recorded.
     func noteLoggedTime() {
         logClock.note(lastLoggedTime, at: host.clock.monotonicNanoseconds)
     }
@@ -71,7 +71,7 @@ extension GroupReplica {
         moved.withUnsafeBytes { body($0) }
     }
 
-    /// Which commands of an entry are transactions.
+    /// Returns the positions of the transactions among an entry's commands.
     func transactions(in entry: Entry) -> Set<Int> {
         entry.payload.withUnsafeBytes { payload in
             var (positions, reader): (Set<Int>, EntryReader) = ([], EntryReader(payload))

@@ -29,7 +29,7 @@ struct ReplicaTicks {
         return catchUp(to: count)
     }
 
-    /// Notes the commit index after `count` ticks; returns whether it changed.
+    /// Records that `count` ticks have passed, and returns whether the commit index has changed since the last call.
     mutating func observe(commit: LogIndex, awaitsCommit: Bool, after count: Int) -> Bool {
         let hasChanged = commit != lastCommit
         lastCommit = commit

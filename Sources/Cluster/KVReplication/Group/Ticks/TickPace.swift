@@ -38,7 +38,7 @@ package struct TickPace {
         return min(planned - 1, Int((max(now(), tickedAt) - tickedAt) / nanoseconds))
     }
 
-    /// Shortens the planned batch if work is due earlier; returns whether the plan changed.
+    /// Reduces the planned batch to `due` ticks, so that the node wakes up sooner; returns whether the plan changed.
     package mutating func draw(to due: Int, at now: UInt64) -> Bool {
         guard due < planned else { return false }
         let sooner = max(due, passed(at: now) + 1)
