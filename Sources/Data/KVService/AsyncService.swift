@@ -172,7 +172,7 @@ package final class GatheringSink: ReplySink {
             state.missing -= 1
             return state.missing == 0 ? state.replies.compactMap { $0 } : nil
         }
-        // Outside the lock, because the completion can run arbitrary code.
+        // Call the completion outside the lock, because it can run arbitrary code.
         if let all { completion(all) }
     }
 }

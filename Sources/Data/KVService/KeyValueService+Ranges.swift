@@ -30,7 +30,7 @@ extension KeyValueService {
 
 /// Fills one page from several ranges, one range after the other.
 private struct RangeScan: Sendable {
-    /// No further range is begun once the page has this many bytes.
+    /// Once a page has reached this size, no rows from further key ranges are added to it.
     private static let pageBytesMax = 4 << 20
 
     let service: any KeyValueService
@@ -56,7 +56,7 @@ private struct RangeScan: Sendable {
 
     /// Skips empty ranges by looking up the next existing key.
     ///
-    /// Most ranges are empty, because each prefix that a user may read has a range in every database.
+    /// Most ranges are empty, because there is one range for every combination of readable prefix and database.
     private func skipEmpty(_ ranges: ArraySlice<KeyRange>, _ rows: [ScanPage.Row]) {
         guard ranges.count > 2, let near = ranges.first, let far = ranges.last else { return read(ranges, after: rows) }
         let (low, high) = request.isReversed ? (far, near) : (near, far)

@@ -43,7 +43,9 @@ package protocol KeyValueService: ChangeService {
     /// `completion` is called once, on any thread.
     func scanPosition(_ cursor: UInt64, completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void)
 
-    /// The cursors that this node keeps itself, for callers that cannot wait for another node.
+    /// The scan cursors that are stored on this node.
+    ///
+    /// Callers use them directly if they cannot wait for a reply from another node.
     var ownScanPositions: ScanPositions? { get }
 
     /// Sends a request to every shard.
@@ -95,9 +97,9 @@ package protocol KeyValueService: ChangeService {
     /// The client then needs a new `ClaimStamp.client`, because a shard remembers only one claim per client.
     func dismiss(_ claim: ClaimStamp, because error: ServiceError)
 
-    /// Calls `start`, on any thread, once memory for a reply is reserved.
+    /// Reserves memory for a reply, and then calls the `start` closure on any thread.
     ///
-    /// The charge is nil if there is no memory limit.
+    /// The closure receives the reservation, or nil if there is no memory limit.
     func reserve(
         _ bytes: Int,
         for sink: any ReplySink,

@@ -60,7 +60,9 @@ package enum LogVerdict: Equatable, Sendable, CustomStringConvertible {
     case cleanEnd(LogLocation, isClosed: Bool)
     /// The log ends with an incomplete write that was never reported as durable.
     case tornTail(LogLocation)
-    /// Bytes before `provenDurableThrough` were durable but are now invalid; never truncate the log here.
+    /// The log is corrupt: bytes before `provenDurableThrough` were once durable, but are now invalid.
+    ///
+    /// Never repair this by truncating the log.
     case corruption(LogLocation, provenDurableThrough: UInt64, LogDamage)
     /// The disk could not be read.
     case inputOutput(FileError)
@@ -99,11 +101,11 @@ package enum LogDamage: Equatable, Sendable, CustomStringConvertible {
     case badChunk
     /// The file's header record is unreadable.
     case badHeader
-    /// A segment between two others is not there.
+    /// A segment is missing from the middle of the log.
     case missingSegment(UInt32)
     /// The segment is shorter than the length recorded in the next segment's header.
     case shortFile(expected: UInt64, found: UInt64)
-    /// The segment's record count disagrees with its successor's header.
+    /// The number of records in the segment does not match the count in the next segment's header.
     case recordCount(expected: UInt64, found: UInt64)
     /// A segment does not begin where the previous segment ends.
     case disconnected(expected: UInt64, found: UInt64)
@@ -111,7 +113,7 @@ package enum LogDamage: Equatable, Sendable, CustomStringConvertible {
     case badRecord
     /// The log ends before an entry that the node's other files refer to.
     case missingEntries(group: UInt32, last: UInt64, expected: UInt64)
-    /// An entry's term disagrees with the node's other files.
+    /// An entry's term differs from the term that the node's other files record for that index.
     case otherTerm(group: UInt32, index: UInt64, expected: UInt64, found: UInt64)
     /// The log has fewer records than when it was closed.
     case lostEnd(expected: UInt64, found: UInt64)

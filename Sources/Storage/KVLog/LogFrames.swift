@@ -178,7 +178,8 @@ final class LogFrames {
     /// The maximum file space that a record of `count` bytes can occupy, at any starting offset.
     static func sizeMax(_ count: Int) -> Int {
         let perBlock = LogFormat.blockBytes - LogFormat.chunkHeaderBytes
-        // One header for each full block, two for the partial blocks at the ends, and padding of less than one header.
+        // In the worst case, the record needs one chunk header per full block, plus one each for a partial first and
+        // last block. It may also need padding, which is shorter than a header.
         return count + (count / perBlock + 2) * LogFormat.chunkHeaderBytes + LogFormat.chunkHeaderBytes
     }
 }

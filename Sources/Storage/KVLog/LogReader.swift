@@ -209,7 +209,7 @@ package enum LogReader {
         return .opened(OpenedSegment(file: file, reader: reader, header: header, number: reader.number))
     }
 
-    /// Checks that a segment starts where its predecessor ends; returns nil if it does.
+    /// Returns a corruption verdict if a segment does not start where the previous segment ends, and nil otherwise.
     static func verdictOfConnection(
         _ contents: LogContents,
         _ opened: OpenedSegment,

@@ -189,7 +189,10 @@ package final class LogSegmentReader {
 
     // MARK: Verdicts
 
-    /// Sets the verdict at an invalid or out-of-order chunk; `cut` is the end of the last complete record.
+    /// Decides whether an invalid or out-of-order chunk means corruption, a torn tail or a clean end, and sets
+    /// `verdict`.
+    ///
+    /// The `cut` parameter is the file offset at which the last complete record ends.
     private func stop(_ cut: UInt64, isInside: Bool = false) throws(FileError) -> Bool {
         if let limit {
             verdict = .corruption(location(offset), provenDurableThrough: start &+ limit, .badChunk)
@@ -208,10 +211,10 @@ package final class LogSegmentReader {
         return false
     }
 
-    /// Scans the rest of the file for non-zero bytes, and for chunks which prove that bytes after `cut` were durable.
+    /// Scans the rest of the file for evidence that distinguishes corruption from a torn tail.
     ///
-    /// Chunk boundaries are unknown after damage, so every offset is tried. Checking the file number first keeps this
-    /// fast.
+    /// It looks for non-zero bytes, and for chunks that record a durable position beyond the log position `cut`. Chunk
+    /// boundaries are unknown after damage, so every offset is tried. Checking the file number first keeps this fast.
     private func evidence(from: UInt64, claiming cut: UInt64) throws(FileError) -> (proven: UInt64?, hasData: Bool) {
         var proven: UInt64?
         var hasData = false
@@ -324,8 +327,8 @@ package final class LogSegmentReader {
             littleEndian: header.loadUnaligned(fromByteOffset: LogFormat.checksumOffset, as: UInt32.self)
         )
         guard CRC32C.checksum(checked) == checksum else { return nil }
-        // The durable position stored in a chunk cannot lie after the chunk itself. The first chunk is exempt, because
-        // `start` is not known yet.
+        // Reject a chunk that claims that the log was durable beyond the chunk's own position. Skip this check for the
+        // file's first chunk, because the file's position in the log is not known yet.
         guard fileOffset == 0 || synced <= start &+ fileOffset else { return nil }
         if position == .endOfFile && length != 0 { return nil }
         return Chunk(

@@ -34,9 +34,11 @@ package final class LogWriter {
     package var waitsForRoom = false
     /// How many bytes the segment has room for.
     package private(set) var segmentBytes: UInt64 = 0
-    /// How often the file was synced.
+    /// The number of times that the current file has been synced.
     private var syncsInFile: UInt64 = 0
-    /// The number of long writes to this segment; after `longBatchesMax`, direct I/O is turned off.
+    /// The number of long writes to this segment.
+    ///
+    /// Direct I/O is turned off when this count reaches `longBatchesMax`.
     private var longBatches = 0
     private static let longBatchesMax = 16
     /// The size from which a batch counts as long.
@@ -63,14 +65,14 @@ package final class LogWriter {
     private var filledThrough: UInt64 = 0
     /// The offset up to which writeback has been started.
     private var hastenedThrough: UInt64 = 0
-    /// Nil if there is no worker pool.
+    /// Syncs the segment early in the background; nil if there is no worker pool.
     private let earlySync: EarlySync?
     /// The offset up to which an early sync has been requested.
     private var earlySyncThrough: UInt64 = 0
     /// Whether this single-file log is padded, so that its size reveals truncation.
     private let isPadded: Bool
 
-    /// How segments are made.
+    /// The settings for creating new segments.
     struct SegmentPlan {
         let directory: String
         let segmentBytes: UInt64
@@ -109,9 +111,10 @@ package final class LogWriter {
 
     /// Creates an unbounded single-file log, such as a MANIFEST.
     ///
-    /// The header is only buffered, so the caller must call `sync` and then sync the directory. With `isPadded`, the
-    /// file is padded with zeros to a size that satisfies `LogFormat.isPadded` until it is closed. An unclosed file of
-    /// any other size was truncated.
+    /// The header is only buffered, so the caller must call `sync` and then sync the directory.
+    ///
+    /// If `isPadded` is true, the open file is always padded with zeros to a size that satisfies `LogFormat.isPadded`.
+    /// A reader that finds an unclosed file of any other size then knows that the file was truncated.
     /// - Precondition: `number > 0`.
     /// - Throws: `file`.
     package static func create(
@@ -147,16 +150,17 @@ package final class LogWriter {
         return writer
     }
 
-    /// Resumes the segmented log described by `contents` in a new segment, whose header is durable on return.
+    /// Reopens the segmented log that `contents` describes, and starts a new segment.
     ///
-    /// Bytes of the last segment that were never proven durable are first rewritten in place and synced. After a failed
-    /// sync, the page cache may hold bytes that the disk lacks.
+    /// The new segment's header is durable when this method returns. Before that, any bytes of the last segment that
+    /// are not known to be durable are rewritten in place and synced. This is necessary because, after a failed sync,
+    /// the page cache may hold bytes that never reached the disk.
     ///
-    /// With `fillsSecond`, the following segment is zero-filled in the background, not just preallocated.
-    /// `bypassesCache` selects direct I/O, for logs that sync after every write. An empty log starts at segment
-    /// `firstNumber`.
+    /// If `fillsSecond` is true, the segment after the new one is zero-filled in the background, not just preallocated.
+    /// Set `bypassesCache` to use direct I/O, which suits logs that sync after every write. An empty log starts at
+    /// segment `firstNumber`.
     /// - Precondition: `firstNumber > 0`.
-    /// - Throws: `damaged` if the contents' verdict is not usable; `file`; `segmentUnavailable`.
+    /// - Throws: `file` or `segmentUnavailable`; `damaged` if `contents.verdict` is not usable.
     package static func open(
         _ fileSystem: any FileSystem,
         directory: String,
@@ -228,9 +232,10 @@ package final class LogWriter {
         }
     }
 
-    /// Begins a record with `count` bytes of payload; follow with `put` and `end`.
+    /// Begins a record with `count` bytes of payload.
     ///
-    /// It throws the same errors as `append`.
+    /// Call `put(_:)` to add the payload, and then `end()` to finish the record. This method throws the same errors as
+    /// `append`.
     package func begin(_ kind: LogRecordKind, count: Int) throws(LogError) -> LogRecordLocation {
         try checkUsable()
         guard count < LogFormat.recordBytesMax else { throw .recordTooLong(count) }
@@ -272,8 +277,9 @@ package final class LogWriter {
 
     // MARK: Durability
 
-    /// Writes the buffer with one call.
-    /// - Throws: `file`, `poisoned`, `closed`; with `waitsForRoom`, `segmentUnavailable` if the disk is full.
+    /// Writes the buffered records to the file in a single write.
+    ///
+    /// - Throws: `file`, `poisoned` or `closed`. If `waitsForRoom` is set, a full disk causes `segmentUnavailable`.
     package func flush() throws(LogError) {
         try checkUsable()
         guard frames.count > 0 else { return }
@@ -324,8 +330,10 @@ package final class LogWriter {
         return true
     }
 
-    /// Syncs the segment and continues in the next.
-    /// - Throws: `segmentUnavailable` if the next cannot be made, which changes nothing; `file`, `poisoned`, `closed`.
+    /// Syncs the current segment and starts a new one.
+    ///
+    /// - Throws: `file`, `poisoned` or `closed`. If the new segment cannot be created, the error is
+    ///   `segmentUnavailable` and the log is unchanged.
     /// - Precondition: the log has segments.
     package func roll() throws(LogError) {
         guard let segments else { preconditionFailure("a log of one file does not roll") }
@@ -368,9 +376,10 @@ package final class LogWriter {
         frames.putEmptyChunk(.endOfFile, number: number, synced: durablePosition)
         try flush()
         do {
-            // Sync first: if only the truncation survived a crash, the file would appear to have lost its end.
+            // Make the end-of-file chunk durable before truncating the padding. Otherwise, a crash could leave an
+            // unclosed file without padding, which readers would report as damaged.
             if isPadded { try file.synchronize() }
-            // Keep space allocated for the second chunk, so that writing it cannot fail on a full disk.
+            // Leave room for the second end-of-file chunk, so that writing that chunk cannot fail on a full disk.
             try file.truncate(to: writtenOffset + UInt64(frames.emptyChunkBytes))
             filledThrough = .max
             try file.synchronize()
@@ -399,8 +408,8 @@ package final class LogWriter {
         var size = max(filledThrough, LogFormat.paddedBytesMin)
         while size < end { size *= 2 }
         try file.truncate(to: size)
-        // Sync the new size before writing records, or a crash could leave an invalid size. A newly created file skips
-        // this sync, because nothing refers to it yet.
+        // Make the new file size durable before writing records. Otherwise, a crash could leave a size that is not
+        // valid for a padded file. A newly created file skips this sync, because nothing refers to that file yet.
         if filledThrough > 0 { try file.synchronize() }
         filledThrough = size
     }
@@ -445,7 +454,7 @@ package final class LogWriter {
     private static let fillAheadBytes: UInt64 = 1 << 20
     /// The largest mean batch size for which zero-filling is worth its extra writes.
     private static let fillAheadBatchBytesMax: UInt64 = 2 << 10
-    /// The number of syncs needed for a meaningful mean batch size.
+    /// The number of syncs that `fillAhead` waits for, so that it has a reliable average batch size.
     private static let fillAheadAfterSyncs: UInt64 = 8
     /// Writeback is started in pieces of this size.
     private static let writebackBytes: UInt64 = 1 << 20
@@ -490,11 +499,13 @@ package final class LogWriter {
         let isFilled: Bool
         /// The segment's capacity in bytes.
         let bytes: UInt64
-        /// Set if the header was written, but the file's name may not be durable.
+        /// An error that occurred after the header was written; if set, the file's directory entry may not be durable.
         var failure: FileError?
     }
 
-    /// Syncs the header under a temporary name and then renames the file, so that every segment has a header.
+    /// Creates a segment file with a durable header.
+    ///
+    /// The file keeps a temporary name until its header is synced, so a crash cannot leave a segment without a header.
     private static func makeSegment(
         _ fileSystem: any FileSystem,
         _ plan: SegmentPlan,

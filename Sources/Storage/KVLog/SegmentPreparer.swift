@@ -64,9 +64,10 @@ package final class SegmentPreparer: Sendable {
     /// The bytes of disk space that a new segment must leave free.
     var roomOfOthers: UInt64 { max(state.withLock { $0.roomOfOthers }, bytesToLeave?() ?? 0) }
 
-    /// Starts preparing a file, or retries after a failure, unless one is ready or in progress.
+    /// Starts preparing the next segment file, unless a file is already prepared or being prepared.
     ///
-    /// If `filled` is false, the file is only preallocated.
+    /// Call this method again to retry after a failure. If `isFilled` is false, the file is preallocated but not filled
+    /// with zeros.
     package func prepare(filled isFilled: Bool = true) {
         let number: Int? = state.withLock { state in
             let isWhole = state.ready != nil && (spareBytes == 0 || state.spare != nil)
@@ -186,7 +187,8 @@ package final class SegmentPreparer: Sendable {
             if !isWanted { try? fileSystem.remove(path) }
             onChange?(nil)
         } catch {
-            // The disk may be full, so remove the partial file now; failing that, the next open removes it.
+            // The disk may be full, so remove the partial file now. If that fails, the file is removed when the log is
+            // next opened.
             try? fileSystem.remove(path)
             state.withLock { state in
                 state.isUnderWay = false
@@ -220,7 +222,8 @@ package final class SegmentPreparer: Sendable {
             }
             offset += UInt64(count)
         }
-        // Truncate the padding that direct writes may have added. This also restores buffered I/O, which some logs use.
+        // Truncate the padding that direct writes may have added. Truncating also switches the file back to buffered
+        // I/O, because not every log uses direct I/O.
         try file.truncate(to: segmentBytes)
         try file.synchronize()
         try fileSystem.synchronizeDirectory(directory)

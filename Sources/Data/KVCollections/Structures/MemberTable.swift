@@ -58,7 +58,9 @@ struct MemberTable {
         return old
     }
 
-    /// Stores a value that differs from the member's current value, or removes the member if `value` is nil.
+    /// Sets a member's value, or removes the member if the new value is nil.
+    ///
+    /// The new value must differ from the current one.
     mutating func change(_ member: Bytes, at spot: inout Spot, to value: Bytes?, _ space: PageSpace) throws {
         var page = exchange(&spot.page, with: Page())
         if bucketCount == 0 { packed = Page() } else { space.workspace.release(space.key(.bucket, spot.bucket)) }
@@ -88,7 +90,8 @@ struct MemberTable {
             .sorted { ($0.position, $0.cell.start) < ($1.position, $1.cell.start) }
         var stoppedAt = UInt64.max
         for (position, cell) in members {
-            // Stop only when the position changes, because a cursor cannot distinguish members with the same position.
+            // After `body` asks to stop, still visit the remaining members with the same position. A cursor is just a
+            // position, so the scan could not resume between those members.
             guard position <= stoppedAt else { return position }
             if try !body(page.key(of: cell), page.value(of: cell)) { stoppedAt = position }
         }
@@ -137,9 +140,10 @@ struct MemberTable {
         return UInt64((bits & 0x5555_5555) << 1 | (bits >> 1) & 0x5555_5555)
     }
 
-    /// The largest power of two up to `bucketCount`.
+    /// The largest power of two that does not exceed `bucketCount`.
     ///
-    /// The buckets below `bucketCount - round` are already split.
+    /// This is the number of buckets at the start of the current round of splits. The first `bucketCount - round`
+    /// buckets have already been split in this round.
     private var round: Int { 1 << (Int.bitWidth - 1 - bucketCount.leadingZeroBitCount) }
 
     private func bucket(covering position: UInt64) -> Range<UInt64> {

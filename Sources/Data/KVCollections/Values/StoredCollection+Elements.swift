@@ -72,7 +72,9 @@ extension StoredCollection {
         }
     }
 
-    /// The members of a packed set if all are integers, which Redis calls an `intset`.
+    /// Returns the members of a packed set as integers, or nil if any member is not an integer.
+    ///
+    /// Redis calls a set of integers an `intset`.
     func packedNumbers() throws -> [Int64]? {
         guard type == .set, !space.isSpread else { return nil }
         var numbers: [Int64] = []
@@ -92,7 +94,8 @@ extension StoredCollection {
             guard let (member, stored) = try table.draw(&draws, space) else { continue }
             if let element = try element(member, stored, withValue: withValue) { return element }
         }
-        // Nearly all fields have expired, so fall back to reservoir sampling.
+        // Random probing found no live element, so nearly all of the hash's fields must have expired. Fall back to
+        // reservoir sampling.
         var (found, seen): (Element?, Int) = (nil, 0)
         try visitAll(withValues: withValue) { element in
             seen += 1
@@ -102,7 +105,9 @@ extension StoredCollection {
         return found
     }
 
-    /// Distinct random elements; `wanted` must be less than `count`.
+    /// Returns the requested number of distinct random elements.
+    ///
+    /// That number must be less than the size of the collection.
     func sample(_ wanted: Int, _ draws: inout Draws, withValues: Bool = true) throws -> [Element] {
         if wanted * 3 > count {
             var all = try elements(withValues: withValues)
@@ -124,7 +129,8 @@ extension StoredCollection {
     func remove(_ ranks: Range<Int>) throws {
         guard !ranks.isEmpty else { return }
         isChanged = true
-        // If few elements remain, copying them is cheaper than removing the range.
+        // If the range covers almost the whole collection, it is cheaper to rebuild the collection from the other
+        // elements.
         guard ranks.count <= max(1_024, 16 * (count - ranks.count)) else { return try keep(allBut: ranks) }
         if type == .sortedSet, space.isSpread {
             try tree.visit(ranks, space) { entry in
@@ -178,7 +184,7 @@ extension StoredCollection {
 // MARK: Sets
 
 extension StoredCollection {
-    /// Returns whether the member is new.
+    /// Adds a member to a set, and returns true if the member was not already present.
     @discardableResult
     func addMember(_ member: Bytes) throws -> Bool {
         guard try table.set(member, to: [], space) == nil else { return false }
@@ -186,7 +192,7 @@ extension StoredCollection {
         return true
     }
 
-    /// Removes a member of a set or a sorted set, or a field; returns whether it was there.
+    /// Removes a hash field or a member of a set or sorted set, and returns true if it existed.
     @discardableResult
     func remove(_ member: Bytes) throws -> Bool {
         switch type {

@@ -11,7 +11,7 @@ struct Field {
     /// The field's value, unless the value is stored in a separate page.
     var value: Bytes = []
     var page: UInt64?
-    /// In milliseconds since 1970; 0 for never.
+    /// When the field expires, in milliseconds since 1970; 0 for never.
     var expiresAt: UInt64 = 0
 
     init(value: Bytes, expiresAt: UInt64) {
@@ -47,7 +47,7 @@ struct Field {
 // a command overwrites it.
 
 extension StoredCollection {
-    /// A field that exists and has not expired.
+    /// Returns the named field, or nil if the field does not exist or has expired.
     func field(_ name: Bytes) throws -> Field? { try field(at: table.spot(of: name, space)) }
 
     func field(at spot: MemberTable.Spot) throws -> Field? {
@@ -59,7 +59,7 @@ extension StoredCollection {
 
     func value(ofField name: Bytes) throws -> Bytes? { try field(name).map(value(of:)) }
 
-    /// Returns whether the field is new.
+    /// Sets a hash field's value and expiry, and returns true if the field did not exist before.
     @discardableResult
     func setField(_ name: Bytes, to value: Bytes, expiresAt: UInt64 = 0) throws -> Bool {
         let old = try store(name, field: Field(value: value, expiresAt: expiresAt))

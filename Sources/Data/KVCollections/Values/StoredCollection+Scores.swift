@@ -6,7 +6,9 @@ struct SortableScore {
 
     init(bits: UInt64) { self.bits = bits }
 
-    /// Minus zero becomes zero, because the two compare equal.
+    /// Encodes a score.
+    ///
+    /// Negative zero is encoded as positive zero, because the two must compare equal.
     init(_ score: Double) {
         let pattern = score == 0 ? 0 : score.bitPattern
         bits = pattern >> 63 == 0 ? pattern | 1 << 63 : ~pattern

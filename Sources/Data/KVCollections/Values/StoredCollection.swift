@@ -63,7 +63,7 @@ final class StoredCollection {
         }
     }
 
-    /// Whether the elements have an order, and so a rank.
+    /// Whether the collection is ordered, so that its elements can be addressed by rank.
     var isRanked: Bool { type == .list || type == .sortedSet || type == .stream }
     /// The number of elements that clients see.
     var count: Int { isRanked ? tree.count : table.count - expiredCount }
@@ -126,7 +126,7 @@ final class StoredCollection {
         }
     }
 
-    /// Hands the changed row to the workspace.
+    /// Stores the collection's row in the workspace, if the collection has changed.
     func save() throws {
         guard isChanged else { return }
         let (workspace, row) = (space.workspace, try row())

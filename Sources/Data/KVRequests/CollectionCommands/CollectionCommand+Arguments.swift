@@ -9,7 +9,7 @@ extension CollectionCommand {
         return arity >= 0 ? argumentCount + 1 == arity : argumentCount + 1 >= -arity
     }
 
-    /// Whether this is a write command that only reads with these arguments, such as SORT without STORE.
+    /// Whether these arguments make a write command read-only, as with SORT without STORE.
     package func changesNothing(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> Bool {
         switch self {
         case .sort: SortKeys(count: count, argument).destination == nil
@@ -27,7 +27,9 @@ extension CollectionCommand {
         return self == .georadius ? .georadiusRO : .georadiusbymemberRO
     }
 
-    /// The position of the key after the last STORE or STOREDIST of GEORADIUS or GEORADIUSBYMEMBER.
+    /// Returns the index of the destination key in the arguments of GEORADIUS or GEORADIUSBYMEMBER.
+    ///
+    /// The destination is the argument that follows the last STORE or STOREDIST option.
     func radiusDestination(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> Int? {
         // Start after the required arguments, so that a member named "store" is not mistaken for the option.
         var (index, destination): (Int, Int?) = (-arity - 1, nil)

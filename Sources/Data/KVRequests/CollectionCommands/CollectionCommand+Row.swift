@@ -10,7 +10,10 @@ extension CollectionCommand {
         package let summary: String?
         fileprivate(set) var traits: Traits
 
-        /// `name` defaults to the name of the case; `type` and `level` default to those of the group.
+        /// Creates the command-table row for one command.
+        ///
+        /// By default, the name is that of the command's enum case, and the type and feature level come from the row's
+        /// `Group`.
         init(
             _ command: CollectionCommand,
             _ arity: Int8,
@@ -118,13 +121,14 @@ extension CollectionCommand {
         case one
         /// The command returns one element for each argument after the key.
         case named
-        /// The limit is the count argument after the key, or 1 if that argument is absent.
+        /// The argument after the key gives the maximum number of elements, which defaults to 1.
         case countAfterKey
-        /// The limit is a trailing `COUNT n` option, or the given default if that option is absent.
+        /// A trailing `COUNT n` option gives the maximum number of elements; without the option, the given default
+        /// applies.
         case countOption(default: Int)
-        /// The limit is given by a start and an end rank, or by `LIMIT offset count`.
+        /// The number of elements is limited by a start and an end rank, or by `LIMIT offset count`.
         case range
-        /// The limit is given by the options of XREAD.
+        /// The options of XREAD give the maximum number of entries.
         case streams
         case all
     }

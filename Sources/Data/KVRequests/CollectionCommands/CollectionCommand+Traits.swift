@@ -1,5 +1,7 @@
 extension CollectionCommand {
-    /// Indexed by command number; unused numbers hold a filler that is never read.
+    /// The rows of the command table, indexed by command number.
+    ///
+    /// Unused numbers hold a placeholder that is never read.
     private static let rowsByNumber: [Row] = {
         let rows = Group.all.flatMap(\.rows)
         var table = Array(repeating: rows[0], count: Int(UInt8.max) + 1)
@@ -29,7 +31,9 @@ extension CollectionCommand {
     /// The type of collection that the command works on or stores; nil for strings, or if the type varies.
     package var collectionType: ValueType? { traits.type }
 
-    /// The keyspace event for a changed key, unless the implementation reports its own events.
+    /// The default keyspace event for a key that this command changes.
+    ///
+    /// It is not used if the command's implementation reports events itself.
     package var usualEvent: KeyEvent? { traits.event }
 
     /// The lowest feature level at which every node knows the command.
@@ -57,7 +61,9 @@ extension CollectionCommand {
     /// Whether an argument can be a Unix time.
     var namesMoments: Bool { traits.flags.contains(.namesMoments) }
 
-    /// Whether this is a read that needs a random seed from its caller; writes use the shard's seed.
+    /// Whether the caller must supply a random seed.
+    ///
+    /// Only read commands need one, because write commands use the shard's seed.
     package var needsSeed: Bool { traits.flags.contains(.needsSeed) }
 
     var changesBitmap: Bool { traits.flags.contains(.changesBitmap) }

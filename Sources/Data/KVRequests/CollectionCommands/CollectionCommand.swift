@@ -26,7 +26,9 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case hstrlen = 19
     case hscan = 20
     case hrandfield = 21
-    /// Also serves HTTL, HPTTL and HEXPIRETIME, which only format the expiry times differently.
+    /// HPEXPIRETIME, which also implements HTTL, HPTTL and HEXPIRETIME.
+    ///
+    /// These commands differ only in how they format the expiry times.
     case hpexpiretime = 22
 
     // Lists.

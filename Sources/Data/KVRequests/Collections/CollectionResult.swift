@@ -7,7 +7,7 @@ package enum CollectionResult: Equatable, Sendable {
     case integer(Int64)
     case bytes([UInt8])
     case score(Double)
-    /// An array or a set; maps and pairs are flattened into it.
+    /// An array or a set; maps and pairs are also represented this way, as flat lists.
     case list([CollectionResult])
 
     /// An upper bound on the nesting depth of any command's result.

@@ -12,7 +12,8 @@ package protocol ProgramKeys: AnyObject {
 
     /// Visits the stored keys in a range in ascending order, until `body` returns false.
     ///
-    /// Requires that one group holds all keys. A resumed visit can miss keys that were created in between.
+    /// All shards must belong to one group. If a later call continues where this call stopped, it can miss keys that
+    /// were created between the two calls.
     func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError)
 }
 

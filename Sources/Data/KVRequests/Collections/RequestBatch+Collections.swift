@@ -16,7 +16,8 @@ extension RequestBatch {
         packedElementsMax: Int = CollectionLimits.packedElementsMax,
         _ argument: (Int) -> UnsafeRawBufferPointer
     ) {
-        // If the key count is invalid, route by the next argument. The shard then refuses the command.
+        // If the command's key-count argument is invalid, no key can be found, so route by the second argument. The
+        // shard will reject the command anyway.
         let first = command.keyLayout == .first ? 0 : command.keyIndices(count: count, argument).first ?? 1
         let key = UnsafeRawBufferPointer(rebasing: argument(first).prefix(Limits.keyBytesMax))
         add(command.isWrite ? .collectionWrite : .collectionRead, [], key, Slot(key: key), tag: tag) { bytes in
@@ -61,7 +62,9 @@ extension RequestBatch {
         items[items.count - 1].consistency = consistency
     }
 
-    /// Adds a program that the leader runs; `key` is any of its keys.
+    /// Adds a request that runs a program on the leader.
+    ///
+    /// The request is routed by `key`, which can be any key that the program uses.
     package mutating func program(_ program: [UInt8], key: UnsafeRawBufferPointer, tag: UInt64) {
         add(.program, [], key, Slot(key: key), tag: tag) { $0.append(contentsOf: program) }
         requireForLast(FeatureLevel.applications)

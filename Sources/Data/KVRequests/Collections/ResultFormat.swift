@@ -20,19 +20,23 @@ package enum ResultToken {
     case null
     case nullArray
     case ok
-    /// The next two values belong together.
+    /// The start of a pair, which consists of the next two values.
     case pair
     case integer(Int64)
     case bytes(UnsafeRawBufferPointer)
     case score(Double)
-    /// This many values follow.
+    /// The start of an array with the given number of values, which follow as further tokens.
     case array(Int)
-    /// This many keys follow, each with its value.
+    /// The start of a map with the given number of key-value pairs, which follow as further tokens.
     case map(Int)
     case set(Int)
-    /// This many pairs follow; RESP2 shows them as one flat array.
+    /// The start of a list with the given number of pairs.
+    ///
+    /// In RESP2, the pairs are sent as one flat array.
     case pairs(Int)
-    /// This many rows follow; RESP3 shows them as a map, and RESP2 as an array of arrays.
+    /// The start of a table with the given number of rows.
+    ///
+    /// A table is sent as a map in RESP3, and as an array of arrays in RESP2.
     case table(Int)
     /// A key and its value follow, as one row of a table.
     case row

@@ -1,4 +1,4 @@
-/// Scores of sorted sets as text, as Redis 7.2 reads and writes them.
+/// Parses and formats sorted-set scores in the same way as Redis 7.2.
 package enum ScoreText {
     /// Parses a score; nil for NaN, for numbers outside the range of `Double`, and for invalid text.
     package static func read(_ text: UnsafeRawBufferPointer) -> Double? {
@@ -26,7 +26,7 @@ package enum ScoreText {
         return (number < 0 ? "-" : "") + layOut(digits, scale)
     }
 
-    /// The number is `digits` times ten to the power of `scale`.
+    /// Returns the shortest decimal representation of a number, in the form `digits × 10^scale`.
     private static func shortestDigits(of number: Double) -> (digits: Substring, scale: Int) {
         let parts = number.description.split(separator: "e")
         let mantissa = parts[0].split(separator: ".")

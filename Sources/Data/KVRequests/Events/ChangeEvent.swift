@@ -12,13 +12,14 @@ package struct ChangeEvent: Sendable, Equatable {
     package var key: [UInt8]
     /// The kind of change; all protocols report it as `kind.name`.
     package var kind: KeyEvent
-    /// The type of the value after the change; nil if the change left no key.
+    /// The type of the value after the change; nil if the change removed the key.
     package var type: ValueType?
     /// The logged time of the change, in milliseconds since 1970.
     package var time: UInt64
-    /// The string after the change.
+    /// The key's string value after the change.
     ///
-    /// It is nil for other types, for a superseded event, or if the query wants no values.
+    /// It is nil if the key does not hold a string, if a later change has superseded this event, or if the query did
+    /// not ask for values.
     package var value: [UInt8]?
     /// When the key expires, in milliseconds since 1970.
     ///
@@ -60,9 +61,11 @@ package struct ChangeEvent: Sendable, Equatable {
 
 /// The answer to a `ChangeQuery`.
 package struct ChangePage: Sendable, Equatable {
-    /// Events are ordered within each shard, and so for each key, but not across shards.
+    /// The page's events.
     ///
-    /// An empty page still reports progress: its position may have moved past changes to other keys.
+    /// Events of the same shard, and therefore of the same key, are in order. Events of different shards are not.
+    ///
+    /// Even a page without events reports progress, because its position may have moved past changes to other keys.
     package var events: [ChangeEvent]
     /// The position after these events, at which the next query starts.
     ///

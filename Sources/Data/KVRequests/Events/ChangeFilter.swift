@@ -6,7 +6,7 @@ package import KVBase
 package struct ChangeFilter: Sendable, Equatable {
     /// Exact key names.
     package var keys: [[UInt8]]
-    /// The empty prefix matches every key.
+    /// The key prefixes to watch; an empty prefix matches every key.
     package var prefixes: [[UInt8]]
     package var databases: DatabaseSet
 

@@ -40,7 +40,9 @@ package struct ChangePosition: Sendable, Hashable {
         self = parsed
     }
 
-    /// Reads the fields; the caller checks the version and the checksum by encoding them again.
+    /// Decodes a position without validating its format version or checksum.
+    ///
+    /// The caller validates both by re-encoding the position and comparing the result with the input.
     private init(decoding bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(bytes)
         _ = try reader.readByte()

@@ -1,10 +1,12 @@
-/// Asks for the changes after a position, and waits for some if there are none.
+/// A request for the changes after a position, which can wait if there are no such changes yet.
 package struct ChangeQuery: Sendable, Equatable {
     package enum Start: Sendable, Equatable {
-        /// Starts at the present: skips writes acknowledged before the query, and includes writes begun after its
-        /// reply.
+        /// Starts at the current end of the stream.
         ///
-        /// A stream's first query should not wait, so that its consumer gets a position immediately.
+        /// Writes that were acknowledged before the query are skipped. Writes that start after the query has returned
+        /// are included.
+        ///
+        /// A stream's first query should not wait for changes, so that the consumer gets a position immediately.
         case now
         /// Starts at the oldest change that is still in the history.
         case oldest
@@ -23,9 +25,9 @@ package struct ChangeQuery: Sendable, Equatable {
 
     package var filter: ChangeFilter
     package var start: Start
-    /// How many events the page should have at most; it is clamped to 1 … `ChangeLimits.pageEventsMax`.
+    /// The maximum number of events in a page, clamped to 1 … `ChangeLimits.pageEventsMax`.
     ///
-    /// Events that share a revision stay together, so a page can be slightly longer.
+    /// Events that share a revision stay together, so a page can slightly exceed this limit.
     package var limit: Int
     /// How long to wait for a matching change, up to `ChangeLimits.waitMillisecondsMax`.
     ///

@@ -2,7 +2,7 @@ package import KVBase
 
 // These numbers appear in the log and on the wire, so never change or reuse one.
 
-/// A change to a key, by the name that Redis's keyspace notifications give it.
+/// A kind of change to a key; the cases are named after Redis's keyspace events.
 package enum KeyEvent: UInt8, Sendable, CaseIterable {
     case del = 1
     case expire, persist, renameFrom, renameTo, moveFrom, moveTo, copyTo, restore
@@ -27,7 +27,7 @@ package enum KeyEvent: UInt8, Sendable, CaseIterable {
     case xtrim, xdel, xsetid, xgroupCreate, xgroupSetid, xgroupDestroy, xgroupCreateconsumer
     case xgroupDelconsumer
 
-    /// The name in notifications.
+    /// The event's name as it appears in keyspace notifications.
     package var name: String { Self.names[Int(rawValue)] }
 
     /// Names indexed by raw value; deriving a name for each event would be too slow.

@@ -16,7 +16,9 @@ package struct GlobPattern: Sendable {
 
     private var elements: [Element] = []
     private var classes: [ByteSet] = []
-    /// For each run of stars, the number of elements before it.
+    /// The positions of the `*` wildcards, as indexes into `elements`.
+    ///
+    /// Consecutive wildcards are recorded only once.
     private var stars: [UInt16] = []
     /// The literal prefix of every match.
     package private(set) var prefix: [UInt8] = []

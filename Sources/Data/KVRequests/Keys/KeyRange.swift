@@ -3,7 +3,7 @@ package import KVBase
 /// The stored keys from `start` up to, but not including, `end`.
 package struct KeyRange: Equatable, Sendable {
     package var start: [UInt8]
-    /// Nil for no end.
+    /// The exclusive upper bound, or nil if the range is unbounded.
     package var end: [UInt8]?
 
     package init(start: [UInt8], end: [UInt8]?) {
@@ -31,7 +31,7 @@ package struct KeyRange: Equatable, Sendable {
 }
 
 extension Database {
-    /// The ascending ranges of stored keys that cover all names with `prefix` in this database.
+    /// Returns the ranges of stored keys that hold this database's keys with the given name prefix, in ascending order.
     package func ranges(ofNames prefix: [UInt8] = []) -> [KeyRange] {
         let range = KeyRange(prefix: stored(prefix))
         guard self == .first else { return [range] }

@@ -2,24 +2,24 @@ import KVBase
 
 /// Which keys a scan reads.
 package struct ScanRequest: Sendable, Equatable {
-    /// The first key, inclusive; empty for the start.
+    /// The inclusive lower bound; if it is empty, the range starts at the first key.
     package var start: [UInt8]
-    /// The end, exclusive; nil for no end.
+    /// The exclusive upper bound, or nil if the scan is unbounded.
     package var end: [UInt8]?
-    /// Only keys that start with this.
+    /// Restricts the scan to keys that start with this prefix.
     package var prefix: [UInt8]
     /// The maximum number of keys, 1 … 10,000.
     ///
     /// Pages also end after about 4 MiB of keys and values.
     package var limit: Int
-    /// Whether to go from the end to the start.
+    /// Whether to scan in descending key order.
     ///
-    /// `start` and `end` stay the lower and upper bound.
+    /// In both directions, `start` is the lower bound and `end` is the upper bound.
     package var isReversed: Bool
     /// Whether values are left out.
     package var keysOnly: Bool
     package var consistency: Consistency
-    /// Only shards that have one of these slots are read; nil for all.
+    /// Restricts the scan to the shards that own at least one of these slots; nil scans all shards.
     package var slots: SlotSet?
 
     package init(
@@ -47,7 +47,7 @@ package struct ScanPage: Sendable, Equatable {
     package struct Row: Sendable, Equatable {
         /// The user's key.
         package var key: [UInt8]
-        /// Empty for a collection, or if the scan has `keysOnly`.
+        /// The key's value; empty if the key holds a collection or the request set `keysOnly`.
         package var value: [UInt8]
         package var version: UInt64
         /// When the key expires, in milliseconds since 1970; 0 for never.
@@ -62,7 +62,7 @@ package struct ScanPage: Sendable, Equatable {
             self.expiresAt = expiresAt
         }
     }
-    /// In key order; descending if the scan is reversed.
+    /// The page's rows in ascending key order, or in descending order if the scan is reversed.
     package var rows: [Row]
     /// Whether more keys may exist; the next page starts just after the last row's key.
     package var hasMore: Bool

@@ -7,7 +7,7 @@ package struct ShardLayout: Sendable {
     package var locate: @Sendable (Slot) -> (shard: ShardID, group: GroupID) = { _ in (ShardID(0), GroupID(1)) }
     /// Whether there are several data groups, in which case shards can move between groups.
     package var isDivided = false
-    /// False while any connected node runs a release without the leader executor.
+    /// Whether every connected node runs a release that has the leader executor.
     package var hasLeaderExecutor = true
     package var plantedBugs: PlantedBugs = []
 

@@ -9,9 +9,9 @@ package final class ReplyBudget: Sendable {
 
     /// While usage is at or above this limit, requests with large results must wait.
     package let bytesMax: Int
-    /// Output that clients have not read yet.
+    /// The memory budget for output that clients have not read yet.
     ///
-    /// It has its own limit, because some replies cannot be made to wait for memory.
+    /// This output has a separate limit, because some replies cannot be delayed until memory is available.
     package let unread: ByteBudget
     fileprivate let charged = Atomic(0)
     private let waiting = Atomic(0)
@@ -68,7 +68,7 @@ package final class ReplyCharge: Sendable, Equatable {
 
 /// Whether a sink is ready for a large reply.
 package enum ReplyDemand: Sendable {
-    /// The client has not read earlier replies yet.
+    /// The reply must wait, because the client has not read earlier replies yet.
     case later
     /// The reply can be sent as soon as the budget has room.
     case ready

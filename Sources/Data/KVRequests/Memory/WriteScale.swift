@@ -11,7 +11,7 @@ package struct WriteScale {
         case assumed(Int)
     }
 
-    /// Shorter values are ignored in the estimate.
+    /// Values shorter than this many bytes are left out of the memory estimate.
     private static let valueBytesMin = 16 << 10
     /// The assumed reply size of a script inside a transaction.
     private static let answerBytes = 1 << 20
@@ -67,8 +67,8 @@ package struct WriteScale {
         case .put, .delete: return request.flags.contains(.returnPrevious) ? weigh(stored(request.key)) : 0
         case .rename(_, let options):
             let value = stored(request.key)
-            // Count the elements only for a copy. Renames across slots also copy elements, but the leader executor runs
-            // them one at a time.
+            // COPY duplicates a collection's elements, so include them in the estimate. A rename across slots also
+            // copies elements, but can be ignored because the leader executor runs only one such rename at a time.
             return max(weigh(value), options.contains(.keepsSource) ? Self.weigh(elements: .max, of: value) : 0)
         case .program: return Self.answerBytes
         case .get, .expire, .append: return weigh(stored(request.key))
@@ -151,7 +151,7 @@ package struct WriteScale {
     }
 
     private mutating func weigh(_ stored: Stored, grownTo end: Int = 0, counted: Int = 0) -> Int {
-        // A command that would exceed the maximum value size fails without growing anything.
+        // Ignore growth beyond the maximum value size, because such a command fails before it extends the value.
         var certain = end <= Limits.valueBytesMax ? end : 0
         if case .bytes(let count) = stored { certain = max(certain, count) }
         certain = certain < Self.valueBytesMin ? 0 : max(0, certain - counted)

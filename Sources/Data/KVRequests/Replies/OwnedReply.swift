@@ -8,7 +8,7 @@ package struct OwnedReply: Sendable, Equatable {
     package var version: UInt64
     /// When the key expires, in milliseconds since 1970; 0 for never.
     package var expiresAt: UInt64
-    /// The meaning depends on `outcome`.
+    /// A numeric result, whose meaning depends on `outcome`.
     package var integer: Int64
     /// The returned value, or nil if the outcome carries none.
     ///

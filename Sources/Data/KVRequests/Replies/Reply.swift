@@ -39,13 +39,15 @@ package struct Reply {
     package var version: UInt64
     /// When the key expires, in milliseconds since 1970; 0 for never.
     package var expiresAt: UInt64
-    /// The meaning depends on `outcome`.
+    /// A numeric result, whose meaning depends on `outcome`.
     package var integer: Int64
-    /// Nil if the outcome has no value, which differs from an empty value.
+    /// The returned value, or nil if the outcome carries none.
     ///
-    /// SAFETY: valid only until the call that passed the reply returns.
+    /// An empty value is distinct from nil.
+    ///
+    /// SAFETY: the buffer is valid only during the call that delivers the reply.
     package var value: UnsafeRawBufferPointer?
-    /// The type of the key's value, for `found` and `result`.
+    /// The type of the key's value, which is meaningful only if the outcome is `.found` or `.result`.
     package var type: ValueType
     /// Set if the outcome is `failed`.
     package var error: ServiceError?

@@ -8,7 +8,7 @@ package struct ServiceError: Error, Equatable, Sendable {
     ///
     /// The set can grow: protocol servers treat an unknown code as `internalError`.
     package struct Code: Hashable, Sendable, RawRepresentable {
-        /// The name as HTTP shows it.
+        /// The code's name as it appears in HTTP error responses.
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
 
@@ -83,8 +83,9 @@ package struct ServiceError: Error, Equatable, Sendable {
         self.slot = slot
     }
 
-    /// This error as reported for a read-only request: `unknownOutcome` becomes `timeout`, since nothing can have
-    /// changed.
+    /// The error to report if the request was read-only.
+    ///
+    /// A read cannot have changed anything, so `unknownOutcome` is replaced by `timeout`.
     package var withoutEffect: ServiceError {
         guard code == .unknownOutcome else { return self }
         return ServiceError(.timeout, "the read was not confirmed in time, and nothing was changed; try again")

@@ -51,7 +51,7 @@ extension ServiceError {
     /// The prefix of the error message for a request that no longer fits into its log entry.
     package static let fullEntryText = "one log entry rewrites too many bytes of shard"
 
-    /// Stored instead of a reply that is too long to keep.
+    /// The error that is stored for retries if the real reply is too long to store.
     package static func replyNotKept(bytes: Int) -> ServiceError {
         ServiceError(
             .unknownOutcome,

@@ -5,7 +5,7 @@ package struct BlockingRequest: Sendable, Equatable {
     /// One of the keys to wait for, with encoded requests to check it for data and to take the data.
     package struct Source: Sendable, Equatable {
         package var key: [UInt8]
-        /// A read whose result is an integer: how many waiting clients the key can serve.
+        /// An encoded read request that returns the number of waiting clients for which the key has data.
         package var probe: [UInt8]
         /// The non-blocking form of the command; a null result means that the key was empty.
         package var take: [UInt8]
@@ -32,9 +32,9 @@ package struct BlockingRequest: Sendable, Equatable {
     package var sources: [Source]
     /// How long the command waits; nil means no timeout.
     package var timeoutMilliseconds: UInt64?
-    /// Whether an error while checking a key for data ends an ongoing wait.
+    /// Whether a blocked command fails if checking one of its keys for data returns an error.
     ///
-    /// If this is false, such a key is treated as empty.
+    /// If this is false, the key is treated as empty and the command keeps waiting.
     package var endsWithProbeError = false
 
     package init(claim: ClaimStamp, sources: [Source], timeoutMilliseconds: UInt64?) {
@@ -46,9 +46,11 @@ package struct BlockingRequest: Sendable, Equatable {
 ///
 /// A shard remembers only each client's latest successful attempt, and refuses earlier attempts.
 package struct ClaimStamp: Sendable, Hashable {
-    /// The number of sequence numbers reserved for each blocking command.
+    /// The maximum number of attempts for one blocking command.
+    ///
+    /// Each command reserves this many sequence numbers.
     package static let attemptsMax: UInt64 = 1 << 24
-    /// How long a shard remembers an attempt.
+    /// How long a shard stores the reply to a claim.
     package static let keptMilliseconds: UInt64 = 600_000
 
     /// A random id that identifies the client.
@@ -69,7 +71,9 @@ package struct ClaimStamp: Sendable, Hashable {
 }
 
 extension Reply {
-    /// Whether this reply to a blocking command's pop (`BlockingRequest.Source.take`) says that no data was available.
+    /// Whether this reply means that a blocking command found no data to pop.
+    ///
+    /// The reply must belong to a `BlockingRequest.Source.take` request.
     package var isEmptyHanded: Bool {
         guard outcome == .result, let value else { return outcome == .absent }
         var reader = ByteReader(value)

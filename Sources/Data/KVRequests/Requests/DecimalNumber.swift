@@ -1,7 +1,7 @@
 /// An exact fixed-point number with 17 decimal places, for INCRBYFLOAT.
 ///
-/// Unlike Redis's 80-bit floating point, it gives the same result on every machine. The magnitude is below 10²¹.
-/// Further places are rounded, with halves away from zero.
+/// Unlike Redis's 80-bit floating point, it gives the same result on every machine. The magnitude is below 10²¹. Input
+/// with more decimal places is rounded to the nearest value, and ties are rounded away from zero.
 package struct DecimalNumber: Equatable, Sendable {
     package static let fractionDigitsMax = 17
     /// The maximum length of text that can be parsed.
@@ -73,9 +73,12 @@ package struct DecimalNumber: Equatable, Sendable {
         return isNegative ? -number : number
     }
 
-    /// Converts digits with `fractionDigits` decimal places into a multiple of 10⁻¹⁷.
+    /// Converts a decimal number to an integer in units of 10⁻¹⁷; returns nil if the number is too large.
+    ///
+    /// The last `fractionDigits` digits are the ones after the decimal point.
     private static func scale(_ digits: [UInt8], _ fractionDigits: Int) -> Int128? {
-        // The number of digits in the result. Missing digits are zeros; the first extra digit decides the rounding.
+        // Compute how many digits the scaled integer has. If the input has fewer digits, it is padded with zeros. If it
+        // has more, the first dropped digit decides the rounding.
         let count = digits.count - fractionDigits + fractionDigitsMax
         guard count >= 0 else { return 0 }
         var magnitude: Int128 = 0

@@ -37,7 +37,7 @@ package struct Decision {
 
     package var change: Change
     package var outcome: Reply.Outcome
-    /// The reply's number.
+    /// The integer to return in the reply.
     package var integer: Int64 = 0
     /// Whether the reply carries the previous value, if there was one.
     package var returnsPrevious = false
@@ -90,11 +90,11 @@ package struct Decision {
         }
     }
 
-    /// Decides one write.
+    /// Computes the effect of one write.
     ///
     /// - Parameters:
-    ///   - request: A write; a logged read changes nothing and fails.
-    ///   - row: The present row, expired or not; nil if there is none or the request does not read it.
+    ///   - request: The write. A read request is invalid here, and results in a failure that changes nothing.
+    ///   - row: The key's current row, even if it has expired; nil if there is no row or the request does not need it.
     ///   - time: The entry's time.
     package init(_ request: Request, row: StoredValue?, time: UInt64) {
         let live: StoredValue? = if let row, !row.isExpired(at: time) { row } else { nil }

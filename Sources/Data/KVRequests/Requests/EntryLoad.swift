@@ -59,10 +59,10 @@ extension RequestBatch {
     /// The longest encoded reply that holds a number or an error.
     private static let shortReplyBytesMax = 512
 
-    /// Whether `items[first...]` stay atomic if sent with `joinAsChain`; if not, they need the leader executor.
+    /// Whether `joinAsChain` can send `items[first...]` atomically; if not, the items need the leader executor.
     ///
-    /// No transaction in the chain may fail on its own. So all writes must fit into one empty entry, and all replies
-    /// must fit within the reply limit.
+    /// A chain is atomic only if none of its transactions can fail while the others succeed. All writes must therefore
+    /// fit into one empty entry, and all replies must fit within the reply limit.
     package func mayChain(from first: Int, in layout: ShardLayout) -> Bool {
         let parts = items[first...]
         if layout.isDivided {

@@ -163,8 +163,8 @@ extension Request {
 
     /// Whether this is a view: a read-only transaction, possibly with conditions, that bypasses the log.
     ///
-    /// The `allOrNothing` flag signals that the caller does not rely on log order. An older leader logs the transaction
-    /// anyway, and gives the same reply.
+    /// The caller opts in by setting the `allOrNothing` flag, if the reads need not be ordered after writes in flight.
+    /// A leader that runs an older release logs the transaction anyway, and gives the same reply.
     package var isView: Bool {
         guard case .transaction(let bytes) = body, flags.contains(.allOrNothing) else { return false }
         var reader = ByteReader(bytes)
@@ -197,7 +197,7 @@ extension Request {
         }
     }
 
-    /// The requests of a transaction, as views into it.
+    /// Decodes the requests of a transaction; the results point into `bytes`.
     ///
     /// - Throws: if the bytes are not a transaction.
     package static func requests(

@@ -5,8 +5,9 @@ import KVBase
 // in its reply.
 
 extension Request {
-    /// Times in a request with an idempotency token are shifted in whole minutes, because a retry must encode to the
-    /// same bytes.
+    /// The granularity of time shifts for requests that have an idempotency token.
+    ///
+    /// A retry must encode to the same bytes as the first attempt, so the shift is rounded up to whole minutes.
     private static let tokenStepMilliseconds: Int64 = 60_000
 
     /// Returns a copy of an encoded write with its absolute times shifted by a signed offset.
@@ -58,7 +59,8 @@ extension Request {
         guard try reader.readByte() == RequestBatch.expiryAt else { return nil }
         var made = Array(bytes[..<reader.offset])
         let moment = try reader.readVarint()
-        // An out-of-range time must stay out of range. A past time must not become 0, which means "never".
+        // Do not shift a time that is too far in the future, so that it is still rejected. Clamp other times to at
+        // least 1, because 0 means "never expires".
         let isTooFar = moment > StoredValue.expiryMax - milliseconds.magnitude
         made.append(varint: isTooFar ? moment : UInt64(max(1, Int64(moment) + milliseconds)))
         return made + bytes[reader.offset...]
@@ -109,7 +111,9 @@ extension Request {
 }
 
 extension Reply {
-    /// Calls `body` with the reply's times shifted back, including those nested in a transaction's reply.
+    /// Calls `body` with a copy of this reply in which all absolute times are earlier by the given amount.
+    ///
+    /// For a transaction, the times in the nested replies are shifted too.
     package func movingMoments(
         earlierBy milliseconds: UInt64,
         isOfTransaction: Bool,

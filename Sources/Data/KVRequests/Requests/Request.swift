@@ -49,7 +49,7 @@ package struct Request {
         case rows(UnsafeRawBufferPointer)
         /// Internal: an encoded `HistoryOrder`.
         case history(UnsafeRawBufferPointer)
-        /// The fields of `LoggedParts`.
+        /// Internal: runs a large write that was logged in parts; the buffer holds an encoded `LoggedParts`.
         case runParts(UnsafeRawBufferPointer)
         /// Internal: the leader's `limits.atomic_bytes` and `limits.atomic_read_bytes`.
         case allowance(bytes: UInt64, readBytes: UInt64)
@@ -59,7 +59,9 @@ package struct Request {
     package enum Origin: Sendable {
         /// From a protocol server or a peer: internal operations are refused, and the slot must match the key.
         case submitted
-        /// An entry of the log, whose checksum was verified and whose requests were checked when they were submitted.
+        /// The bytes come from a log entry.
+        ///
+        /// The entry's checksum has been verified, and its requests were validated when they were submitted.
         case logged
         /// The inner request of an `.across` request.
         ///
@@ -98,7 +100,8 @@ package struct Request {
         guard key.count <= Limits.keyBytesMax else {
             throw .invalid(offset: 4, what: "a key of \(key.count) bytes, over \(Limits.keyBytesMax)")
         }
-        // A keyless operation has no key to check: its slot comes from inner requests, or only selects a shard.
+        // Check that the slot matches the key. For a keyless operation, only check that the key is empty: the slot
+        // comes from the inner requests, or merely selects a shard.
         guard slot < Slot.count,
             origin == .logged || (operation.isKeyless ? key.isEmpty : Slot(key: key).rawValue == slot)
         else { throw .invalid(offset: 2, what: "slot \(slot)") }

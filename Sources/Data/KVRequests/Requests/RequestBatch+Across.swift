@@ -80,7 +80,9 @@ extension RequestBatch {
 }
 
 extension Request {
-    /// The length-prefixed reads inside a request that `groupView` built; nil for any other request.
+    /// If this request was built by `groupView`, the read requests that it contains; otherwise nil.
+    ///
+    /// Each read request is prefixed with its length.
     package var readsOfGroupView: UnsafeRawBufferPointer? {
         guard case .across(let bytes) = body, let inner = try? Request(bytes, from: .logged),
             case .transaction(let reads) = inner.body, inner.flags.contains(.allOrNothing)

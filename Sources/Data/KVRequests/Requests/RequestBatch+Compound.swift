@@ -5,7 +5,7 @@ package import KVBase
 extension RequestBatch {
     /// Adds a write at an offset within a value; any gap is filled with zeros.
     ///
-    /// - Precondition: offset plus length is at most `Limits.valueBytesMax`, or every receiver refuses the request.
+    /// - Precondition: offset plus length is at most `Limits.valueBytesMax`. Otherwise, the request is refused.
     package mutating func setRange(
         _ key: UnsafeRawBufferPointer,
         at offset: UInt64,
@@ -20,7 +20,7 @@ extension RequestBatch {
 
     /// Adds an increment by a fractional amount; an absent key counts as 0.
     ///
-    /// - Precondition: `amount` is a `DecimalNumber`, or every receiver refuses the request.
+    /// - Precondition: `amount` is text that parses as a `DecimalNumber`. Otherwise, the request is refused.
     package mutating func addDecimal(_ key: UnsafeRawBufferPointer, _ amount: UnsafeRawBufferPointer, tag: UInt64) {
         add(.addDecimal, key, tag: tag) { $0.append(lengthPrefixed: amount) }
     }

@@ -6,10 +6,12 @@ package import KVBase
 extension RequestBatch {
     /// The framing overhead of each joined request, in the log entry and in its stored row.
     private static let joinedOverheadBytes = 64
-    /// The overhead of a joined delete, which is lower because a delete writes no row header.
+    /// The bytes that are added to a delete's length when the size of joined requests is estimated.
+    ///
+    /// This is less than `joinedOverheadBytes`, because a delete writes no row header.
     private static let removalOverheadBytes = 20
 
-    /// The longest request that is logged, or sent to another node, in one piece.
+    /// The maximum size of a request that can be logged or sent to another node without being split into parts.
     package static let wholeBytesMax = Limits.batchBytesMax + 256 << 10
 
     /// Whether `items[first...]` are too large for one logged transaction, and so need the leader executor.
@@ -18,7 +20,8 @@ extension RequestBatch {
             || size(from: first, overhead: 4) > Limits.batchBytesMax
     }
 
-    /// Whether `items[first...]` could exceed the size limit if `joinAsChain` put each in its own transaction.
+    /// Whether `items[first...]` could exceed the batch size limit after `joinAsChain` wraps each item in a
+    /// transaction.
     func mayOutgrowChain(from first: Int) -> Bool {
         size(from: first, overhead: Self.joinedOverheadBytes + 16) > Limits.batchBytesMax
     }
@@ -144,7 +147,7 @@ extension [RequestBatch.Item] {
         chains { isDividedTransaction($0, home) }
     }
 
-    /// The chains of two or more joined requests for which `isWanted` holds.
+    /// Returns the index range of each chain of two or more joined requests that satisfies `isWanted`.
     package func chains(where isWanted: (Range<Int>) -> Bool) -> [Range<Int>] {
         var found: [Range<Int>] = []
         var start = 0

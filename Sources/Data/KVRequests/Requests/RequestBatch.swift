@@ -2,7 +2,7 @@ package import KVBase
 
 /// How fresh a read must be.
 package enum Consistency: UInt8, Sendable {
-    /// Sees every write that was acknowledged before it began.
+    /// The read sees every write that was acknowledged before the read began.
     case linearizable = 0
     /// Like `linearizable`, but relies on the leader's lease instead of a quorum round, if leases are enabled.
     case lease = 1
@@ -23,7 +23,9 @@ package struct RequestBatch: Sendable {
         package var tag: UInt64
         package var slot: Slot
         package var operation: Operation
-        /// Whether the request goes through the log: true for writes, and for transactions unless `Request.isView`.
+        /// Whether the request goes through the log.
+        ///
+        /// This is true for writes, and for all transactions except read-only views (see `Request.isView`).
         package var isWrite: Bool
         /// How fresh a read must be; writes ignore it.
         package var consistency: Consistency
@@ -47,7 +49,7 @@ package struct RequestBatch: Sendable {
         package var hasWaitedForTime = false
     }
 
-    /// Whether any item has `joinsPrevious`.
+    /// Whether `joinsPrevious` is set on any item in the batch.
     package internal(set) var joins = false
 
     /// An upper bound on the feature level that any item needs.
@@ -58,7 +60,7 @@ package struct RequestBatch: Sendable {
 
     /// The requests' bytes, one after the other, in the form of RequestFormat.
     package private(set) var bytes: [UInt8] = []
-    /// In order of arrival.
+    /// The batch's requests, in the order in which they were added.
     package internal(set) var items: [Item] = []
 
     package init() {}
@@ -111,7 +113,9 @@ package struct RequestBatch: Sendable {
         end()
     }
 
-    /// Adds a change of expiry; `.none` removes the expiry, and `.keep` is refused when applied.
+    /// Adds a request that changes a key's expiry.
+    ///
+    /// Pass `Expiry.none` to remove the expiry. A request with `Expiry.keep` fails when it is applied.
     package mutating func expire(
         _ key: UnsafeRawBufferPointer,
         _ expiry: Expiry,
@@ -262,7 +266,7 @@ package struct RequestBatch: Sendable {
         }
     }
 
-    /// The encoded kind of `Expiry.at`.
+    /// The byte that identifies `Expiry.at` in an encoded request.
     static let expiryAt: UInt8 = 3
 
     private mutating func append(_ expiry: Expiry) {

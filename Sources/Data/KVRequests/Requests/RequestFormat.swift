@@ -66,13 +66,13 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case delete = 17
     /// Sets or removes an expiry.
     case expire = 18
-    /// Adds to a decimal number.
+    /// Increments an integer that is stored as decimal text.
     case increment = 19
     /// Adds bytes at the end of a value.
     case append = 20
     /// Writes bytes into the middle of a value.
     case setRange = 21
-    /// Adds to a decimal number with a fraction.
+    /// Increments a stored number by an amount that may have a fractional part.
     case addDecimal = 22
     /// Moves or copies a value to another key of the same slot.
     case rename = 23
@@ -167,7 +167,7 @@ package enum Expiry: Equatable, Sendable {
     case none
     /// Keeps the current expiry.
     case keep
-    /// This many milliseconds after the log entry's time.
+    /// The key expires this many milliseconds after the log entry's time.
     case after(milliseconds: UInt64)
     /// At this time, in milliseconds since 1970.
     ///
@@ -180,19 +180,19 @@ package enum Expiry: Equatable, Sendable {
 /// The raw values are part of the log and wire formats.
 package enum ExpireRule: UInt8, Sendable {
     case always = 0
-    /// Only if there is no expiry.
+    /// Sets the expiry only if the key does not have one yet.
     case ifNone = 1
-    /// Only if the key has an expiry.
+    /// Changes the expiry only if the key already has one.
     case ifSome = 2
-    /// Only if the new expiry is later than the current one.
+    /// Changes the expiry only if the new expiry is later than the current one.
     ///
     /// A key without an expiry is treated as expiring infinitely late.
     case ifLater = 3
-    /// Only if the new expiry is earlier than the current one.
+    /// Changes the expiry only if the new expiry is earlier than the current one.
     ///
     /// A key without an expiry is treated as expiring infinitely late.
     case ifEarlier = 4
-    /// Only if the key has an expiry, and the new one is earlier.
+    /// Changes the expiry only if the key already has one and the new expiry is earlier.
     case ifSomeAndEarlier = 5
 
     /// The lowest feature level at which every node knows the rule; 0 if all releases do.
@@ -211,7 +211,9 @@ package enum ShardOrder: Equatable, Sendable {
     case resume(since: Epoch)
     /// The given group now owns the shard, so the local data is dropped.
     case release(to: GroupID)
-    /// The shard comes from another group, which froze it with this revision and chained hash.
+    /// The group takes over the shard from another group.
+    ///
+    /// The revision and chained hash are the values that the shard had when the other group froze it.
     case adopt(from: GroupID, revision: UInt64, chainedHash: UInt64)
 }
 
@@ -220,7 +222,7 @@ package struct RenameOptions: OptionSet, Sendable {
     package init(rawValue: UInt8) { self.rawValue = rawValue }
     /// Copies instead of moving.
     package static let keepsSource = RenameOptions(rawValue: 1)
-    /// Only if the destination is absent.
+    /// The operation takes effect only if the destination key does not exist.
     package static let onlyIfAbsent = RenameOptions(rawValue: 2)
     /// All bits that this version knows.
     package static let known: RenameOptions = [.keepsSource, .onlyIfAbsent]
@@ -231,7 +233,9 @@ package struct SessionStamp: Sendable, Equatable {
     package var session: UInt64
     /// The request's number in the session; a retry reuses it.
     package var sequence: UInt64
-    /// The lowest number that the client still waits for: results below it may be forgotten.
+    /// The lowest sequence number for which the client still awaits a reply.
+    ///
+    /// The shard may discard the results of earlier requests.
     package var lowestOutstanding: UInt64
 
     package init(session: UInt64, sequence: UInt64, lowestOutstanding: UInt64) {
@@ -243,13 +247,13 @@ package struct SessionStamp: Sendable, Equatable {
 
 /// The bounds of sessions, tokens and transactions.
 package enum SessionLimits {
-    /// How many results a session keeps in a shard.
+    /// The maximum number of results that a shard stores for one session.
     package static let resultsMax = 256
-    /// How many bytes of results a session keeps in a shard.
+    /// The maximum total size of the results that a shard stores for one session.
     package static let resultBytesMax = 1 << 20
-    /// How long an idle session lives by default.
+    /// The default idle timeout of a session.
     package static let lifeMillisecondsDefault: UInt64 = 60_000
-    /// The allowed lifetimes of an idle session.
+    /// The valid range for a session's idle timeout.
     package static let lifeMilliseconds: ClosedRange<UInt64> = 1_000...86_400_000
     /// The maximum length of a token, in bytes.
     package static let tokenBytesMax = 255

@@ -58,7 +58,7 @@ package final class ShardReplies: ReplySink {
             guard state.missing == 0 else { return nil }
             return state.error.map { .failure($0) } ?? .success(state.isDone)
         }
-        // Outside the lock, because the completion can run arbitrary code.
+        // Call the completion outside the lock, because it can run arbitrary code.
         if let result { completion(result) }
     }
 }

@@ -31,15 +31,17 @@ package struct SlowRequestRecord: Sendable, Equatable {
 
     /// A sequence number, unique within this process.
     package var id: UInt64
-    /// In milliseconds since 1970.
+    /// When the request finished, in milliseconds since 1970.
     package var finishedAt: UInt64
     package var group: GroupID
     package var shard: ShardID
-    /// The operation at the leader; if nil, the group, shard, index and stages are unknown.
+    /// The operation as the leader recorded it.
+    ///
+    /// If this is nil, the leader's data is missing, so the group, shard, index and stages are unknown too.
     package var operation: Operation?
     /// The protocol server's measurement; nil if only the leader recorded the request.
     package var served: ServedRequest?
-    /// Truncated to `keyBytesMax`.
+    /// The request's key, truncated to `keyBytesMax` bytes.
     package var key: [UInt8]
     /// How many requests shared the entry or read round, including this one.
     package var requests: Int
@@ -47,7 +49,7 @@ package struct SlowRequestRecord: Sendable, Equatable {
     package var index: LogIndex
     package var stages: Stages
 
-    /// How much of a key is kept.
+    /// The maximum number of key bytes that a record stores.
     package static let keyBytesMax = 64
 
     package init(

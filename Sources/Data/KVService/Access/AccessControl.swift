@@ -13,7 +13,10 @@ package final class AccessControl: Sendable {
         var tokens: [UInt64: String] = [:]
     }
 
-    /// Notified after each change, so that permissions are also rechecked for blocked clients, which send no requests.
+    /// The observers to notify after each change.
+    ///
+    /// Permissions are normally checked with each request. A blocked client sends no requests, so an observer must
+    /// recheck its permissions.
     package let observers = Observers()
     private let state = Mutex(State())
     private let generationNumber = Atomic<UInt64>(1)
@@ -46,7 +49,7 @@ package final class AccessControl: Sendable {
 
     package var isRequiredByConfiguration: Bool { isDemanded }
 
-    /// Grows with each change.
+    /// A counter that increases whenever the access state changes.
     package var generation: UInt64 { generationNumber.load(ordering: .acquiring) }
 
     package var current: AccessState { state.withLock { $0.access } }
@@ -65,7 +68,9 @@ package final class AccessControl: Sendable {
         }
     }
 
-    /// The principal with its current permissions; nil if the user was removed or the credentials changed.
+    /// Returns `principal` with its permissions brought up to date.
+    ///
+    /// Returns nil if the user was removed or the user's credentials have changed.
     package func renewed(_ principal: Principal) -> Principal? {
         guard let user = user(principal.name), user.credentialVersion == principal.credentialVersion else { return nil }
         return Principal(principal.name, user)

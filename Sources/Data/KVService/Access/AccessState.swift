@@ -153,7 +153,7 @@ package enum AccessCommand: Sendable, Equatable {
     case addUser(String, isAdministrator: Bool, passwordHash: String, grants: [AccessGrant])
     case setPassword(String, hash: String)
     case setAdministrator(String, Bool)
-    /// Replaces existing grants for the same prefixes.
+    /// Adds grants to a user, replacing any existing grants for the same prefixes.
     case grant(String, [AccessGrant])
     /// Removes the grants for exactly these prefixes.
     case revoke(String, prefixes: [[UInt8]])
@@ -162,9 +162,9 @@ package enum AccessCommand: Sendable, Equatable {
     case removeToken(String, id: UInt64)
     /// Sets whether clients must authenticate.
     case enable(Bool)
-    /// Creates an administrator if there is none.
+    /// Creates an administrator if the cluster has none.
     ///
-    /// With `isRecovery`, sets the password unconditionally.
+    /// If `isRecovery` is true, the user's password is set even if an administrator already exists.
     case bootstrap(String, hash: String, isRecovery: Bool)
 
     /// The action and the affected user, without secrets, for the audit log.

@@ -1,11 +1,11 @@
 /// The operations allowed on the keys under a prefix.
 package struct Permissions: OptionSet, Sendable, Hashable {
-    /// Part of the stored format.
+    /// The permission bits, which are part of the storage format.
     package let rawValue: UInt8
     package init(rawValue: UInt8) { self.rawValue = rawValue }
-    /// Reading values, and testing whether keys exist.
+    /// Permission to read values, and to test whether keys exist.
     package static let read = Permissions(rawValue: 1)
-    /// Writing and removing.
+    /// Permission to write and delete keys.
     package static let write = Permissions(rawValue: 2)
     /// All bits that this version knows.
     package static let all: Permissions = [.read, .write]
@@ -43,9 +43,11 @@ package struct AccessUser: Sendable, Equatable {
     package var isAdministrator: Bool
     /// A slow hash in crypt(5) format; empty if the user has no password.
     package var passwordHash: String
-    /// Grows with every change of password or tokens, which invalidates earlier logins.
+    /// A number that increases whenever the user's password or tokens change.
+    ///
+    /// Logins that were made with an older version become invalid.
     package var credentialVersion: UInt64
-    /// Sorted by prefix, without duplicates.
+    /// The user's grants, sorted by prefix and without duplicates.
     package var grants: [AccessGrant]
     /// SHA-256 of each token's secret, by the token's id.
     package var tokens: [UInt64: [UInt8]]

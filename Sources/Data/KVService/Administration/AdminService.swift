@@ -24,7 +24,7 @@ package protocol AdminService: AnyObject, Sendable {
     )
     /// Stops this node gracefully after responding.
     ///
-    /// Without `force`, the remaining nodes must form a majority.
+    /// Unless `force` is true, the request is refused if the remaining nodes would not form a majority.
     func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void)
 }
 

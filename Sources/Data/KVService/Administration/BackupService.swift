@@ -35,13 +35,13 @@ package protocol BackupService: AnyObject, Sendable {
 
 /// Determines which writes a backup contains.
 package enum BackupConsistency: Sendable {
-    /// All writes acknowledged before the request, and possibly later ones.
+    /// The backup contains all writes that were acknowledged before the request, and possibly later ones.
     ///
     /// The node asks each group's leader for the index to wait for.
     case current
-    /// Exactly the writes acknowledged before one point in time.
+    /// The backup contains exactly the writes that were acknowledged before a single point in time.
     ///
-    /// A node that does not lead every group answers `notLeader`.
+    /// The node must lead every group; otherwise the request fails with `notLeader`.
     case fenced
     /// The backup contains the writes that this node has applied, no matter how far the node lags.
     ///

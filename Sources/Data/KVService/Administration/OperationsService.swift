@@ -6,7 +6,7 @@ package import KVRequests
 ///
 /// Thread-safe.
 package protocol OperationsService: AnyObject, Sendable {
-    /// Every setting in the order of the reference file.
+    /// All settings, in the order in which the reference configuration file lists them.
     var settings: [NodeSetting] { get }
 
     /// Changes a setting until the process ends.

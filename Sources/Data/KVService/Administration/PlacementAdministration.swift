@@ -7,10 +7,10 @@ package import KVRequests
 /// Only the leader of group 0 accepts changes; other nodes answer `notLeader`. Repeating a change is not an error.
 /// Thread-safe.
 package protocol PlacementAdministration: AnyObject, Sendable {
-    /// Reports the nodes of each group, and the driver's current steps and reasons for waiting.
+    /// Reports the nodes of each group, the placement driver's current steps, and why the driver is waiting.
     ///
-    /// Any node answers, by asking the leader of group 0. Without a leader, the node gives its own view, and `driver`
-    /// is nil.
+    /// Any node can answer, because it asks the leader of group 0. If there is no leader, the node reports its own
+    /// view, and the result's `driver` field is nil.
     func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void)
     /// Computes the placement driver's remaining steps; only the leader of group 0 answers.
     func placementPlan(completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void)
@@ -28,7 +28,9 @@ package enum ParsedPlacementChange: Sendable, Equatable {
     case turnOn(replicas: Int?)
     case pause
     case resume
-    /// Allows the driver to divide groups even if they have served multi-slot requests, which may then fail.
+    /// Allows the placement driver to divide groups even if they have served multi-slot requests.
+    ///
+    /// Such requests may fail after the division.
     case agreeToDivide
     /// Moves one replica, and pins the group so that balancing does not move it back.
     case move(GroupID, from: NodeID, to: NodeID)
@@ -45,23 +47,23 @@ package enum ParsedPlacementChange: Sendable, Equatable {
 
 /// The goals of the placement driver, most important first; a later goal never undoes an earlier one.
 package enum PlacementGoal: String, Sendable, CaseIterable {
-    /// Every group has the desired number of replicas on live nodes.
+    /// Every group should have the desired number of replicas on live nodes.
     case replicas
-    /// Nodes that are drained or removed hold no data.
+    /// Drained or removed nodes should hold no data.
     case drain
-    /// The replicas of a group are in different zones.
+    /// The replicas of a group should be in different zones.
     case zones
-    /// No node is nearly full.
+    /// No node's disk should be nearly full.
     case disks
-    /// Every node holds its share of the data.
+    /// The data should be balanced across the nodes.
     case bytes
-    /// Every node leads its share of the groups.
+    /// Leadership of the groups should be balanced across the nodes.
     case leaders
 }
 
 /// A step that the placement driver has decided on.
 ///
-/// Operators see its `report`.
+/// The `report` property converts it to the form that operators see.
 package struct PlacementStep: Sendable, Equatable {
     package enum Kind: String, Sendable, CaseIterable {
         /// A replica on `target` replaces the one on `source`.

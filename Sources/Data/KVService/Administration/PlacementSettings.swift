@@ -12,7 +12,7 @@ package struct PlacementSettings: Sendable, Equatable {
         /// Placement is off, and every node holds every group.
         case all
 
-        /// The number of replicas for a cluster of this many nodes; nil for `all`.
+        /// Returns the number of replicas per group in a cluster of the given size, or nil if the setting is `.all`.
         package func count(nodes: Int) -> Int? {
             switch self {
             case .auto: nodes >= 5 ? 5 : 3
@@ -23,7 +23,9 @@ package struct PlacementSettings: Sendable, Equatable {
         }
     }
 
-    /// Whether the driver may divide a group, which can make requests over several slots fail.
+    /// Whether the placement driver may split a group's shards between two groups.
+    ///
+    /// After a split, a multi-slot request fails if its keys are in different groups.
     package enum Divide: String, Sendable, CaseIterable {
         /// A group that served multi-slot requests in the last week is divided only after the operator agrees.
         case ask
@@ -31,7 +33,7 @@ package struct PlacementSettings: Sendable, Equatable {
         case never
     }
 
-    /// Used only when a cluster is created.
+    /// The number of replicas per group; this setting is used only when a cluster is created.
     package var replicas = Replicas.all
     /// How long a node may be unreachable before its replicas are rebuilt on other nodes.
     package var repairAfterNanoseconds: UInt64 = 600_000_000_000

@@ -31,16 +31,20 @@ package final class ChangeFollower: Sendable {
         )
     }
 
-    /// How long to retry before reporting the error, so that the client tries another node.
+    /// How long a failing query is retried.
+    ///
+    /// After this time the error is reported, so that the client can try another node.
     package static let patienceMilliseconds: UInt64 = 15_000
     package static let retryMilliseconds: UInt64 = 200
 
     private struct State {
         var query: ChangeQuery
-        /// The last page's `hasMore`; nil before the first page.
+        /// Whether the last page reported that more changes are waiting; nil before the first page.
         var hasMore: Bool?
         var isStopped = false
-        /// Numbers the queries, so that an older query cannot overwrite a newer query's `wait`.
+        /// The number of queries started so far.
+        ///
+        /// It identifies the latest query, which is the only one that may set the `wait` property.
         var queryCount = 0
         var wait: ChangeWait?
     }
@@ -58,7 +62,7 @@ package final class ChangeFollower: Sendable {
     private let timer: Timer
     private let state: Mutex<State>
 
-    /// Starts at the query's position; its `waitMilliseconds` is ignored.
+    /// Creates a follower that starts at the query's position; the query's `waitMilliseconds` is ignored.
     package init(_ service: any ChangeService, _ query: ChangeQuery, timer: Timer = .system) {
         self.service = service
         self.timer = timer
@@ -90,8 +94,8 @@ package final class ChangeFollower: Sendable {
 
     /// Reads the next page of a stream; an empty page only reports progress.
     ///
-    /// The first call does not wait, so the client gets a position or an error immediately. If the previous page had
-    /// `hasMore`, the call does not wait either, so the client learns when it has caught up.
+    /// The first call does not wait for changes, so that the client gets a position or an error immediately. A call
+    /// also returns immediately if the previous page set `hasMore`, so that the client learns when it has caught up.
     package func next() async throws(ChangeFailure) -> ChangePage {
         let hasMore = state.withLock { $0.hasMore }
         // End the wait on a whole second, so that all idle streams wake the thread together. Wake-ups are the main cost
@@ -117,7 +121,8 @@ package final class ChangeFollower: Sendable {
             // Wait for changes only if the query starts at a fixed position. The starts `.now` and `.oldest` move over
             // time, so retrying a failed wait from either of them could skip changes.
             let isAnchored = state.query.start != .now && state.query.start != .oldest
-            // A retry does not wait for changes, so that recovery from the failure is noticed immediately.
+            // After a failure, query without waiting for new changes. The reply then shows immediately whether the
+            // service has recovered.
             let waits = isAnchored && !state.isStopped && attempt.failingSince == nil
             state.query.waitMilliseconds = waits ? share : 0
             state.queryCount += 1

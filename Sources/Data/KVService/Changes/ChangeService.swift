@@ -16,18 +16,24 @@ package protocol ChangeService: AnyObject, Sendable {
     @discardableResult
     func changes(_ query: ChangeQuery, completion: @escaping ChangeCompletion) -> ChangeWait
 
-    /// Whether the stream is on, as far as this node knows; it costs no more than reading a flag.
+    /// Whether the change stream is enabled, as far as this node knows.
+    ///
+    /// This property is cheap, because it only reads a flag.
     var keepsChanges: Bool { get }
 
-    /// Whether the node has been partitioned from its cluster for longer than a failover takes, so waiting is futile.
+    /// Whether the node has been partitioned from its cluster for longer than a failover takes.
+    ///
+    /// If so, there is no point in waiting for changes on this node.
     var isCutOff: Bool { get }
 
-    /// Reads the retention and the extent of the history; it succeeds while the stream is off, too.
+    /// Reads the retention setting and the range of history that is available.
+    ///
+    /// This works even while the change stream is disabled.
     func changeStatus(completion: @escaping ChangeStatusCompletion)
 
-    /// Sets the cluster's retention, or turns the stream off with nil; only for administrators.
+    /// Sets how much change history the cluster keeps; passing nil disables the change stream.
     ///
-    /// When it succeeds, every shard follows the new setting.
+    /// Only administrators may do this. By the time the call succeeds, every shard uses the new setting.
     func keepChanges(_ retention: ChangeRetention?, completion: @escaping ChangeStatusCompletion)
 }
 
@@ -74,7 +80,8 @@ extension ChangeService {
             switch result {
             case .success(let page): completion(.success(page.position))
             case .failure(let failure):
-                // A user who may read nothing gets an empty listing, not an error.
+                // Return no position instead of a permission error, so that a user without read access gets an empty
+                // listing.
                 let hasNone = failure.error.code == .changesOff || failure.error.code == .permissionDenied
                 completion(hasNone ? .success(nil) : .failure(failure.error))
             }
@@ -89,7 +96,10 @@ extension ChangeService {
         }.get()
     }
 
-    /// Reads a page of changes; cancelling the task ends the wait, so the caller should then check for cancellation.
+    /// Reads a page of changes.
+    ///
+    /// If the task is cancelled, the query stops waiting but does not throw, so the caller should check for
+    /// cancellation afterwards.
     package func changes(_ query: ChangeQuery) async throws(ChangeFailure) -> ChangePage {
         let pending = Mutex<ChangeWait?>(nil)
         return try await withTaskCancellationHandler {

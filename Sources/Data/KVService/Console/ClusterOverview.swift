@@ -2,9 +2,10 @@ package import KVBase
 
 /// Provides an overview of the whole cluster; cheap enough to poll every second.
 package protocol OverviewService: AnyObject, Sendable {
-    /// Polls the peers and answers within a second, even without a majority.
+    /// Polls the peers and returns an overview within a second, even if the cluster has no majority.
     ///
-    /// The layout is omitted if its tag is `knownLayout`. Thread-safe.
+    /// If `knownLayout` matches the current layout's tag, the caller already has the layout, so the overview omits it.
+    /// Thread-safe.
     func overview(knownLayout: String?, completion: @escaping @Sendable (ClusterOverview) -> Void)
 }
 
@@ -29,7 +30,8 @@ package struct ClusterOverview: Sendable, Equatable {
         package var change = ""
         /// The groups that this member leads, in ascending order.
         package var leads: [GroupID] = []
-        /// Nil if the node is not up, was not asked yet, or runs an older version.
+        /// The member's health and counters; nil if it is unreachable, has not been polled yet, or runs an older
+        /// version.
         package var summary: NodeSummary?
 
         package init(id: NodeID, contact: Contact) {
@@ -38,7 +40,7 @@ package struct ClusterOverview: Sendable, Equatable {
         }
     }
 
-    /// The nodes of one group, each list ascending.
+    /// The nodes that host one group; each list is sorted by node id.
     package struct Group: Sendable, Equatable {
         package var id: GroupID
         /// All nodes with a replica.
@@ -68,9 +70,9 @@ package struct ClusterOverview: Sendable, Equatable {
     /// The node that produced this overview.
     package var node: NodeID
     package var clusterName = ""
-    /// Ascending by id.
+    /// The cluster's members, sorted by id.
     package var members: [Member] = []
-    /// Changes whenever the layout does.
+    /// A tag that changes whenever the layout changes.
     package var layoutTag = ""
     package var layout: Layout?
 

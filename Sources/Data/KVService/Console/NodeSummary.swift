@@ -33,14 +33,14 @@ package struct NodeSummary: Sendable, Equatable {
     ///
     /// Its operation and stage are strings, so that nodes on other releases can display them.
     package struct Slow: Sendable, Equatable {
-        /// In milliseconds since 1970.
+        /// When the request finished, in milliseconds since 1970.
         package var finishedAt: UInt64
         package var operation: String
         package var key: String
         package var microseconds: UInt64
         /// The stage that took longest.
         package var stage: String
-        /// Empty if unknown.
+        /// The name of the user who sent the request; empty if unknown.
         package var user = ""
 
         package init(finishedAt: UInt64, operation: String, key: String, microseconds: UInt64, stage: String) {
@@ -68,7 +68,7 @@ package struct NodeSummary: Sendable, Equatable {
     package var alarms: [Alarm] = []
     /// The snapshots that the node is sending.
     package var snapshots: [NodeStatus.Snapshot] = []
-    /// Newest first.
+    /// The node's recent slow requests, newest first.
     package var slowRequests: [Slow] = []
 
     package init() {}

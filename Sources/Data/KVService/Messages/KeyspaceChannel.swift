@@ -31,10 +31,10 @@ package enum KeyspaceChannel {
         if flags.contains(.keyevent) { body(keyevent + middle + eventName, name) }
     }
 
-    /// The name to check a subscriber's read permission against.
+    /// Returns the name that a subscriber must have permission to read in order to receive a message.
     ///
-    /// It is the affected key for a keyspace notification, and otherwise the channel. A `__keyevent@` channel carries
-    /// the key in `message`, so the result is nil if `message` is nil.
+    /// For a keyspace notification, this is the affected key; for other messages, it is the channel name. A
+    /// `__keyevent@` channel carries the key in `message`, so the result is nil if `message` is nil.
     package static func subject(
         of channel: UnsafeRawBufferPointer,
         message: UnsafeRawBufferPointer?

@@ -50,7 +50,7 @@ package enum MessageRecord {
         }
     }
 
-    /// Whether a batch can be understood without the batches before it.
+    /// Whether a batch begins with a `.restart` record, and therefore does not depend on earlier batches.
     package static func beginsWithRestart(_ bytes: UnsafeRawBufferPointer) -> Bool {
         bytes.first == Tag.restart.rawValue
     }
@@ -90,7 +90,7 @@ package enum MessageRecord {
     }
 }
 
-/// A value of `notify-keyspace-events`; all nodes adopt the newest.
+/// A timestamped value of the `notify-keyspace-events` setting; all nodes adopt the most recent value.
 package struct KeyspaceSetting: Sendable {
     var flags: KeyspaceFlags
     /// When CONFIG SET made this setting, in milliseconds since 1970.

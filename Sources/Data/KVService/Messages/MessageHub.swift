@@ -21,7 +21,7 @@ package final class MessageHub: Sendable {
     private let wanted = Atomic<UInt16>(0)
     private let olderPeerExists = Atomic(false)
     private let lacksContact = Atomic(false)
-    /// Notified when the node becomes cut off.
+    /// The observers to notify when the node loses contact with its cluster.
     package let cutOffObservers = Observers()
 
     package init(limits: MessageLimits = MessageLimits(), keyspaceFlags: KeyspaceFlags = []) {
@@ -51,7 +51,9 @@ package final class MessageHub: Sendable {
         return outlet
     }
 
-    /// Forgets a peer and its subscribers, and returns whether the peer had confirmed all its records.
+    /// Removes a peer and its subscribers.
+    ///
+    /// Returns true if the peer had acknowledged every record that was queued for it.
     @discardableResult
     package func detach(_ peer: MessageOutlet) -> Bool {
         change { router in
@@ -69,13 +71,13 @@ package final class MessageHub: Sendable {
 
     /// Drops a peer's queue and sends the peer a `restart` record.
     ///
-    /// Call this if the peer may have missed the batch that ends at `position`. Does nothing if that position is
-    /// already settled.
+    /// Call this if the peer may have missed the batch that ends at `position`. The method does nothing if that batch
+    /// has already been handled or dropped.
     package func restart(_ peer: MessageOutlet, afterLosing position: UInt64) {
         change { if position > peer.settled { $0.restart(peer) } }
     }
 
-    /// Calls `completion` once every outlet has handled or lost the records that are queued now.
+    /// Calls `completion` once all records that are currently queued for any outlet have been handled or dropped.
     package func whenSettled(_ completion: @escaping @Sendable () -> Void) { change { $0.whenSettled(completion) } }
 
     /// Applies a peer's batch, up to its first malformed record.
@@ -163,7 +165,9 @@ package final class MessageHub: Sendable {
 
     package var wantsKeyEvents: Bool { !wantedEvents.isEmpty }
 
-    /// Passes on the events of an entry that a leader on this node has applied.
+    /// Publishes a log entry's keyspace events to subscribers.
+    ///
+    /// A leader on this node calls this method after it has applied the entry.
     package func report(_ events: KeyEvents) {
         if wantsKeyEvents { change { $0.report(events) } }
     }

@@ -4,21 +4,23 @@
 ///
 /// SENDABLE: the hub's lock guards all variables.
 package final class MessageOutlet: @unchecked Sendable {
-    /// Complete records, and the queue position after them.
+    /// A batch of whole records, together with the queue position at which the batch ends.
     package struct Batch: Sendable {
         package fileprivate(set) var bytes: [UInt8]
         package fileprivate(set) var end: UInt64
     }
 
     let isPeer: Bool
-    /// Tells the owner to take batches; called without the lock.
-    let wake: @Sendable () -> Void
-    /// The number of subscribers at the destination.
-    var interest: [Subscription: Int] = [:]
-    /// The queue position after the records that tell the peer about this node's CLIENT TRACKING clients.
+    /// Notifies the outlet's owner that batches are ready to be taken.
     ///
-    /// Until the peer has handled those records, it may not report changed keys. So the clients' caches are invalidated
-    /// when this position is reached.
+    /// It is called without holding the lock.
+    let wake: @Sendable () -> Void
+    /// The number of subscribers that this outlet's destination has for each subscription.
+    var interest: [Subscription: Int] = [:]
+    /// The queue position at which the peer will have learned that this node has CLIENT TRACKING clients.
+    ///
+    /// Until then, the peer might not report changed keys. The clients' caches are therefore invalidated once the peer
+    /// has handled the queue up to this position.
     var trackingKnownAt: UInt64?
     private(set) var written: UInt64 = 0
     /// The position up to which all records were either handled or dropped.

@@ -25,7 +25,9 @@ struct MessageRouter {
     private var waiters: [Waiter] = []
     private var subscriptionBytes = 0
     private var localPatternCount = 0
-    /// The number of (outlet, subscription) pairs for keyspace notifications, and for CLIENT TRACKING.
+    /// Separate counts of the listeners for keyspace notifications and for CLIENT TRACKING.
+    ///
+    /// Each subscription counts once per outlet.
     private var listeners = (notifications: 0, changes: 0)
     /// Caches the route for consecutive messages on one channel; any change of subscriptions clears it.
     private var lastRoute: Route?
@@ -190,7 +192,7 @@ struct MessageRouter {
                 return
             }
             guard Database(of: key) != .system else { return }
-            // Trackers do not need the `.new` event, because another event for the same key always follows it.
+            // CLIENT TRACKING does not need the `.new` event, because another event for the same key always follows it.
             if event != .new {
                 let name = UnsafeRawBufferPointer(rebasing: Database.name(of: key))
                 for outlet in trackers { send(.changed(name), to: outlet) }

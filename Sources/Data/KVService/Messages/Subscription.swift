@@ -8,7 +8,7 @@ package struct Subscription: Hashable, Sendable {
         case pattern = 1
         /// A channel of SSUBSCRIBE and SPUBLISH; patterns never match it.
         case shardChannel = 2
-        /// The names of all keys that change, for CLIENT TRACKING.
+        /// A subscription to the names of all changed keys, which CLIENT TRACKING uses.
         case changes = 3
     }
 
@@ -22,7 +22,7 @@ package struct Subscription: Hashable, Sendable {
         self.name = name
     }
 
-    /// Compares without copying the name.
+    /// Whether this subscription has the given kind and name; the name is compared without being copied.
     package func equals(_ kind: Kind, _ name: UnsafeRawBufferPointer) -> Bool {
         self.kind == kind && self.name.count == name.count && self.name.elementsEqual(name)
     }
@@ -59,9 +59,9 @@ package struct MessageLimits: Sendable {
     package var batchBytes = 256 << 10
     /// Publishers pause while a queue is larger than this.
     package var congestedBytes = 4 << 20
-    /// A queue that exceeds this size is dropped.
+    /// The maximum size of a message queue; a queue that grows larger is dropped.
     ///
-    /// The limit must leave room to send a peer all of this node's subscriptions.
+    /// The limit must be high enough to queue this node's complete list of subscriptions for a peer.
     package var queueBytesMax = 96 << 20
 
     package init() {}

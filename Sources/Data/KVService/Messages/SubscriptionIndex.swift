@@ -26,7 +26,9 @@ package struct SubscriptionIndex<Member: AnyObject> {
         (subscription.kind == .pattern ? patterns[subscription.name]?.shares : exact[subscription]) ?? []
     }
 
-    /// Sets a member's count; zero removes the member, and a pattern that is too long is ignored.
+    /// Sets the number of subscribers that a receiver has for a subscription.
+    ///
+    /// A count of zero removes the receiver. The call is ignored if the subscription is a pattern that is too long.
     package mutating func set(_ count: Int, of member: Member, for subscription: Subscription) {
         guard subscription.kind == .pattern else {
             let before = exact.count
@@ -52,7 +54,8 @@ package struct SubscriptionIndex<Member: AnyObject> {
         if count > 0 { shares.append(Share(member: member, count: count)) }
     }
 
-    /// Visits the members of a channel, and then those of each pattern that matches it.
+    /// Visits the receivers that subscribe to a channel, followed by the receivers of each matching pattern.
+    ///
     /// - Complexity: O(patterns).
     package func visit(_ channel: Subscription, _ body: (_ pattern: [UInt8]?, [Share]) -> Void) {
         if let shares = exact[channel] { body(nil, shares) }

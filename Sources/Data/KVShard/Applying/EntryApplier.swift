@@ -14,8 +14,9 @@ package import KVStorage
 ///  └──────────────▶ applied ◀──────────────────────────┘
 /// ```
 ///
-/// No shard is written before every shard of the entry is prepared, so an entry is never half visible while a block is
-/// read. After `blocked` or `stalled` the same entry must be given again; the replies are there once it is `applied`.
+/// All shards of an entry are prepared before any shard is written. Readers therefore never see a partly applied entry
+/// while the applier waits for the disk. If the result is `.blocked` or `.stalled`, the caller must pass the same entry
+/// again. The replies are available once the result is `.applied`.
 ///
 // SENDABLE: owned by the group's home scheduler; nothing else touches it.
 package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
@@ -28,7 +29,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         /// The caller runs `MissingRows.fetch()` on a worker for each element. It then passes the results to the
         /// `deliver` method on the home scheduler, and applies the entry again.
         case blocked([MissingRows<Store>])
-        /// Memtables are full: apply again once a flush made room.
+        /// The memtables are full; apply the entry again after a flush has made room.
         case stalled
     }
 
@@ -43,10 +44,11 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     package var demand: EventDemand = []
     /// How many expired keys the last entry removed or replaced.
     package private(set) var expiredCount: UInt64 = 0
-    /// Whether a worker is preparing the current entry, and the entry may exceed the fixed write limits.
+    /// Whether a worker is preparing an entry that has an allowance, and may therefore exceed the built-in write
+    /// limits.
     package private(set) var mayBeLarge = false
 
-    /// Indexed by shard number; nil for shards that the group does not have.
+    /// The state machines, indexed by shard number; nil for shards that the group does not have.
     private var machines: [ShardStateMachine<Store>?]
     /// The shards of the current entry, in the order of their first commands.
     private var touched: [ShardStateMachine<Store>] = []
@@ -73,7 +75,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         shard.rawValue < machines.count ? machines[Int(shard.rawValue)] : nil
     }
 
-    /// The shards, ascending.
+    /// The state machines of the group's shards, sorted by shard number.
     package var shards: [ShardStateMachine<Store>] { machines.compactMap { $0 } }
 
     /// Adds or replaces a shard's state machine.
@@ -151,7 +153,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         }
     }
 
-    /// Whether the last entry refused a request as too large.
+    /// Whether any request in the last applied entry failed because it exceeded a size limit that an allowance can
+    /// raise.
     package var hasRefusedForSize: Bool { touched.contains { $0.faults.contains(where: \.needsAllowance) } }
 
     /// Takes the events of the entry applied last.
@@ -241,9 +244,9 @@ package struct MissingRows<Store: RowStore>: Sendable {
     package let keys: [[UInt8]]
     /// The keys for which the row header is enough.
     let heads: Set<[UInt8]>
-    /// Prepares all of this shard's commands on the worker.
+    /// A closure that the worker calls to prepare all of this shard's commands.
     ///
-    /// It is set if the rows that the commands need cannot be known without running them.
+    /// It is set only if the commands must be run to find out which rows they need.
     var prepare: (@Sendable () -> Result<PreparedEntry, ApplyError>)?
 
     /// Reads the rows, from disk if necessary.

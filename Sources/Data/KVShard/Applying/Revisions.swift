@@ -3,9 +3,9 @@ package import KVStorage
 
 /// Chooses a shard's next revision after a restore or recovery, when clients may have seen versions that were lost.
 package enum Revisions {
-    /// The amount to add to the revision if the current time cannot serve as the new revision.
+    /// How far the revision jumps if it is already too high to be replaced by the current timestamp.
     ///
-    /// It exceeds the number of revisions that a shard could issue between a backup and its restore.
+    /// The jump is larger than the number of revisions that a shard could issue between a backup and its restore.
     private static let jump: UInt64 = 1 << 40
 
     /// The revision to continue from, given the last known `revision`.
@@ -19,7 +19,7 @@ package enum Revisions {
 }
 
 extension ShardStateMachine {
-    /// Advances the revision to `moment` while applying an entry without commands.
+    /// Applies an entry that has no commands, and advances the revision to at least the timestamp `moment`.
     ///
     /// A frozen shard is skipped, because the group that will adopt the shard expects it to be unchanged.
     package func continueRevisions(from moment: UInt64, at entry: Entry) throws(StorageError) {

@@ -49,7 +49,9 @@ extension ShardStateMachine {
         recordedChanges.removeLast(recordedChanges.count - savepoint.changeBytes)
     }
 
-    /// Adds a compound request's keys to `known`, so that writes by earlier commands of the entry are tracked.
+    /// Adds a compound request's keys to the `known` dictionary.
+    ///
+    /// This ensures that the request sees any writes to those keys by earlier commands in the same entry.
     func noteKeys(of request: Request) throws(DecodingError) {
         switch request.body {
         case .rename(let destination, _):
@@ -70,15 +72,17 @@ extension ShardStateMachine {
         }
     }
 
-    /// Adds a key to the `known` table.
+    /// Records in the `known` dictionary that the entry needs this key's value.
     ///
-    /// If the table already has a row for the key, that row is kept, because programs add keys after earlier commands
-    /// have run.
+    /// An existing row for the key is kept. A script reveals its keys as it runs, so an earlier command may have
+    /// changed that row.
     private func note(_ key: UnsafeRawBufferPointer) {
         known[BorrowedKey(key), default: .unread].needsValue = true
     }
 
-    /// Runs a compound request and returns its reply; nil, with nothing staged, if rows must be read first.
+    /// Runs a compound request and returns its reply.
+    ///
+    /// If rows must first be read from disk, the method stages nothing and returns nil.
     func perform(_ request: Request) throws(ApplyError) -> StagedReply? {
         switch request.body {
         case .inSession(let stamp, let bytes): return try perform(decoded(bytes), in: stamp)
@@ -94,7 +98,8 @@ extension ShardStateMachine {
         case .runParts: return try leavePartsToWorker()
         case .history(let fields): return try obeyHistoryOrder(fields)
         case .claim(let stamp, let bytes):
-            // Suspend the allowance for a claim, because its reply must fit into one row and one message.
+            // Run a claim with the built-in size limits, even if the entry has an allowance. The claim's reply must fit
+            // into one row and one message.
             let granted = exchange(&allowance, with: Allowance())
             defer { allowance = granted }
             return try claim(decoded(bytes), stamp)
@@ -106,13 +111,14 @@ extension ShardStateMachine {
         }
     }
 
-    /// Reads the rows that `fields` is about to overwrite, so that expired keys still produce an event.
+    /// Reads the rows that an encoded `LoggedRows` request is about to overwrite.
     ///
-    /// The sweeper cannot report a key once it is overwritten.
+    /// If one of those keys has expired, its `expired` event must be reported now. The sweeper cannot find the key's
+    /// old row after it is overwritten.
     private func readRowsThatMayHaveExpired(replacedBy fields: UnsafeRawBufferPointer) throws(ApplyError) {
         guard demand.contains(.expiries), mark.flags.contains(.holdsExpiries) else { return }
         var keys: [UnsafeRawBufferPointer] = []
-        // Decoding errors are ignored here, because `store` reports them.
+        // Ignore decoding errors here; they are reported later, when `store(_:in:)` decodes the same request.
         try? LoggedRows.forEachKey(in: fields) { keys.append($0) }
         for key in keys { _ = try present(key) }
     }

@@ -13,7 +13,9 @@ package struct EventDemand: OptionSet, Sendable {
     package static let changes = EventDemand(rawValue: 1)
     /// Makes a plain SET read its key first, so that it can report the `new` event.
     package static let newKeys = EventDemand(rawValue: 2)
-    /// Makes a plain SET check whether the old value had expired; the sweeper cannot report a key that was overwritten.
+    /// Makes a plain SET check whether the old value had expired, so that it can report the `expired` event.
+    ///
+    /// The sweeper cannot report that event once the key has been overwritten.
     package static let expiries = EventDemand(rawValue: 4)
 }
 

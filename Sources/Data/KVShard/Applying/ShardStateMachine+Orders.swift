@@ -31,8 +31,8 @@ extension ShardStateMachine {
             batch.deleteRange([TabletRows.internalPrefix], [TabletRows.dataEnd(mark)])
             staged.dropHistory(in: &batch)
         case .adopt(let source, _, _) where command.epoch > mark.epoch:
-            // A running node replaces the tablet before applying this `ShardOrder`, so only offline tools reach this
-            // line.
+            // Only offline tools get here. A running node installs the adopted tablet first, so its epoch is already
+            // current.
             throw .arrival(shard, from: source)
         default: break
         }

@@ -2,8 +2,8 @@ import KVBase
 import KVCollections
 import KVRequests
 
-// An overlay is a copy of the state machine that runs on a worker and never commits. The real machine adopts its
-// results, or repeats the work from the log.
+// An overlay is a copy of the state machine that runs on a worker and never commits. The real state machine either
+// takes over the overlay's results, or executes the same commands again when it applies the log.
 
 extension ShardStateMachine {
     /// Prepares an entry that is not applied yet, reading the disk if necessary.
@@ -43,10 +43,12 @@ extension ShardStateMachine {
         begin(entry)
     }
 
-    /// Starts the next speculative entry, keeping the staged rows because the store may not have them yet.
+    /// Starts executing the next entry speculatively.
     ///
-    /// The chained hash in `mark` is then stale. If a command uses it (`hasUsedHash`), the caller must discard the
-    /// result.
+    /// The previous entry's staged rows are kept, because they may not have reached the store yet.
+    ///
+    /// From now on, `mark.chainedHash` is out of date. If a command uses that hash, `hasUsedHash` is set and the caller
+    /// must discard the result.
     func continueTrials(_ entry: EntryStamp) {
         (staged.appliedIndex, staged.loggedTime) = (entry.index, max(staged.loggedTime, entry.time))
         collections.hasUsedHash = false
@@ -61,9 +63,10 @@ extension ShardStateMachine {
     /// The number of bytes that requests have read while running speculatively in `trial`.
     var trialWork: Int { collections.workBytes + arena.count }
 
-    /// Stages a request as the entry's next command, passes its reply to `body`, and returns whether anything changed.
+    /// Stages a request as the entry's next command, and passes the reply to `body`.
     ///
-    /// If `trialWork` would exceed `workEnd`, it returns nil without a reply, and the caller must roll back.
+    /// Returns whether the request changed anything. If `trialWork` would exceed `workEnd`, the method returns nil
+    /// without calling `body`, and the caller must roll back.
     ///
     /// SAFETY: the request's bytes must live as long as the overlay.
     func trial(_ request: Request, workEnd: Int, _ body: (borrowing Reply) -> Void) throws(ApplyError) -> Bool? {

@@ -68,7 +68,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// The seed is the shard's chained hash as it was before the parts were stored. The leader executor used the same
     /// seed.
     var secretOfParts: UInt64?
-    /// Whether the entry in `staged` is prepared, and waits only for other shards.
+    /// Whether this shard has prepared the current entry, and is only waiting for the entry's other shards to be
+    /// prepared.
     private var isReady = false
     /// Whether this is an overlay on a worker, which may read the disk and run for a long time.
     private(set) var isOnWorker = false
@@ -218,8 +219,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         return .ready
     }
 
-    /// Registers the memory that `commit()` will access with a `WritePrefetch`, which then prefetches for all shards
-    /// together.
+    /// Registers the memory that `commit()` will access, so that it can be prefetched together with that of other
+    /// shards.
     func announce(to prefetch: inout WritePrefetch) { store.announce(batch, to: &prefetch) }
 
     /// Writes the prepared changes.
@@ -332,7 +333,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             } else if request.operation == .transaction || answer.outcome == .result, let value = answer.value,
                 value.upperBound == arena.count
             {
-                // No client waits for this reply on a follower or during replay, so drop its possibly long value.
+                // On a follower or during replay, no client is waiting for this reply. Free the reply's value, which
+                // may be long.
                 arena.removeLast(value.count)
             }
             return
@@ -406,7 +408,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         return answer
     }
 
-    /// Stages a row; returns how many bytes it has.
+    /// Stages a change to a key's row, and returns the new row's size in bytes.
     func put(
         _ key: UnsafeRawBufferPointer,
         _ change: Decision.Change,
@@ -416,8 +418,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     ) -> Int {
         withUnsafeTemporaryAllocation(byteCount: NewRow.scratchBytes, alignment: 1) { scratch in
             let row = NewRow(change, version: staged.revision + 1, kind: kind, scratch)
-            // A command that rewrites a long value can exceed the batch limit, and then fails on every replica alike.
-            // Puts have a higher limit that always suffices, so an atomic MSET cannot partly fail.
+            // A command that rewrites a long value can exceed the batch limit. That failure is deterministic, so all
+            // replicas agree on it. Puts get a higher limit that they can never reach, so an atomic MSET cannot partly
+            // fail.
             let size = key.count + row.count + 24
             let bytesMax = operation == .put ? Limits.stagedBytesMax : Limits.batchBytesMax
             // Earlier commands may have used up the allowance, but a put must still fit.
@@ -546,7 +549,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         return row
     }
 
-    /// Reads the row that was put at the arena's end.
+    /// Decodes the row that occupies the arena from offset `start` to the end.
     private func parseRow(from start: Int) throws(ApplyError) -> KnownRow {
         do {
             return try arena.withUnsafeBufferPointer { (arena) throws(DecodingError) in

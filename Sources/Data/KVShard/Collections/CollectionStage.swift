@@ -21,7 +21,10 @@ struct CollectionStage {
     var pages = PageChanges()
     /// The total size of the changed pages and deferred key rows.
     var byteCount = 0
-    /// The databases and pages that this entry has cleared; their rows in the store must be ignored.
+    /// The databases that this entry has cleared.
+    ///
+    /// Their old rows are still in the store, and must be ignored. `arePagesCleared` records the same for collection
+    /// pages.
     var cleared = DatabaseSet.none
     var arePagesCleared = false
     /// The arena's size at the last savepoint.
@@ -29,7 +32,9 @@ struct CollectionStage {
     /// Rows before this offset must not be overwritten in place, because a rollback needs them.
     var arenaFloor = 0
     var workBytes = 0
-    /// A command is interrupted if `workBytes` would exceed this; nil uses the default for the current thread.
+    /// The limit on `workBytes`; a command that would exceed it is interrupted.
+    ///
+    /// If this is nil, the home scheduler uses `homeWorkBytesMax`, and a worker has no limit.
     var workBytesMax: Int?
     var needsWorker = false
     /// Whether the entry wrote a spread collection with an unusually long key row; see `LongPages.hasLongRoot`.

@@ -7,13 +7,14 @@ import KVRequests
 package struct LongPages {
     static let countMax = 1_024
     static let hugeCountMax = 65_536
-    /// Pages longer than this many bytes are called *huge*.
+    /// The size above which a page is called *huge*.
     ///
-    /// A huge page stops counting towards the estimate once the page is deleted, because a high estimate slows down
-    /// every pop.
+    /// Unlike other pages, a huge page affects the collection's page-size estimate only until the page is deleted. A
+    /// permanently high estimate would slow down every pop.
     static let lastingBytesMax = 128 << 10
 
-    /// A shared estimate for all collections whose id is at most `id`.
+    /// One page-size estimate that is shared by all older collections, together with the highest collection id it
+    /// covers.
     private var older: (id: UInt64, bytes: Int)
     private var longest: [UInt64: Int] = [:]
     private var huge: [UInt64: (pages: Set<PageKey>, bytes: Int)] = [:]
@@ -21,7 +22,9 @@ package struct LongPages {
     /// Whether a long element was ever stored in a tree's root, which lives in the key's row instead of a page.
     var hasLongRoot = false
 
-    /// Uses `bytes` as the initial estimate for existing collections, whose ids are at most `revision`.
+    /// Creates an estimate that assumes a page size of `bytes` for all existing collections.
+    ///
+    /// A collection counts as existing if its id is at most `revision`.
     package init(bytes: Int = 0, through revision: UInt64 = 0) { older = (revision, min(bytes, Self.lastingBytesMax)) }
 
     package var isEmpty: Bool { older.bytes == 0 && longest.isEmpty && huge.isEmpty && !hasLongRoot }
@@ -44,7 +47,8 @@ package struct LongPages {
     private func lastingBytes(of id: UInt64) -> Int { max(longest[id] ?? 0, id <= older.id ? older.bytes : 0) }
 
     private mutating func addHuge(_ page: PageKey, bytes: Int) {
-        // Pages of deleted collections are never reported as removed, so reset the table when it is full.
+        // Stale entries accumulate, because nobody reports the removal of a deleted collection's pages. When too many
+        // huge pages are tracked, replace them all with one shared estimate.
         if hugeCount == Self.hugeCountMax {
             older = (huge.keys.reduce(older.id, max), Self.lastingBytesMax)
             (huge, hugeCount) = ([:], 0)

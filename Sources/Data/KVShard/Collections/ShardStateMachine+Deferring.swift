@@ -6,7 +6,9 @@ import KVStorage
 // Buffers the rows changed by collection commands, and writes each row once at the end of the entry.
 
 extension ShardStateMachine {
-    /// Returns false, and stages nothing, if the entry has no room for the changes.
+    /// Stages a command's row changes.
+    ///
+    /// If the entry has no room for them, the method stages nothing and returns false.
     func stage(_ changes: RowChanges) -> Bool {
         guard !changes.isEmpty else { return true }
         var growth = collections.pages.growth(byMerging: changes.pages)
@@ -86,7 +88,7 @@ extension ShardStateMachine {
         return size + keyCount + CollectionFormat.rowOverheadBytes + TabletRows.headerBytesMax
     }
 
-    /// Returns false if the entry has no room for `growth` more bytes.
+    /// Reserves additional bytes for the entry's collection changes; returns false if that would exceed the size limit.
     private func reserve(_ growth: Int) -> Bool {
         let total = collections.byteCount + growth
         guard total <= Limits.stagedCollectionBytesMax || allowance.admits(rowBytes: total) else { return false }
@@ -94,7 +96,9 @@ extension ShardStateMachine {
         return true
     }
 
-    /// Gives a known key a new row, or removes it if `kind` is nil.
+    /// Stages a new row for the key at `index` in the `known` dictionary.
+    ///
+    /// If `kind` is nil, the key's removal is staged instead.
     private func deferWrite(
         _ bytes: UnsafeRawBufferPointer,
         _ kind: ValueKind?,
@@ -146,7 +150,7 @@ extension ShardStateMachine {
         staged.chainedHash = chained.value
     }
 
-    /// Writes the row to the batch, and returns its size there.
+    /// Adds the row or its deletion to the write batch, and returns the size of the value that was written.
     private func write(_ row: KnownRow, to key: UnsafeRawBufferPointer) -> Int {
         guard row.state == .present else {
             batch.delete(TabletRows.userPrefix, key)

@@ -12,7 +12,8 @@ extension ShardStateMachine {
     @_specialize(where Store == Tablet)
     func series(from start: Int) throws(ApplyError) -> [CollectionRequest] {
         let key = BorrowedKey(requests[start].key)
-        // Do not use a series while keyspace events are recorded, because they need each command's changes separately.
+        // Do not combine commands into a series while keyspace events are being recorded. Generating the events
+        // requires each command's changes separately.
         guard start + 1 < requests.count, BorrowedKey(requests[start + 1].key) == key, !demand.contains(.changes),
             case .collection(let first) = requests[start].body, let type = CommandSeries.type(for: first.command),
             isServed(commands[start]), let row = try present(key.bytes), missing.isEmpty, isLive(row),
@@ -63,9 +64,11 @@ extension ShardStateMachine {
     }
 }
 
-/// Row access for a `CommandSeries`; it evicts pages from the block cache so that they can be edited in place.
+/// Gives a `CommandSeries` access to the shard's rows.
 ///
-/// The commit caches them again. Until then, or if the series is abandoned, readers find the old pages in the tablet.
+/// A page is evicted from the block cache before it changes, so that it can be edited in place. The changed pages are
+/// cached again when the entry is committed. Until then, or if the series is abandoned, readers find the old pages in
+/// the tablet.
 private final class SeriesRows: CollectionRows {
     // Closures are faster here than a generic class: they are specialized for the store, so calls need no metadata
     // lookup.

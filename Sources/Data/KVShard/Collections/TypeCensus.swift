@@ -36,7 +36,7 @@ package struct TypeCensus: Sendable {
         var isSpent: Bool { rows <= 0 || bytes <= 0 }
     }
 
-    /// How many rounds are skipped after a complete pass.
+    /// The number of rounds for which the census pauses after it has counted all shards.
     static let restingRounds = 10
 
     /// The result of the last complete pass.
@@ -107,7 +107,7 @@ private struct ShardCount: Sendable {
 
     init(shard: ShardID, index: LogIndex) { (self.shard, self.index) = (shard, index) }
 
-    /// Returns whether the count has reached the end of the shard.
+    /// Counts more of the shard's rows within the budget, and returns true once all rows have been counted.
     mutating func advance<Store: RowStore>(
         _ pinned: PinnedShard<Store>,
         _ budget: inout TypeCensus.Budget

@@ -135,9 +135,9 @@ package struct EntryCommand: Sendable, Equatable {
     }
 }
 
-/// Iterates over the commands of a payload.
+/// Iterates over the commands in an entry's payload.
 ///
-/// SAFETY: it holds a view; the caller keeps the payload alive.
+/// SAFETY: the reader points into the payload, so the caller must keep the payload alive.
 package struct EntryReader {
     private var reader: ByteReader
     private var ordinal: UInt32 = 0

@@ -18,7 +18,9 @@ package struct LoggedParts {
 
     package let head: PageKey
     package let count: UInt64
-    /// The shard's chained hash before the first part.
+    /// The shard's chained hash before the first part was logged.
+    ///
+    /// The stored commands run with this value as their `CommandContext.secret`.
     let secret: UInt64
     /// About how many bytes the commands write to the tablet.
     package let stagedBytes: UInt64
@@ -73,10 +75,10 @@ extension LoggedParts {
 }
 
 extension ShardStateMachine {
-    /// Hands an entry with a `runParts` request over to a worker.
+    /// Marks the current entry as needing a worker, because the entry contains a `runParts` request.
     ///
-    /// Workers expand `runParts` before running the entry, so reaching this on a worker means that the request is
-    /// malformed or duplicated.
+    /// A worker expands that request before it runs the entry. If this method is called on a worker anyway, the request
+    /// must be malformed or duplicated, so the method throws.
     func leavePartsToWorker() throws(ApplyError) -> StagedReply? {
         guard !isOnWorker else {
             throw .unreadableEntry(index: staged.appliedIndex, .invalid(offset: 0, what: "parts that cannot run"))
@@ -113,7 +115,8 @@ extension ShardStateMachine {
                 throw ApplyError(error, in: shard)
             }
             commands.replaceSubrange(position...position, with: stored)
-            // The leader has checked its own limits; this replica's settings must not matter.
+            // Run the parts without size limits. The leader has already enforced its limits, and the result must not
+            // depend on this replica's settings.
             (allowance, secretOfParts) = (.unlimited, parts.secret)
             return expanded
         }

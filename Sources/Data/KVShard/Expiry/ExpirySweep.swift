@@ -40,11 +40,13 @@ package struct ExpirySweep {
 
     /// The term in which this replica leads; nil if it does not.
     package private(set) var term: Term?
-    /// The cutoff time: rounds look for rows that have expired by then.
+    /// The cutoff time of the search, which looks for rows that have expired by this time.
     ///
-    /// Only `tick` advances it, so the search can catch up and stop between ticks.
+    /// Only `tick` advances the cutoff. Between ticks it is fixed, so the search can reach it and go idle.
     package private(set) var time: UInt64 = 0
-    /// Distinguishes the running round from one that started before a reset.
+    /// The number of the current search round.
+    ///
+    /// It is used to ignore the result of a round that started before a reset.
     package private(set) var roundNumber = 0
     private var isRunning = false
     private var isRoundDue = false
@@ -56,14 +58,14 @@ package struct ExpirySweep {
     private var purged: [Removals.Hash] = []
     /// The total cost of all pending removals, whether they are waiting to be proposed or are already in the log.
     private var cost = 0
-    /// The recent peak of client bytes in flight.
+    /// The recent peak of the total size of client writes in flight, in bytes.
     private var clientBytes = 0
 
     package init() {}
 
     package var hasWork: Bool { isRoundDue || cost > 0 }
 
-    /// How far the search is behind the last tick.
+    /// How far the search for expired rows lags behind the time that was last passed to `tick`.
     package var delayMilliseconds: UInt64 { time - min(time, sweptThrough ?? time) }
 
     /// Discards all state.
@@ -84,7 +86,7 @@ package struct ExpirySweep {
 
     /// Records the volume of client writes.
     ///
-    /// The more that clients write, the more removals may be in flight. This keeps clients from creating expiring keys
+    /// A higher write volume allows more removals to be in flight. This keeps clients from creating expiring keys
     /// faster than the sweep can remove them.
     package mutating func noteWrites(bytes: Int) { clientBytes = max(clientBytes, bytes) }
 
@@ -123,7 +125,7 @@ package struct ExpirySweep {
 
     package var nextPayload: [UInt8]? { waiting.first?.entry.payload }
 
-    /// Notes that `nextPayload` is in the log.
+    /// Records that `nextPayload` has been appended to the log at the given index.
     package mutating func proposed(at index: LogIndex) {
         let batch = waiting.removeFirst()
         logged.append((index, batch.hashes, batch.cost))

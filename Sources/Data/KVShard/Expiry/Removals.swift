@@ -2,7 +2,8 @@ package import KVBase
 
 /// The commands that remove expired rows, split into entries that are quick to apply.
 ///
-/// A *cost* estimates the work of applying, in bytes of ordinary commands.
+/// A removal's *cost* estimates the work needed to apply it. The cost is expressed as the number of bytes of ordinary
+/// commands that would take the same work.
 package struct Removals: Sendable {
     /// A hash whose expired fields are purged.
     package struct Hash: Sendable {
@@ -20,12 +21,13 @@ package struct Removals: Sendable {
     }
 
     package static let batchCostMax = 32 << 10
-    /// How many units of removal cost count as one lookup in the budget of the search for expired rows.
+    /// The divisor that converts the cost of removals into the units of the expiry search's work budget.
     ///
-    /// Long keys cost more to remove, so they use up that budget sooner.
+    /// One unit of that budget corresponds to one lookup. Long keys cost more to remove, so they use up the budget
+    /// sooner.
     static let costPerWork = 64
     static let purgeCost = 128
-    /// The number of purge commands to log together for a hash that still has expired fields after a purge.
+    /// The number of purge commands to log in one go if a single purge did not remove all of a hash's expired fields.
     static let purgesMax = 8
 
     package private(set) var batches: [Batch] = []

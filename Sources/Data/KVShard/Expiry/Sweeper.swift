@@ -15,9 +15,11 @@ struct Sweeper: Sendable {
     private static let retryMilliseconds: UInt64 = 10_000
 
     private enum Past {
-        /// Searching backward; once the scan has ended, all expiry times after `end` are covered.
+        /// The backward search is in progress.
+        ///
+        /// When the current scan finishes, the search has covered all expiry times after the `end` timestamp.
         case searching(ExpiryScan?, end: UInt64, period: UInt64)
-        /// Building expiry indexes for the tables that lack one, in order of table number.
+        /// The sweeper is building the missing expiry indexes, in order of table number.
         case indexing(after: UInt64)
         case done
     }
@@ -33,7 +35,9 @@ struct Sweeper: Sendable {
     /// Whether a scan has missed rows, in which case the backward search must be repeated.
     private var hasGaps = false
     private var retryAt: UInt64 = 0
-    /// The row keys of the hashes with a purge in flight; `recheck` removes them.
+    /// The row keys of the hashes that have a purge in flight.
+    ///
+    /// A key stays in this set until `recheck` is called for its hash.
     private var purging: Set<[UInt8]> = []
 
     init(_ tablet: Tablet, shard: ShardID, epoch: Epoch, time: UInt64) {
@@ -100,7 +104,9 @@ struct Sweeper: Sendable {
         } catch { hasGaps = true }
     }
 
-    /// Returns whether the scan has ended.
+    /// Advances the scan within the work budget, and collects removals for the expired rows that it finds.
+    ///
+    /// Returns true if the scan is complete.
     private mutating func run(
         _ scan: inout ExpiryScan,
         _ time: UInt64,

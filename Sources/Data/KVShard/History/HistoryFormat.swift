@@ -24,7 +24,9 @@ package enum HistoryFormat {
         [prefix] + withUnsafeBytes(of: revision.bigEndian, Array.init)
     }
 
-    /// The last revision of a history row; nil for the key of any other row.
+    /// Decodes a history row's key, which holds the last revision that the row covers.
+    ///
+    /// Returns nil if the key does not belong to a history row.
     package static func revision(ofKey key: UnsafeRawBufferPointer) -> UInt64? {
         guard key.count == keyBytes, key[0] == prefix else { return nil }
         return UInt64(bigEndian: key.loadUnaligned(fromByteOffset: 1, as: UInt64.self))
@@ -93,7 +95,7 @@ package struct RecordedChange {
 
 /// Decodes the changes in one history row.
 ///
-/// SAFETY: it holds a view; the caller keeps the row's value alive.
+/// SAFETY: this struct points into the row's value, so the caller must keep that value alive.
 package struct HistoryRow {
     /// The highest revision that this row covers.
     ///

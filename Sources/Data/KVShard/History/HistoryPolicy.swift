@@ -52,8 +52,8 @@ package struct HistoryPolicy: Sendable, Equatable {
         var walk = try HistoryWalk(shard)
         // Invariant: rows up to `low` are trimmed, and rows after `high` are kept.
         var (low, high) = (extent.start, shard.mark.revision)
-        // This initial value is used if all rows are trimmed. Any row added later is at least as new as the current
-        // logged time.
+        // Start with the values that apply if every row is trimmed. The current logged time is then a valid lower
+        // bound, because no future row can be older.
         var firstKept = (offset: extent.addedBytes, time: shard.mark.loggedTime)
         while low < high {
             let middle = high - (high - low) / 2

@@ -8,7 +8,7 @@ import KVStorage
 package struct HistoryBudget: Sendable, Equatable {
     /// The number of events that may still be returned.
     package var events: Int
-    /// The sum of the events' `pageBytes`.
+    /// The total size of the events that may still be returned, as measured by `ChangeEvent.pageBytes`.
     package var bytes: Int
     /// The number of history bytes that may still be examined, including changes that do not match the filter.
     ///

@@ -7,9 +7,11 @@ package import KVStorage
 package struct ShardHistory: Sendable, Equatable {
     /// Whether this replica has the changes after a given revision.
     package enum Coverage: Sendable, Equatable {
-        /// The replica has all changes up to its `revision`.
+        /// The replica has every change between the requested position and the replica's current revision.
         case covered
-        /// Some changes were trimmed; reading can start after `oldest` at the earliest.
+        /// Some of the requested changes were trimmed from the history.
+        ///
+        /// The associated value is the oldest position from which reading can start.
         case compacted(oldest: UInt64)
         /// The replica has not reached this revision yet, or has not started recording history.
         ///
@@ -23,7 +25,9 @@ package struct ShardHistory: Sendable, Equatable {
     ///
     /// It can lag briefly behind the cluster-wide setting.
     package let isOn: Bool
-    /// Whether the shard is moving, so that later changes may appear in another group.
+    /// Whether the shard is frozen for a move to another group.
+    ///
+    /// If so, the shard's later changes may be recorded by that group.
     package let isFrozen: Bool
     package let extent: HistoryMark
 

@@ -89,7 +89,9 @@ extension TabletMark {
 }
 
 extension RecordedChange.Kind {
-    /// The kind of a write to one key; `expiresAt` is nil if the write removes the key.
+    /// Determines the kind of change that a single-key write makes.
+    ///
+    /// Pass nil for `expiresAt` if the write removes the key.
     @inline(__always)
     init(_ operation: Operation, expiresAt: UInt64?) {
         if let expiresAt {

@@ -6,9 +6,9 @@ package import KVRequests
 ///
 /// For writes, only the leader's settings apply.
 package struct AtomicLimits: Sendable {
-    /// `limits.atomic_bytes`.
+    /// The value of the `limits.atomic_bytes` setting.
     package var bytesMax = Limits.valueBytesMax
-    /// `limits.atomic_read_bytes`.
+    /// The value of the `limits.atomic_read_bytes` setting.
     package var readBytesMax = 256 << 20
     /// A write that exceeds this size is logged in several parts of `partBytes` bytes each.
     package var entryBytesMax = Limits.batchBytesMax

@@ -4,7 +4,7 @@ import KVStorage
 
 /// One client request in the leader executor: a program, a multi-slot request, or a request too long for one entry.
 package final class ExecutorJob<Store: RowStore>: ProgramKeys {
-    /// To be run once the job's writes are applied.
+    /// The callbacks to run after the job's writes have been applied.
     package private(set) var afterCommit: [@Sendable () -> Void] = []
     private let trial: GroupTrial<Store>
     private let runner: (any ProgramRunner)?
@@ -54,7 +54,8 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         case .across(let bytes):
             guard let inner = try? Request(bytes, from: .logged) else { return body(.failed(Self.undecodable)) }
             if case .transaction(let requests) = inner.body { return transact(requests, body) }
-            // A single-key command is wrapped in `across` only if it is too long for one log entry, so run it normally.
+            // A single-key command needs no multi-slot handling. It was wrapped in an `.across` request only because it
+            // is too long for one log entry.
             if case .collection(let long) = inner.body, long.command.keyLayout == .first {
                 return perform(inner, bytes, body)
             }

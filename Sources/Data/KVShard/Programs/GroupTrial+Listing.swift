@@ -5,7 +5,7 @@ import KVRequests
 // KEYS and SCAN inside a script.
 
 extension GroupTrial {
-    /// Each row that a listing visits is charged as reading this many bytes.
+    /// The number of bytes that each row visited by a key listing counts against the job's read limit.
     private static var rowWorkBytes: Int { 256 }
 
     /// Visits the keys in a range in ascending order, including this round's changes, until `body` returns false.

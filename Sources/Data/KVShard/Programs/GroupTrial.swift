@@ -21,9 +21,11 @@ package final class GroupTrial<Store: RowStore> {
     private static var continuedBytesMax: Int { 2 << 20 }
 
     package private(set) var stamp: EntryStamp
-    /// Whether the running round began before the last round's entry was applied.
+    /// Whether the current round started while the previous round's log entry was still unapplied.
     private(set) var isContinued = false
-    /// Whether a job was rolled back, which discards overlays.
+    /// Whether any job has been rolled back.
+    ///
+    /// A rollback discards overlays, so the next round cannot continue from them.
     private(set) var hasUndone = false
     package private(set) var writes: [Write] = []
     package private(set) var writtenBytes = 0
@@ -118,9 +120,9 @@ package final class GroupTrial<Store: RowStore> {
     /// Fails the running job; only the first error is kept.
     func fail(_ error: ServiceError) { if failure == nil { failure = error } }
 
-    /// Runs `body`, and rolls back the requests that it made if it returns false or the job fails.
+    /// Runs `body`, and rolls back its requests if `body` returns false or the job fails.
     ///
-    /// Failures are rare, so there is no undo log. The overlays are rebuilt from the remaining writes.
+    /// Failures are rare, so there is no undo log. Instead, the overlays are rebuilt from the remaining writes.
     func attempt(_ body: () -> Bool) {
         let before = (count: writes.count, bytes: writtenBytes, needsParts: needsParts)
         defer { pausedListing = nil }

@@ -1,7 +1,9 @@
 import KVBase
 import KVRequests
 
-/// Merges the keys of several overlays in ascending order: stored keys, and keys staged before the merge began.
+/// Iterates over the keys of several overlays in ascending order.
+///
+/// It includes both the stored keys and the keys that were staged before the iteration began.
 struct KeyMerge<Store: RowStore> {
     private struct Source {
         let overlay: ShardStateMachine<Store>

@@ -5,17 +5,19 @@ import KVStorage
 
 /// A write that is too large for one entry: several entries store its parts, and a final entry runs them.
 package struct PartedWrite {
-    /// The maximum number of parts that are logged but not yet applied; it is limited because heartbeats queue behind
-    /// the parts.
+    /// The maximum number of parts that are logged but not yet applied.
+    ///
+    /// Heartbeats queue behind the parts, so too many parts would delay them.
     private static let partsInFlightMax: LogIndex = 16
 
     private let term: Term
     private let partBytes: Int
     private var payloads: Deque<[UInt8]> = []
     private var shards: [(shard: ShardID, epoch: Epoch, parts: LoggedParts)] = []
-    /// The log index that the next entry must get.
+    /// The log index at which this write's next entry must be appended.
     ///
-    /// An unrelated entry in between could change the state from which this write was computed.
+    /// The write's entries must be consecutive, because an unrelated entry between them could change the state from
+    /// which the write was computed.
     package private(set) var nextIndex: LogIndex
 
     init(_ stamp: EntryStamp, partBytes: Int) {
@@ -58,7 +60,7 @@ package struct PartedWrite {
         shards.append((shard, mark.epoch, parts))
     }
 
-    /// The payload to propose now; nil if none is left, or if too many are in flight.
+    /// Returns the payload of the next part to propose; nil if no part is left, or if too many parts are in flight.
     package func nextPart(applied: LogIndex) -> [UInt8]? {
         nextIndex <= applied + Self.partsInFlightMax ? payloads.first : nil
     }
@@ -68,7 +70,7 @@ package struct PartedWrite {
         nextIndex += 1
     }
 
-    /// Adds the commands that run the parts and then remove them.
+    /// Appends two commands per shard to the final entry: one runs the stored parts, and the other deletes them.
     package func finish(_ entry: inout EntryBuilder) {
         for (shard, epoch, parts) in shards {
             _ = parts.request.withUnsafeBytes { entry.append($0, shard: shard, epoch: epoch) }

@@ -13,9 +13,9 @@ package struct ShardReader<Store: RowStore>: Sendable {
     ///
     /// A command that exceeds it returns `needsDisk`, even on a worker.
     package var heldBytesMax = Int.max
-    /// The raised size limits.
+    /// The configured size limits, which may be higher than the built-in limits.
     ///
-    /// Reads are not logged, so these come from the serving node's own settings.
+    /// Reads are not logged, so the limits come from the settings of the node that serves the read.
     package var allowance = Allowance()
 
     package init(shard: ShardID, store: Store) {

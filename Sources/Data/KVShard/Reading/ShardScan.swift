@@ -73,7 +73,7 @@ package struct ScanClock: Sendable {
     }
 }
 
-/// Reads ranges of several shards as if they were one.
+/// Scans a key range across several shards, and merges the results.
 package enum ShardScan {
     /// Reads a page, merging the shards' snapshots in key order.
     ///
@@ -198,7 +198,7 @@ package enum ShardScan {
         )
     }
 
-    /// The index of the walk with the next row in scan order; nil if all walks have ended.
+    /// Returns the index of the shard iterator whose row comes next in scan order; nil if all iterators are exhausted.
     private static func nearest<Store: RowStore>(_ walks: [ShardWalk<Store>], _ isReversed: Bool) -> Int? {
         var best: Int?
         for position in walks.indices where walks[position].isInside {
@@ -224,7 +224,7 @@ struct ShardWalk<Store: RowStore> {
     private let upper: [UInt8]
     private let isReversed: Bool
 
-    /// A walk over all rows between the bounds, by default over all users' rows.
+    /// Creates an iterator over the rows between the bounds, which by default include all user keys.
     init(
         _ reader: ShardReader<Store>,
         at snapshot: Store.Snapshot? = nil,
@@ -245,14 +245,14 @@ struct ShardWalk<Store: RowStore> {
         settle()
     }
 
-    /// The user's key; valid until the next step.
+    /// The current row's user key; valid until the cursor moves.
     var userKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: cursor.key[1...]) }
 
-    /// The row's key and value as they are stored; valid until the next step.
+    /// The current row's key and value as they are stored; valid until the cursor moves.
     var rowKey: UnsafeRawBufferPointer { cursor.key }
     var rowBytes: UnsafeRawBufferPointer { cursor.value }
 
-    /// The row; valid until the next step.
+    /// Decodes the current row; the result is valid until the cursor moves.
     func row() throws(ApplyError) -> StoredValue {
         do {
             return try StoredValue(cursor.value)

@@ -27,7 +27,8 @@ extension ShardReader {
         let requests: [Request]
         do {
             requests = try Request.requests(ofTransaction: bytes)
-            // Limit the number of collection commands, because the work limit applies to each one separately.
+            // Leave a transaction with many collection reads to a worker. Each read has its own work limit, so together
+            // they could stall the home scheduler.
             if memoryOnly, requests.count(where: { $0.operation == .collectionRead }) > HomeBounds.collectionReadsMax {
                 return .needsDisk
             }

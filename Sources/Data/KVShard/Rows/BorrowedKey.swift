@@ -2,7 +2,7 @@
 ///
 /// SAFETY: used only while the payload is borrowed; the dictionary is emptied before `prepare` returns.
 struct BorrowedKey: Hashable {
-    /// Random for each process, so that clients cannot choose keys that collide.
+    /// The hash seeds, which are random for each process so that clients cannot choose colliding keys.
     private static let secrets = (UInt64(truncatingIfNeeded: 1.hashValue), UInt64(truncatingIfNeeded: 2.hashValue))
 
     let bytes: UnsafeRawBufferPointer

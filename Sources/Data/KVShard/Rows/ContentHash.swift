@@ -13,7 +13,9 @@ package struct ContentHash: Sendable, Equatable {
         value = Self.mix(value ^ 0x9e37_79b9_7f4a_7c15, number ^ 0xd6e8_feb8_6659_fd93)
     }
 
-    /// Adds bytes and their length, in about two nanoseconds per 16 bytes.
+    /// Mixes the given bytes and their length into the hash.
+    ///
+    /// This takes about two nanoseconds per 16 bytes.
     package mutating func add(_ bytes: UnsafeRawBufferPointer) {
         var offset = 0
         while bytes.count - offset >= 16 {

@@ -5,7 +5,7 @@ package import KVStorage
 ///
 /// Generic code is specialized for `Tablet`. Tests substitute a dictionary that can simulate cache misses.
 package protocol RowStore: AnyObject, Sendable {
-    /// A point-in-time view to read in key order.
+    /// A cursor that reads a point-in-time view of the rows in key order.
     associatedtype Cursor: RowCursor
     /// A consistent view of the rows, which stays readable until it is released.
     associatedtype Snapshot: Sendable
@@ -17,8 +17,9 @@ package protocol RowStore: AnyObject, Sendable {
 
     /// Synchronously passes a row's value to `body`, if the row exists.
     ///
-    /// The value is valid only during the call. `key` includes the prefix. A nil `moment` reads the latest state. With
-    /// `memoryOnly`, the result is `needsDisk` if a block must be read. Thread-safe.
+    /// The value is valid only during the call. The key must include its row prefix. If no snapshot is given, the
+    /// latest state is read. If `memoryOnly` is true, the method returns `needsDisk` instead of reading a block from
+    /// disk. Thread-safe.
     ///
     /// - Throws: if stored bytes are damaged or a file cannot be read.
     func withRow(
@@ -92,9 +93,9 @@ package enum RowPresence: Sendable, Equatable {
     case needsDisk
 }
 
-/// Walks rows in key order, either way.
+/// A cursor that iterates over rows in ascending or descending key order.
 ///
-/// For one thread at a time; may read from the disk.
+/// Only one thread may use it at a time. It may read from disk.
 package protocol RowCursor {
     /// Whether the cursor is at a row.
     var isValid: Bool { get }

@@ -65,12 +65,12 @@ package enum RecordRows {
 
 /// A session's state in one shard.
 ///
-/// | sequence                            | a request with it                                     |
-/// |-------------------------------------|-------------------------------------------------------|
-/// | has a kept result                   | gets that result; nothing is done                     |
-/// | below `lowest`                      | the client said that it is done: outcome unknown      |
-/// | at most `forgotten`                 | may have been done before: outcome unknown            |
-/// | any other                           | is done, and its result kept                          |
+/// | the request's sequence number | what happens                                                  |
+/// |-------------------------------|---------------------------------------------------------------|
+/// | has a stored result           | the stored result is returned; the request does not run again |
+/// | is below `lowest`             | unknown outcome: the client has declared the request finished |
+/// | is at most `forgotten`        | unknown outcome: the request may have run before              |
+/// | is any other number           | the request runs, and its result is stored                    |
 struct SessionRecord: Equatable {
     var lifeMilliseconds: UInt64
     /// The logged time of the session's last request to this shard.

@@ -49,7 +49,7 @@ struct NewRow {
     var header = UnsafeRawBufferPointer.empty
     var first = UnsafeRawBufferPointer.empty
     var second = UnsafeRawBufferPointer.empty
-    /// 0 if the row never expires; nil for a removal.
+    /// The row's expiry time: 0 if the row never expires, or nil if the row is being removed.
     var expiresAt: UInt64?
 
     var count: Int { header.count + first.count + second.count }
@@ -96,7 +96,9 @@ struct KnownRow {
     var bytes: Range<Int>
     var kind = ValueKind.string
     var state = State.present
-    /// The number of arena bytes reserved for a row that is not in the write batch yet; otherwise nil.
+    /// The number of arena bytes reserved for this row while its write is deferred to the end of the entry.
+    ///
+    /// It is nil if the row has no deferred write.
     var deferredCapacity: Int?
     /// Whether the value must be loaded in addition to the version and expiry; applies only to a row that is not read
     /// yet.
@@ -105,7 +107,7 @@ struct KnownRow {
     enum State {
         /// Not looked up yet.
         case unread
-        /// Must be read from disk.
+        /// The row must be read from disk.
         case missing
         case absent
         case present
@@ -133,7 +135,7 @@ struct KnownRow {
     static let absent = KnownRow(.absent)
 }
 
-/// A copy of `present` with `bytes` written at `offset`; any gap is filled with zeros.
+/// Returns a copy of the current value in which `bytes` is written at `offset`; any gap is filled with zeros.
 func splice(_ present: UnsafeRawBufferPointer, _ bytes: UnsafeRawBufferPointer, at offset: Int) -> [UInt8] {
     var value = [UInt8](present)
     if value.count < offset + bytes.count {

@@ -1,7 +1,7 @@
 package import KVStorage
 
 extension Tablet: RowStore {
-    /// Looks a row up without a copy.
+    /// Looks up a row and passes its value to `body` without copying it.
     package func withRow(
         _ key: UnsafeRawBufferPointer,
         at moment: Snapshot?,

@@ -27,7 +27,8 @@ package enum TabletRows {
     package static let userEnd: UInt8 = 2
     /// The key prefix of rows that a memtable may overwrite in place.
     ///
-    /// This suits collection pages: they change often, and their readers need a consistent view of several rows anyway.
+    /// These rows are collection pages, which change often. Reading such a row requires a consistent view, but a
+    /// collection's readers need one anyway because they read several rows.
     package static let rewrittenPrefix = CollectionFormat.pagePrefix
 
     static let hasExpiry: UInt8 = 1
@@ -47,7 +48,7 @@ package enum TabletRows {
         return bytes
     }
 
-    /// Calls `body` with the row key of a user's key, which it builds on the stack.
+    /// Builds the row key for a user key on the stack, and passes it to `body`.
     @inline(__always)
     package static func withRowKey<R>(of userKey: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> R) -> R {
         withUnsafeTemporaryAllocation(byteCount: userKey.count + 1, alignment: 1) { key in
@@ -160,11 +161,11 @@ extension StoredValue {
 extension TabletMark.Flags {
     /// Set once a row with an expiry has been written.
     ///
-    /// Without this flag, there are no keys to sweep.
+    /// If this flag is not set, the tablet has no keys that could expire.
     package static let holdsExpiries = TabletMark.Flags(rawValue: 2)
     /// Set once a session or an idempotency token has been stored.
     ///
-    /// Without this flag, there are none to sweep.
+    /// If this flag is not set, the tablet has no sessions or tokens that could expire.
     package static let holdsRecords = TabletMark.Flags(rawValue: 4)
     /// Set once a collection was stored.
     ///

@@ -73,8 +73,8 @@ package enum LogInspection {
             }
             reports.append(report)
         }
-        // If the last segment is new and empty, a crash may have interrupted opening the log. Leftover bytes at the end
-        // of the previous segment are then not damage.
+        // An empty, unclosed last segment suggests that the process crashed while it was opening the log. In that case,
+        // do not report leftover bytes at the end of the previous segment as damage.
         if reports.count > 1, reports[reports.count - 1].recordCount == 0, !reports[reports.count - 1].isClosed {
             reports[reports.count - 2].slackOffset = nil
         }

@@ -26,8 +26,8 @@ extension LogInspection {
         let file = try fileSystem.open(path, .read)
         defer { file.close() }
         let reader = try LogSegmentReader(file, number: number)
-        // Without a header, the start position is unknown. A huge `start` disables the check of each chunk's durable
-        // position.
+        // Without a header, the file's position in the log is unknown. Use a huge start position instead, which
+        // disables the check of each chunk's durable position.
         let header = self.header(fileSystem, path: path, number: number)
         reader.start = header?.start ?? 1 << 62
         let end = min(limit ?? .max, try file.size())

@@ -42,7 +42,7 @@ package final class BlockingGate: @unchecked Sendable {
 }
 
 /// A pthread condition variable, allocated at a fixed address as pthread requires.
-// SENDABLE: as `BlockingGate`.
+// SENDABLE: pthread objects are thread-safe.
 package final class BlockingCondition: @unchecked Sendable {
     fileprivate let pointer: UnsafeMutablePointer<pthread_cond_t>
 

@@ -4,7 +4,10 @@
 package enum WriteKind {
     package static let delete: UInt8 = 0
     package static let put: UInt8 = 1
-    /// Used only in batches; memtables and tables store range deletions separately from their keys.
+    /// A range deletion.
+    ///
+    /// This kind appears only in batches, because memtables and tables store range deletions separately from point
+    /// entries.
     package static let deleteRange: UInt8 = 2
 }
 

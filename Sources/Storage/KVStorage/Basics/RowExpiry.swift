@@ -1,6 +1,7 @@
-/// Tells a tablet when its rows expire, so that it can index them by time.
+/// Tells a tablet when each row expires, so that the tablet can index rows by expiry time.
 ///
-/// The tablet only finds such rows (`ExpiryScan`); its writer removes them.
+/// The tablet can find expired rows (see `ExpiryScan`), but never removes them itself. That is the job of the tablet's
+/// writer.
 package struct RowExpiry: Sendable {
     /// Takes a row's key and value with their lengths, and returns its expiry time in milliseconds, or 0 for never.
     ///
@@ -10,7 +11,9 @@ package struct RowExpiry: Sendable {
     private let flags: TabletMark.Flags
     private let read: Reader
 
-    /// Rows can expire only if the tablet's mark has at least one of `flags`.
+    /// Creates an expiry rule.
+    ///
+    /// A tablet is assumed to have no expiring rows unless at least one of the given flags is set in its mark.
     package init(flags: TabletMark.Flags, read: Reader) {
         self.flags = flags
         self.read = read

@@ -1,17 +1,19 @@
-// A normal compaction writes all its output before it removes any input, which a nearly full disk has no room for. A
-// frugal compaction rewrites a single table in its level, dropping the entries that newer tables delete.
+// A normal compaction writes all of its output before it removes any input, so it may not fit on a nearly full disk. A
+// *frugal* compaction needs less space. It rewrites a single table within that table's level, and drops the entries
+// that newer tables have deleted.
 
 extension CompactionPicker {
-    /// Plans a compaction that frees more space than it uses, or one that keeps level 0 short.
+    /// Plans a compaction that frees more space than it uses, or one that reduces the number of level-0 tables.
     ///
     /// Tables with the most garbage come first. A table covered by a range deletion needs no space at all.
     ///
     /// - Parameters:
-    ///   - version: The tables.
-    ///   - bytesMax: The most that the compaction may write.
-    ///   - judged: By table number, the sequence through which newer tables were already checked against it.
-    ///   - oldestSnapshot: Entries deleted after this sequence must be kept.
-    ///   - countsOverwrites: Whether to consider newer tables without deletions, which may overwrite values.
+    ///   - version: The tablet's current tables.
+    ///   - bytesMax: The maximum number of bytes that the compaction may write.
+    ///   - judged: Maps a table's number to the highest sequence number of the newer data that the table has already
+    ///     been checked against.
+    ///   - oldestSnapshot: Entries deleted after this sequence number must be kept.
+    ///   - countsOverwrites: Whether to also consider newer tables that contain no deletions but may overwrite values.
     /// - Returns: nil if there is no such compaction.
     func planFrugal(
         _ version: Version,
@@ -53,9 +55,10 @@ extension CompactionPicker {
         a.metadata.overlaps(smallest: b.metadata.smallest, largest: b.metadata.largest)
     }
 
-    /// Estimates the fraction of a table that newer tables make obsolete.
+    /// Estimates what fraction of a table is obsolete because of newer tables.
     ///
-    /// It is nil if there is nothing newer, or no space for the rewrite.
+    /// Returns nil if the table has already been checked against all newer tables, or if there is no space to rewrite
+    /// it.
     private func gain(
         _ file: SSTableFile,
         _ shadowing: [SSTableFile],

@@ -2,13 +2,14 @@
 // compacted towards the last level, where the deletions are dropped.
 
 extension CompactionPicker {
-    /// An idle tablet reclaims space once 1 in this many entries is a deletion.
+    /// An idle tablet reclaims space once `1 / reclaimShare` of the entries are deletions.
     static let reclaimShare: UInt64 = 8
-    /// Replaces `reclaimShare` for a tablet that is receiving writes.
+    /// A tablet that is receiving writes reclaims space once `1 / reclaimShareWhileBusy` of the entries are deletions.
     ///
-    /// The threshold is stricter, because writes trigger compactions anyway.
+    /// This requires more deletions than `reclaimShare`, because writes trigger compactions anyway.
     static let reclaimShareWhileBusy: UInt64 = 2
-    /// During a purge (see `GarbageLedger`), a table is compacted once 1 in this many entries is a deletion.
+    /// During a purge (see `GarbageLedger`), a table is compacted if at least `1 / purgeShare` of its entries are
+    /// deletions.
     static let purgeShare: UInt64 = 64
 
     /// Plans a compaction whose only purpose is to free space; nil if there is little to gain.

@@ -6,7 +6,9 @@ struct CompactionPlan {
     let inputs: [SSTableFile]
     /// The tables of the output level that overlap `inputs`.
     let overlapped: [SSTableFile]
-    /// The overlapping tables one level below the output level; outputs are split to limit their overlap with these.
+    /// The overlapping tables one level below the output level.
+    ///
+    /// The output is split so that no new table overlaps too many of these tables.
     let grandparents: [SSTableFile]
     /// Whether the inputs can change their level without being rewritten.
     let isTrivialMove: Bool
@@ -122,7 +124,7 @@ struct CompactionPicker {
         return version.levels[outputLevel + 1].overlapping(smallest: smallest, largest: largest)
     }
 
-    /// Whether a table that overlaps these grandparents will be cheap enough to compact later.
+    /// Whether these grandparent tables are small enough that a table overlapping them will be cheap to compact later.
     private func isLight(_ grandparents: [SSTableFile]) -> Bool {
         grandparents.reduce(0) { $0 + $1.metadata.size } <= 10 * options.tableBytes
     }

@@ -7,7 +7,9 @@ struct DropRules {
     let snapshots: [UInt64]
     /// Range deletions of the inputs.
     let ranges: RangeTombstoneSet
-    /// The levels below the output, which may hold older versions; nil to assume that any key has older versions.
+    /// The levels below the output level, which may hold older versions of keys.
+    ///
+    /// If this is nil, every key is assumed to have older versions.
     let below: [Level]?
 
     private let currentKey = GrowBuffer(capacity: 256)
@@ -41,7 +43,7 @@ struct DropRules {
         return true
     }
 
-    /// The range deletions that must be written, as fragments.
+    /// Returns the range deletions that the output must keep, split at the boundaries where they overlap.
     func keptRanges() -> [RangeTombstone] {
         var kept: [RangeTombstone] = []
         for fragment in ranges.fragments {

@@ -18,13 +18,13 @@ struct GarbageLedger: Sendable {
     private static let tablesMax = 16
     /// The minimum number of deletions for a purge; fewer do not slow down scans noticeably.
     private static let deletionsMin: UInt64 = 512
-    /// The upper bound on the number of tombstones that scans must skip before a purge starts.
+    /// A purge starts at the latest when scans have skipped this many tombstones.
     ///
-    /// The threshold is the tablet's entry count or this bound, whichever is lower. A purge costs about as much as
-    /// scanning the affected entries a few times, and rarely affects more entries than this bound.
+    /// If the tablet has fewer entries than this, its entry count is the threshold instead. The cap is safe because a
+    /// purge rarely affects more entries than this, and costs only about as much as scanning them a few times.
     private static let purgedEntriesMax: UInt64 = 4 << 20
 
-    /// Keyed by table number.
+    /// The sampling results for each table, keyed by table number.
     var tables: [UInt64: Table] = [:]
     var nextSurveyNanoseconds: UInt64 = 0
     /// The running purge removes tombstones up to this sequence number; nil if no purge is running.
@@ -66,8 +66,8 @@ struct GarbageLedger: Sendable {
         let live = zip(samples, sizesNow).filter { $1 > $0.size / 8 }.map(\.0)
         let garbage = tableBytes * UInt64(samples.count - live.count) / UInt64(RowSample.countPerTable)
         let isWasteful = garbage >= max(1, bytesMin, tableBytes / 4)
-        // Drop the samples of dead rows, so that these samples cannot trigger another rewrite if this rewrite is
-        // abandoned.
+        // If the table is going to be rewritten, keep only the samples of live rows. Otherwise, the same dead rows
+        // would trigger the rewrite again if it is abandoned.
         return Table(samples: isWasteful ? live : samples, sequence: sequence, isWasteful: isWasteful)
     }
 

@@ -15,7 +15,8 @@ struct SSTableWriting {
     var tableBytesMax: UInt64?
     let grandparents: [SSTableFile]
     let makeNumber: () -> UInt64
-    /// If set, the output holds only these range deletions and the entries of the merge's last input.
+    /// If this is not nil, only the merge's last input is rewritten, and this property holds that input's range
+    /// deletions.
     ///
     /// The other inputs are read only to find out which entries are obsolete.
     var lastRunOnly: RangeTombstoneSet?

@@ -81,7 +81,8 @@ package struct ExpiryScan: Sendable {
         _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
     ) throws(StorageError) -> Int {
         if blocks == nil {
-            // If the search throws, the empty list makes the next step skip this table.
+            // Assign an empty list first. If the lookup below throws, the next step then skips this table instead of
+            // retrying.
             blocks = []
             blocks = try table.blocks(expiringIn: steps(of: table))[...]
         }
@@ -115,7 +116,8 @@ package struct ExpiryScan: Sendable {
             return false
         }
         try tablet.get(key.buffer) { result in
-            // A newer row with a different expiry has its own index entry, so skip it here.
+            // Skip the key if it has since been deleted or given a different expiry. A new expiry has its own index
+            // entry.
             guard case .found(let row) = result, expiry.moment(key, tag, ByteView(row)) == moment else { return }
             body(key.buffer, row)
         }

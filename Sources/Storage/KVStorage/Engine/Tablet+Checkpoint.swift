@@ -18,7 +18,9 @@ extension Tablet {
         return CheckpointTicket(mark: active.mark, memtableID: active.id - 1)
     }
 
-    /// A ticket that omits unflushed writes, for planted-bug tests.
+    /// A checkpoint ticket that covers only the SSTables, and omits unflushed writes.
+    ///
+    /// Tests use it to inject a bug deliberately.
     package var ticketOfTables: CheckpointTicket { CheckpointTicket(mark: durableMark, memtableID: 0) }
 
     /// Creates an independent tablet in `directory` with the content at `ticket`, replacing anything there.

@@ -32,9 +32,9 @@ extension Tablet {
         }
     }
 
-    /// Indexes a table's expiry times, or else samples tables for garbage.
+    /// Builds the expiry index of one table or, if no table needs an index, samples tables for garbage.
     ///
-    /// This runs as the compaction job, so no compaction can replace the tables meanwhile.
+    /// This work takes the place of a compaction, so no compaction can replace the tables while they are being read.
     private func inspectTables() {
         if !indexTable() { surveyGarbage() }
         background.withLock { $0.isCompacting = false }
@@ -96,7 +96,8 @@ extension Tablet {
             let runs = (plan.shadowing + [file]).map { SSTableRun(Level([$0]), 0..<1, fillCache: false) }
             var writing = makeWriting(plan, job, isBottom: isBottom)
             writing.lastRunOnly = own ?? RangeTombstoneSet([])
-            // Write a single output table, because level-0 tables are ordered by their sequence ranges.
+            // Do not split output that stays in level 0. Level-0 tables are ordered by sequence number, and the pieces
+            // would have overlapping sequence ranges.
             if plan.outputLevel == 0 { writing.tableBytesMax = nil }
             let ranges = RangeTombstoneSet(newer + (own?.tombstones ?? []))
             tables = try writing.run(
@@ -209,7 +210,8 @@ extension Tablet {
     }
 
     func compactionInstalled(_ result: Result<Void, StorageError>) {
-        // If no flush is pending, only this compaction can clear an earlier failure state.
+        // A successful compaction clears an earlier failure state in two cases: a failed compaction caused that state,
+        // or no flush is pending that could clear it.
         let mayBeWell = background.withLock { state in
             defer { state.isStoppedByCompaction = false }
             state.isCompacting = false
@@ -234,7 +236,8 @@ extension Tablet {
         if error.isNoSpace, !plan.shadowing.isEmpty || plan.outputLevel == 0,
             options.shared.reserve?.lend(plan.bytesWrittenMax, wasRefused: true) == true
         {
-            // This compaction frees space or unblocks writers, and the reserve has made room for it, so retry now.
+            // The disk reserve has just released space for this compaction. Retry immediately, because the compaction
+            // will free space or unblock writers.
             background.withLock { $0.isCompacting = false }
             return scheduleWork()
         }

@@ -14,7 +14,9 @@ extension Tablet {
         isDiscardable(state.durableMark) && state.version.hasTables && snapshots.oldest == nil
     }
 
-    /// Drops all tables with one edit, in place of a compaction; returns false if that is not allowed.
+    /// Drops all tables with a single manifest edit, instead of compacting them.
+    ///
+    /// Returns false if there are no tables or they must not be discarded.
     func discardTables() -> Bool {
         var edit = VersionEdit()
         edit.removed = background.withLock { state in
@@ -27,7 +29,8 @@ extension Tablet {
 
     /// If the shard has left the group, flushes the tablet so that its tables can be dropped.
     ///
-    /// Returns true once the tablet is empty; it then no longer counts toward the memory budget. Home scheduler only.
+    /// Returns true once the tablet is empty. The empty tablet no longer counts toward the memory budget. Home
+    /// scheduler only.
     package func discardIfReleased() -> Bool {
         guard isDiscardable(mark) else { return false }
         flush()

@@ -47,7 +47,8 @@ extension Tablet {
             isCancelled: { self.isClosing }
         )
         let held = snapshots.sequences
-        // Only existing snapshots can need older versions. A later snapshot sees every write in this sealed memtable.
+        // Keep older versions of a key only if an existing snapshot may need them. A snapshot taken later will see only
+        // the newest versions, because the memtable is sealed.
         let newestOnly = !held.contains { $0 < memtable.lastSequence }
         let rules = DropRules(
             snapshots: held,

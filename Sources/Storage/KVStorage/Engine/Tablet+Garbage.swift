@@ -1,6 +1,6 @@
 import Synchronization
 
-// Gathers the facts for the tablet's `GarbageLedger`.
+// Measures how much obsolete data the tablet holds, and reports the results to its `GarbageLedger`.
 
 extension Tablet {
     /// Throttles garbage sampling: each value byte that was read delays the next round by this many nanoseconds.

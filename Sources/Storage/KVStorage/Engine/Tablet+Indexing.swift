@@ -10,7 +10,7 @@ extension Tablet {
     /// Thread-safe.
     package var unindexedTableCount: Int { currentView.version.olderTables.count { $0.file.needsExpiryIndex } }
 
-    /// Builds the expiry index of the next unindexed table after table `number`.
+    /// Builds the expiry index for the first unindexed table whose file number is greater than the given number.
     ///
     /// Returns that table's number, or nil if no table is left. An unreadable table stays unindexed. Call this on a
     /// worker.
@@ -29,9 +29,9 @@ extension Tablet {
         options.expiry == nil ? nil : version.olderTables.last { $0.file.expirySteps == nil }?.file
     }
 
-    /// Builds one table's expiry index in memory, running as the compaction job.
+    /// Builds one table's expiry index in memory, and returns false if no table needs an index.
     ///
-    /// Returns false if no table needs an index.
+    /// This work is scheduled in place of a compaction.
     func indexTable() -> Bool {
         guard let expiry = options.expiry, let file = tableToIndex(currentView.version) else { return false }
         do throws(StorageError) { try file.indexExpiries(expiry) } catch {

@@ -43,7 +43,7 @@ extension Tablet {
         }
     }
 
-    /// Says that this key will be read soon, so that `prefetch` can bring its value into the processor's cache.
+    /// Registers a key that will be read soon, so that its value can be prefetched into the CPU cache.
     ///
     /// Home scheduler only.
     package func announceRead(_ key: UnsafeRawBufferPointer, to prefetch: inout ReadPrefetch) {
@@ -169,7 +169,8 @@ extension Tablet {
             return first
         }
         guard now >= first + Self.readRefusalMax else { return false }
-        // This read error and the earlier one may both have been transient, so verify the whole table to decide.
+        // Two reads of this table have failed at least 30 seconds apart, but both failures could have been transient.
+        // Verify the whole table to find out whether the error is permanent.
         do throws(StorageError) { try SSTableCheck.run(options.fileSystem, error.path) } catch { return true }
         background.withLock { $0.readRefusals[error.path] = nil }
         return false

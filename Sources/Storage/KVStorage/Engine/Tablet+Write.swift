@@ -57,9 +57,11 @@ extension Tablet {
     // A write has four steps: `checkLength`, `prepare`, `apply` and `sealIfFull`. A writer that logs several batches
     // with one sync calls these functions directly.
 
+    /// Checks that a batch of the given size is within the tablet's limit.
+    ///
     /// - Throws: `batchTooLong`.
     package func checkLength(_ byteCount: Int) throws(StorageError) {
-        // With a log, the batch must fit into one record.
+        // If the tablet has its own write-ahead log, the batch must fit into one log record.
         let bytesMax = log == nil ? Limits.appliedBytesMax : Limits.batchBytesMax
         guard byteCount <= bytesMax else { throw .batchTooLong(bytes: byteCount, bytesMax: bytesMax) }
     }
@@ -182,15 +184,15 @@ extension Tablet {
     /// Home scheduler only.
     package func flush() {
         do throws(StorageError) { try seal(room: 0) } catch {
-            // All memtables are full, so flushes are already pending.
+            // Ignore the error: it means that all memtables are full, so flushes are already pending.
         }
         scheduleWork()
     }
 
-    /// Starts flushing the writes through `index`; safe to call repeatedly.
+    /// Starts flushing all writes up to the given log index; safe to call repeatedly.
     ///
-    /// It seals no memtable if those writes are already sealed. On a full disk, sealed memtables would otherwise pile
-    /// up and block even deletions. Home scheduler only.
+    /// The active memtable is sealed only if it contains some of those writes. Otherwise, repeated calls on a full disk
+    /// would pile up sealed memtables, which would block even deletions. Home scheduler only.
     package func flush(through index: LogIndex) {
         if let first = active.firstIndex, first <= index { flush() } else { scheduleWork() }
     }

@@ -25,9 +25,10 @@ package final class Tablet: @unchecked Sendable {
     let picker: CompactionPicker
     let snapshots = SnapshotRegistry()
     let visible: Atomic<UInt64>
-    /// The sequence of the newest iterator that was created without a snapshot.
+    /// The highest sequence number at which an iterator was created without a snapshot.
     ///
-    /// The writer holds this lock while it may overwrite rows in place. Creating a snapshot also takes the lock.
+    /// Rows up to this sequence number must not be overwritten in place. The writer holds this lock while it applies a
+    /// batch that may overwrite rows. Creating a snapshot also takes the lock.
     let pinned = Mutex<UInt64>(0)
     let viewSlot: Mutex<ReadView>
     let background: Mutex<BackgroundState>
@@ -42,9 +43,9 @@ package final class Tablet: @unchecked Sendable {
     let cacheSpace: UInt64
     /// Set together with `background.state` when writes must stop.
     let refusesWrites = Atomic<Bool>(false)
-    /// False if flushes and compactions were keeping up when the view last changed.
+    /// Whether flushes or compactions were lagging when the read view was last published.
     ///
-    /// `isBehind` can then answer without taking the lock.
+    /// While this flag is false, `isBehind` can usually answer without taking the lock.
     let mayBeBehind = Atomic<Bool>(true)
     /// Called on any thread when `roomOutlook` may have changed.
     let roomObserver = Mutex<(@Sendable () -> Void)?>(nil)
@@ -145,7 +146,7 @@ package final class Tablet: @unchecked Sendable {
     /// Thread-safe.
     package var isOutOfInodes: Bool { isDiskFull && options.shared.isOutOfInodes }
 
-    /// The tablet's random identity, drawn when it was made.
+    /// The tablet's identity, which was chosen at random when the tablet was created.
     ///
     /// Thread-safe.
     package var identity: UInt64 { background.withLock { $0.identity } }
@@ -191,7 +192,7 @@ package final class Tablet: @unchecked Sendable {
 /// The state shared by background jobs; guarded by `Tablet.background`.
 struct BackgroundState: Sendable {
     var version: Version
-    /// Oldest first.
+    /// The sealed memtables that are waiting to be flushed, oldest first.
     var sealed: [Memtable] = []
     /// The memtable that receives writes.
     var active: Memtable
@@ -209,7 +210,7 @@ struct BackgroundState: Sendable {
     /// No flush or manifest write is attempted before this time.
     var retryAt: UInt64 = 0
     var compactionRetryAt: UInt64 = 0
-    /// Whether writers wait for a compaction that failed.
+    /// Whether writes are stalled because a compaction that they depend on has failed or cannot run.
     var isStoppedByCompaction = false
     /// The time of each table's first read error, keyed by path.
     var readRefusals: [String: UInt64] = [:]
@@ -221,7 +222,7 @@ struct BackgroundState: Sendable {
     var freeAtFailure: UInt64 = 0
     /// When a memtable was last sealed.
     var sealedAtNanoseconds: UInt64 = 0
-    /// No job starts until the tablet has finished opening.
+    /// Whether the tablet is still being opened; background jobs do not start until this is false.
     var isRecovering = true
     var isClosing = false
     var isClosed = false
@@ -230,7 +231,9 @@ struct BackgroundState: Sendable {
     var compactsAll = false
     /// Whether the current `compactAll` has freed any space.
     var hasReclaimed = false
-    /// For each table number, the sequence number up to which deletions have been checked against that table.
+    /// Maps each table's file number to a sequence number.
+    ///
+    /// Deletions up to that sequence number have already been checked against the table.
     var judgedThrough: [UInt64: UInt64] = [:]
     var garbage = GarbageLedger()
     var compactAllWaiters: [@Sendable (Result<Void, StorageError>) -> Void] = []

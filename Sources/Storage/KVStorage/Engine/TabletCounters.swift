@@ -22,7 +22,7 @@ package struct TabletStatistics: Sendable, Equatable {
     package var flushedBytes: UInt64
     /// Compactions that rewrote tables.
     package var compactions: UInt64
-    /// Tables that changed their level without being rewritten.
+    /// The number of tables that were moved to another level without being rewritten.
     package var trivialMoves: UInt64
     /// Bytes that compactions read.
     package var compactionBytesRead: UInt64

@@ -16,7 +16,7 @@ package protocol TabletLog: AnyObject {
     ///
     /// Called on a worker.
     func removeSegments(before number: UInt64)
-    /// Called on a worker, after the last write.
+    /// Closes the log; called on a worker after the last write.
     func close()
 }
 

@@ -91,7 +91,9 @@ package final class DiskReserve: Sendable {
     /// Whether the disk is too full for ordinary writes.
     package var isShort: Bool { state.withLock { $0.rules.isShort } }
 
-    /// Whether to call `look`: true once a second, or always while the disk is full.
+    /// Whether it is time to check the disk by calling `look(memtableBytes:)`.
+    ///
+    /// A check is due about once a second, and on every call while the disk is full.
     func isDue(_ nowNanoseconds: UInt64) -> Bool {
         state.withLock { state in
             guard state.rules.isShort || state.askedAt == 0 || nowNanoseconds >= state.askedAt + 900_000_000 else {
@@ -111,7 +113,8 @@ package final class DiskReserve: Sendable {
         // If the free space is unknown, let the job try anyway.
         guard let space = try? fileSystem.space(parentDirectory(of: directory)) else { return false }
         let hasLentFiles = lendInodes(space)
-        // A job that failed for lack of inodes does not necessarily need more disk space.
+        // Release space if too little is free, or if the disk has refused the job. If inodes were just released, assume
+        // that a lack of inodes caused the refusal.
         guard space.freeBytes < bytes || wasRefused && !hasLentFiles else { return hasLentFiles }
         state.withLock { $0.wasLent = true }
         return give(bytes - (wasRefused ? 0 : space.freeBytes)) || hasLentFiles

@@ -71,10 +71,10 @@ package struct ReserveRules: Equatable, Sendable {
 
     /// The minimum number of placeholder files.
     ///
-    /// Their inodes must suffice for one new table per tablet, plus one job.
+    /// Each file reserves one inode. There must be enough inodes for one new table per tablet, plus one background job.
     private var filesMin: UInt64 { usualFiles / 2 }
 
-    /// Whether obsolete files should join the reserve instead of being removed.
+    /// Whether obsolete files should be kept as placeholders in the disk reserve instead of being deleted.
     var keepsFiles: Bool { heldBytes < wantedBytes && !(isOutOfInodes && heldFiles >= filesMin) }
 
     /// The size of the next file to create, or nil if the reserve is complete or the disk has no room.
@@ -90,8 +90,8 @@ package struct ReserveRules: Equatable, Sendable {
             return nil
         }
         guard isScarce else { return pieceBytes }
-        // Inodes are scarce, so refill the reserve with a single file. If the reserve already has enough files, make
-        // the new file `pieceBytes` larger, so that a small file can be removed afterwards.
+        // Inodes are scarce, so refill the reserve with a single file. If the reserve already has enough files, add
+        // `pieceBytes` to the new file's size, so that one of the small files can be deleted afterwards.
         return min(wantedBytes - heldBytes + (heldFiles >= filesMin ? pieceBytes : 0), space.freeBytes - marginBytes)
     }
 
