@@ -38,7 +38,9 @@ package enum LogFormat {
         case endOfFile = 5
     }
 
-    /// Whether `size` is valid for an unclosed padded file: a power of two, at least `paddedBytesMin`.
+    /// Whether a padded log file can have this size.
+    ///
+    /// Until such a file is closed, its size is a power of two and at least `paddedBytesMin`.
     package static func isPadded(_ size: UInt64) -> Bool {
         size >= paddedBytesMin && size & (size - 1) == 0
     }

@@ -345,7 +345,8 @@ final class SimulatedCluster: @unchecked Sendable {
             host.domain?.kill()
             world.after(0) { [self] in
                 disk.observer = nil
-                // A supervisor may already have tried, and failed, to restart the node on the dead disk.
+                // If a supervisor has already tried and failed to restart the node, no process is running. Only the
+                // disk is then left to crash.
                 if host.domain == nil { disk.crash(.random) } else { crash(host, .random) }
                 completion()
             }

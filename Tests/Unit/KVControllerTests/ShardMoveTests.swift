@@ -105,8 +105,8 @@ struct ShardMoveTests {
             let bytes = command.encoded
             #expect(try bytes.withUnsafeBytes { (buffer) throws in try ControllerCommand(buffer) } == command)
             #expect(state.apply(command) == .applied, "\(command)")
-            // Releases that predate added groups read only this row. It must contain the feature level, and no field
-            // that they do not know.
+            // Old releases, which cannot add groups, read only the row `state.encoded`. That row must contain the
+            // feature level, but none of the newer fields.
             var read = try state.encoded.withUnsafeBytes { (buffer) throws in try ControllerState(buffer) }
             #expect(read.featureLevel == 2 && read.founders.isEmpty && read.moves.isEmpty && read.arrivals.isEmpty)
             let shards = try #require(state.encodedShards)

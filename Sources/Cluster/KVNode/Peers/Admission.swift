@@ -37,7 +37,9 @@ enum Admission: Equatable {
         var isMember: Bool
         /// Whether another connection already uses the peer's node id.
         var isConnected: Bool
-        /// The peer's incarnation according to a member with a newer view of group 0.
+        /// The peer's incarnation, if another member has vouched for the peer.
+        ///
+        /// That member has a newer view of group 0, so this value overrides the local view.
         var introduced: Incarnation?
         var plantedBugs: PlantedBugs = []
     }

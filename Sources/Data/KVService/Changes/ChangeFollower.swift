@@ -94,8 +94,9 @@ package final class ChangeFollower: Sendable {
 
     /// Reads the next page of a stream; an empty page only reports progress.
     ///
-    /// The first call does not wait for changes, so that the client gets a position or an error immediately. A call
-    /// also returns immediately if the previous page set `hasMore`, so that the client learns when it has caught up.
+    /// The first call does not wait for changes, so that the client gets a position or an error immediately. If the
+    /// previous page set `hasMore`, the call does not wait either. There may be no changes left, and the client should
+    /// learn promptly that it has caught up.
     package func next() async throws(ChangeFailure) -> ChangePage {
         let hasMore = state.withLock { $0.hasMore }
         // End the wait on a whole second, so that all idle streams wake the thread together. Wake-ups are the main cost

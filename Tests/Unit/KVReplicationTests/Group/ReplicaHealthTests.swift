@@ -73,7 +73,7 @@ struct ReplicaHealthTests {
         #expect(health.contradicts(sample(64, 1)))
         #expect(!health.contradicts(sample(64, 7)))
         #expect(!health.contradicts(sample(192, 1)))
-        // The index went backward, so the earlier samples belong to another state.
+        // Going back from index 128 to 64 means that the replica's state was replaced, so `note` drops the old samples.
         health.note(sample(64, 9))
         #expect(!health.contradicts(sample(128, 1)))
         health.reset()

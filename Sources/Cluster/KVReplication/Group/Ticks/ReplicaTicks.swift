@@ -4,7 +4,9 @@ import KVBase
 struct ReplicaTicks {
     private static let idleTicksMin = 20
 
-    /// How many ticks of the node's next batch were already delivered to the Raft core.
+    /// How many ticks the Raft core has received early.
+    ///
+    /// The node delivers ticks in batches, and this count is subtracted from the next batch.
     private(set) var ahead = 0
     /// How many ticks this leader has had pending entries without committing any.
     private(set) var stalled = 0
