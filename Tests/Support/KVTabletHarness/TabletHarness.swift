@@ -12,7 +12,7 @@ package final class TabletHarness {
     package private(set) var tablet: Tablet
     /// The expected content after each applied index, starting empty at index 0.
     package private(set) var history: [[[UInt8]: [UInt8]]] = [[:]]
-    /// What the tablet would contain if a failed write had been applied.
+    /// The contents that the tablet would have if a failed write had been applied.
     ///
     /// There is one entry for each failure since the last successful write. With a journal, a write whose sync failed
     /// may still survive.

@@ -85,7 +85,7 @@ package struct NodeIdentity: Equatable, Sendable {
 
     /// Why `node.yaml` cannot be parsed.
     package struct Malformed: Error, Equatable, Sendable, CustomStringConvertible {
-        /// What is wrong with the file, and on which line.
+        /// Describes the problem in the file, and names its line.
         package let description: String
     }
 

@@ -10,7 +10,7 @@ import KVStorage
 /// It also tracks the progress of the oldest entry. That entry may need several attempts, because it can block on the
 /// disk or on another group.
 struct ApplyPipeline {
-    /// What the replica does after it has failed to apply an entry.
+    /// The replica's next step after it has failed to apply an entry.
     enum Recovery {
         /// The failure may be transient: try again after `retryNanoseconds`.
         case retry
