@@ -9,4 +9,6 @@ package enum FeatureLevel {
     package static let changes: UInt8 = 6
     /// The feature level that introduces large atomic writes, which are logged in several parts.
     package static let largeWrites: UInt8 = 7
+    /// The feature level that introduces transactions across groups.
+    package static let transactions: UInt8 = 8
 }

@@ -126,4 +126,47 @@ package struct PlantedBugs: OptionSet, Sendable {
 
     /// A reader whose position has been trimmed is not told so, and continues with the changes that are left.
     package static let trimOvertakesReader = PlantedBugs(rawValue: 1 << 39)
+
+    // MARK: Transactions across groups
+
+    /// A deposed coordinator's decision is accepted although its round is closed.
+    package static let decidesInOldGeneration = PlantedBugs(rawValue: 1 << 40)
+    /// A round that only reads is answered without logging its decision.
+    package static let readsWithoutDecision = PlantedBugs(rawValue: 1 << 41)
+    /// A leader never asks for the outcome of a round that still holds locks.
+    package static let neverResolves = PlantedBugs(rawValue: 1 << 42)
+    /// A shard forgets its last round when it unlocks, so a repeated lock is granted again.
+    package static let forgetsLastRound = PlantedBugs(rawValue: 1 << 43)
+    /// A round is reported as aborted although its decision can still be logged.
+    package static let abortsWhileDeciding = PlantedBugs(rawValue: 1 << 44)
+    /// A group that no longer serves shard 0 reports every round as aborted.
+    package static let answersFromReleasedShard = PlantedBugs(rawValue: 1 << 45)
+    /// Linearizable reads ignore locks.
+    package static let readsLockedSlot = PlantedBugs(rawValue: 1 << 46)
+    /// A read checks the locks when it arrives, instead of when it is served.
+    package static let checksLockOnArrival = PlantedBugs(rawValue: 1 << 47)
+    /// A job may write a slot that its round has not locked.
+    package static let writesWithoutLock = PlantedBugs(rawValue: 1 << 48)
+    /// A write set shares its entry with clients' writes, and is subject to that entry's limits.
+    package static let finishesInFullEntry = PlantedBugs(rawValue: 1 << 49)
+    /// A replica serves rows to a round without checking that the round holds their slots.
+    package static let fetchesWithoutLock = PlantedBugs(rawValue: 1 << 54)
+    /// A round decides expiry by the coordinator's clock instead of each shard's logged time.
+    package static let expiresByCoordinator = PlantedBugs(rawValue: 1 << 55)
+    /// A round keeps the time of its first lock in a shard, even for slots that it locks later.
+    package static let keepsFirstTime = PlantedBugs(rawValue: 1 << 56)
+    /// A shard is frozen for a move while a round holds locks in it.
+    package static let freezesLockedShard = PlantedBugs(rawValue: 1 << 57)
+    /// A round's further locks queue behind the requests that wait for that round.
+    package static let waitsForOwnRound = PlantedBugs(rawValue: 1 << 58)
+    /// Writes that must be logged together wait for locks separately.
+    package static let admitsHalfAnMSET = PlantedBugs(rawValue: 1 << 59)
+    /// The page cache's key omits the slot, so collections with the same id share their pages.
+    package static let remembersWithoutSlot = PlantedBugs(rawValue: 1 << 60)
+    /// A write set is stored although its round does not hold all of its slots.
+    package static let finishesUnheldSlot = PlantedBugs(rawValue: 1 << 61)
+    /// A backup omits the piece of log that completes the rounds between its groups' snapshots.
+    package static let backsUpAcrossRound = PlantedBugs(rawValue: 1 << 62)
+    /// A restore cuts each group's log by time, and ignores the coordinator's decisions.
+    package static let restoresByTimeAlone = PlantedBugs(rawValue: 1 << 63)
 }

@@ -40,7 +40,10 @@ final class Call {
         arguments.removeAll(keepingCapacity: true)
         while !reader.isAtEnd { arguments.append(bytes[try reader.readField()]) }
         millisecondsAhead = min(request.millisecondsAhead, 1 << 48)
-        draws = Draws(seed: workspace.context.secret ^ request.seed, workspace.context.revision)
+        draws = Draws(
+            seed: workspace.context.secret ^ request.seed,
+            workspace.context.revision &- workspace.context.revisionOrigin
+        )
     }
 
     /// Runs `body` and saves the edited collections; a refusal discards all changes.

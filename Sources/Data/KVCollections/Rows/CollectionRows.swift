@@ -68,6 +68,10 @@ package struct CommandContext: Sendable {
     ///
     /// The following revision numbers serve as ids for new collections.
     package var revision: UInt64 = 0
+    /// The revision from which random choices count.
+    ///
+    /// Other writes advance the revision between the passes of a round, which must not change the round's choices.
+    package var revisionOrigin: UInt64 = 0
     /// A number that is the same on all replicas and unknown to clients; it seeds hashing and random removals.
     package var secret: UInt64 = 0
     /// After reading this many bytes the command is interrupted, so that a worker can run it.

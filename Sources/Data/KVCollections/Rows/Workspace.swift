@@ -90,7 +90,7 @@ final class Workspace {
         }
     }
 
-    /// An id that no collection of this shard has ever had.
+    /// An id that no collection of this slot has ever had.
     func makeID() -> UInt64 {
         changes.idsUsed += 1
         return context.revision + changes.idsUsed

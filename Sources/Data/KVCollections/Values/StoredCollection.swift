@@ -155,7 +155,7 @@ final class StoredCollection {
         space.id = workspace.makeID()
         try workspace.set(space.key(.head), to: Array(key))
         let packed = isRanked ? tree.root : table.packed
-        var draws = Draws(seed: workspace.context.secret, ~space.id)
+        var draws = Draws(seed: workspace.context.secret, ~(space.id &- workspace.context.revisionOrigin))
         table = MemberTable(seed: draws.next(), bucketCount: 1)
         for cell in type == .list || type == .stream ? [] : try packed.cells() {
             let (key, value) = (packed.key(of: cell), packed.value(of: cell))

@@ -1,20 +1,31 @@
-/// A program's view of one group's keys.
+/// A program's view of the keys, at a group's leader or at the coordinator.
 ///
 /// Its writes are invisible to others until the program ends.
 package protocol ProgramKeys: AnyObject {
     /// The time that clients see, in milliseconds since 1970; it does not advance while the program runs.
     var time: UInt64 { get }
+    /// The seed for the program's random choices; nil if any seed will do.
+    ///
+    /// The coordinator runs a program in several passes, and each pass must choose the same keys.
+    var seed: UInt64? { get }
+    /// Runs `action` unless this run is a pass that the coordinator discards; for statistics and the like.
+    func unlessDiscarded(_ action: @escaping @Sendable () -> Void)
 
     /// Runs an encoded request and passes the reply to `body` synchronously.
     ///
-    /// If a request uses a key of another group or exceeds a limit, the program fails, as do all its later requests.
+    /// If a request cannot run here or exceeds a limit, the program fails, as do all its later requests.
     func serve(_ request: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void)
 
     /// Visits the stored keys in a range in ascending order, until `body` returns false.
     ///
-    /// All shards must belong to one group. If a later call continues where this call stopped, it can miss keys that
-    /// were created between the two calls.
+    /// If a later call continues where this call stopped, it can miss keys that were created between the two calls.
     func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError)
+}
+
+extension ProgramKeys {
+    /// By default, a program runs once.
+    package var seed: UInt64? { nil }
+    package func unlessDiscarded(_ action: @escaping @Sendable () -> Void) { action() }
 }
 
 package struct ProgramOutcome: Sendable {
@@ -36,4 +47,10 @@ package struct ProgramOutcome: Sendable {
 package protocol ProgramRunner: Sendable {
     /// Runs a program on a worker thread; a program may run again if its entry could not be proposed.
     func run(_ program: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome
+    /// The stored keys that a program names in advance, which the coordinator locks before the first pass.
+    func declaredKeys(of program: UnsafeRawBufferPointer) -> [[UInt8]]
+}
+
+extension ProgramRunner {
+    package func declaredKeys(of program: UnsafeRawBufferPointer) -> [[UInt8]] { [] }
 }

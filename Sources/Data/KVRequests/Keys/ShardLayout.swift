@@ -9,6 +9,8 @@ package struct ShardLayout: Sendable {
     package var isDivided = false
     /// Whether every connected node runs a release that has the leader executor.
     package var hasLeaderExecutor = true
+    /// Whether requests may span groups: the cluster has that feature level, or no connected node is too old for it.
+    package var hasCoordinator = false
     package var plantedBugs: PlantedBugs = []
 
     /// Creates the layout of a cluster with one group and one shard.

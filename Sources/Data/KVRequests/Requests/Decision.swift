@@ -65,7 +65,7 @@ package struct Decision {
         case .get, .head, .expire, .increment, .append, .sweep, .setRange, .addDecimal: true
         case .advanceTime, .rename, .check, .clear, .transaction, .inSession, .once, .openSession, .keepSession,
             .endSession, .sweepRecord, .shardOrder, .collection, .readOn, .program, .collect, .across, .claim, .settle,
-            .clearDatabases, .rows, .history, .runParts, .allowance:
+            .clearDatabases, .rows, .history, .runParts, .allowance, .coordinated, .round:
             false
         case .put(_, let condition, let expiry):
             condition != .none || expiry == .keep || request.flags.contains(.returnPrevious)
@@ -126,7 +126,7 @@ package struct Decision {
             self.init(addingDecimal: amount, live)
         case .rename, .check, .clear, .transaction, .inSession, .once, .openSession, .keepSession, .endSession,
             .sweepRecord, .shardOrder, .collection, .readOn, .program, .collect, .across, .claim, .settle,
-            .clearDatabases, .rows, .history, .runParts, .allowance:
+            .clearDatabases, .rows, .history, .runParts, .allowance, .coordinated, .round:
             self.init(failing: .isCompound)
         case .sweep(let version):
             let goes = row.map { $0.version == version && $0.isExpired(at: time) } ?? false

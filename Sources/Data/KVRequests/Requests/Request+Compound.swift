@@ -53,6 +53,8 @@ extension Request {
         case .claim: return try readClaim(&reader, slot, origin)
         case .settle: return try readSettle(&reader)
         case .clearDatabases: return .clearDatabases(DatabaseSet(rawValue: try reader.readLittleEndian()))
+        case .coordinated: return try readCoordinated(&reader, slot, origin)
+        case .round: return .round(try reader.readBytes(reader.remaining))
         case .rows: return .rows(try reader.readBytes(reader.remaining))
         case .runParts: return .runParts(try reader.readBytes(reader.remaining))
         case .allowance: return .allowance(bytes: try reader.readVarint(), readBytes: try reader.readVarint())

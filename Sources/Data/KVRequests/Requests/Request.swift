@@ -35,6 +35,10 @@ package struct Request {
         /// The reply is encoded with `ReplyFormat`.
         case settle(ClaimStamp, reply: UnsafeRawBufferPointer)
         case clearDatabases(DatabaseSet)
+        /// An encoded request for the coordinator.
+        case coordinated(UnsafeRawBufferPointer)
+        /// An encoded `RoundCommand`.
+        case round(UnsafeRawBufferPointer)
         /// Internal: advances the logged time.
         case advanceTime
         /// Internal: removes the key if it has expired and still has this version.

@@ -153,6 +153,7 @@ extension Request {
         case .collection(let collection): collection.command.featureLevel
         case .expire(_, let rule): rule.featureLevel
         case .program, .across, .claim, .settle, .clearDatabases: FeatureLevel.applications
+        case .coordinated, .round: FeatureLevel.transactions
         case .rename(let destination, _): destination.hasDatabasePrefix ? FeatureLevel.applications : 0
         case .transaction(let inner): (try? Self.requests(ofTransaction: inner))?.map(\.featureLevel).max() ?? 0
         case .inSession(_, let inner), .once(_, _, let inner): level(inner)

@@ -31,6 +31,8 @@ package import KVBase
 //   claim        u64 client · varint sequence · request (a collection write, or across)
 //   settle       u64 client · varint sequence · reply
 //   clear databases   u16 one bit for each database
+//   coordinated  request               a program, across or a claim with keys of several groups; slot 0; never logged
+//   round        see RoundCommand      a step of a round of transactions across groups; only nodes send it
 //   advance time –                     internal: only a group's leader may issue this and the following operations
 //   sweep        varint version
 //   sweep record –                     the key is the record's row key without its first byte
@@ -104,6 +106,10 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case settle = 40
     /// Removes all keys of some databases from a shard.
     case clearDatabases = 41
+    /// Runs a request at the coordinator, which can use the keys of all groups.
+    case coordinated = 42
+    /// A step of one of the coordinator's rounds, such as locking slots.
+    case round = 43
     /// Internal: only logs the leader's time, so that reads can treat keys as expired up to that time.
     case advanceTime = 64
     /// Internal: removes a key that has the given version and is expired at the entry's time.

@@ -48,7 +48,8 @@ package struct KeyStart: Sendable {
         self.init()
         guard let request = try? Request(bytes, from: .logged) else { return }
         switch request.body {
-        case .inSession(_, let inner), .once(_, _, let inner), .across(let inner): self = KeyStart(request: inner)
+        case .inSession(_, let inner), .once(_, _, let inner), .across(let inner), .coordinated(let inner):
+            self = KeyStart(request: inner)
         case .transaction(let requests):
             var reader = ByteReader(requests)
             if let first = try? reader.readLengthPrefixed() { self = KeyStart(request: first) }

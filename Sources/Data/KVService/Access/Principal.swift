@@ -83,7 +83,8 @@ extension Request {
             // The shard would refuse a malformed transaction too.
             guard let requests = try? Request.requests(ofTransaction: inner) else { return false }
             return requests.allSatisfy { $0.isAllowed(to: principal) }
-        case .inSession(_, let inner), .once(_, _, let inner), .across(let inner), .claim(_, let inner):
+        case .inSession(_, let inner), .once(_, _, let inner), .across(let inner), .claim(_, let inner),
+            .coordinated(let inner):
             guard let request = try? Request(inner, from: .logged) else { return false }
             return request.isAllowed(to: principal)
         case .collection(let collection): return collection.isAllowed(to: principal)
@@ -93,6 +94,7 @@ extension Request {
         case .clear, .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .settle, .clearDatabases, .rows,
             .history, .runParts, .allowance:
             return principal.isAdministrator
+        case .round: return false
         }
     }
 }

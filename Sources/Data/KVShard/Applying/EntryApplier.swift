@@ -44,6 +44,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     package var demand: EventDemand = []
     /// How many expired keys the last entry removed or replaced.
     package private(set) var expiredCount: UInt64 = 0
+    /// Whether the last entry locked or unlocked a shard.
+    package private(set) var hasChangedLocks = false
     /// Whether a worker is preparing an entry that has an allowance, and may therefore exceed the built-in write
     /// limits.
     package private(set) var mayBeLarge = false
@@ -105,7 +107,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             }
             guard missing.isEmpty else { return .blocked(missing) }
             writtenCount = 0
-            expiredCount = 0
+            (expiredCount, hasChangedLocks) = (0, false)
             workBytes = touched.reduce(0) { $0 + $1.batch.byteCount + $1.collections.workBytes }
             preparedIndex = entry.index
             for machine in touched { machine.announce(to: &prefetch) }
@@ -127,6 +129,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
                 throw .storage(touched[writtenCount].shard, error)
             }
             expiredCount &+= touched[writtenCount].expiredCount
+            if touched[writtenCount].stagedLock != nil { hasChangedLocks = true }
             if !wantsReplies { touched[writtenCount].dropLargeArena() }
             writtenCount += 1
         }

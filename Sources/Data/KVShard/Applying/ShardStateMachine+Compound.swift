@@ -60,7 +60,7 @@ extension ShardStateMachine {
         case .collection(let collection):
             collection.forEachKey(first: request.key, note)
             if collection.hasKeyPatterns { collections.readsUnnamedKeys = true }
-        case .runParts: break
+        case .runParts, .round: break
         case .collect: collections.readsUnnamedKeys = true
         case .transaction(let bytes):
             for inner in try Request.requests(ofTransaction: bytes) { try noteKeys(of: inner) }
@@ -104,7 +104,8 @@ extension ShardStateMachine {
             defer { allowance = granted }
             return try claim(decoded(bytes), stamp)
         case .settle(let stamp, let reply): return try settle(stamp, as: reply)
-        case .program, .across, .allowance: return failed(Decision.Failure.isCompound.error)
+        case .round(let fields): return try performRoundCommand(fields)
+        case .program, .across, .coordinated, .allowance: return failed(Decision.Failure.isCompound.error)
         default:
             guard try hasRows(for: request) else { return nil }
             return try performOnKeys(request)
@@ -249,7 +250,7 @@ extension ShardStateMachine {
         }
     }
 
-    private func decodedTransaction(_ bytes: UnsafeRawBufferPointer) throws(ApplyError) -> [Request] {
+    func decodedTransaction(_ bytes: UnsafeRawBufferPointer) throws(ApplyError) -> [Request] {
         do {
             return try Request.requests(ofTransaction: bytes)
         } catch {

@@ -20,6 +20,7 @@ extension ShardStateMachine {
     func obey(_ order: ShardOrder, _ command: EntryCommand, wantsReply: Bool) throws(ApplyError) {
         let isFrozen = mark.flags.contains(.frozen)
         switch order {
+        case .freeze where isLocked && !plantedBugs.contains(.freezesLockedShard): break
         case .freeze where !isFrozen && command.epoch > mark.epoch:
             staged.epoch = command.epoch
             staged.flags.insert(.frozen)

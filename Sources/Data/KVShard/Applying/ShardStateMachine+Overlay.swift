@@ -11,7 +11,7 @@ extension ShardStateMachine {
     {
         precondition(isOnWorker, "only an overlay may block")
         do throws(ApplyError) {
-            let payload = try expandingParts(of: payload, at: entry.index)
+            let payload = try expandingParts(of: expandingWriteSets(of: payload, at: entry.index), at: entry.index)
             let preparation = try payload.withUnsafeBufferPointer { payload throws(ApplyError) in
                 try prepare(entry, payload: UnsafeRawBufferPointer(payload), wantsReplies: wantsReplies)
             }
@@ -29,7 +29,8 @@ extension ShardStateMachine {
                     replies: replies,
                     faults: faults,
                     events: events,
-                    expiredCount: expiredCount
+                    expiredCount: expiredCount,
+                    lock: stagedLock
                 )
             )
         } catch {

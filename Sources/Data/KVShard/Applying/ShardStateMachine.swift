@@ -63,11 +63,12 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     package var longPages = LongPages()
     /// The raised size limits for the commands that are currently running.
     var allowance = Allowance()
-    /// The random seed for a write that is logged in parts.
-    ///
-    /// The seed is the shard's chained hash as it was before the parts were stored. The leader executor used the same
-    /// seed.
-    var secretOfParts: UInt64?
+    /// The inputs with which the running commands were first tried, if they differ from the shard's present ones.
+    var trialInputs = TrialInputs()
+    /// The lock row as of the last applied entry; nil until it is first needed.
+    var cachedLock: ShardLock?
+    /// The lock row that `commit` will write; nil if the entry does not change it.
+    var stagedLock: ShardLock?
     /// Whether this shard has prepared the current entry, and is only waiting for the entry's other shards to be
     /// prepared.
     private var isReady = false
@@ -108,6 +109,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         package let store: Store
         package let mark: TabletMark
         let plantedBugs: PlantedBugs
+        var revisionOrigin: UInt64 = 0
     }
 
     /// The current state from which a worker can create an overlay.
@@ -119,6 +121,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     init(overlaying seed: Seed) {
         (shard, store, mark, staged) = (seed.shard, seed.store, seed.mark, seed.mark)
         (plantedBugs, isOnWorker) = (seed.plantedBugs, true)
+        trialInputs.revisionOrigin = seed.revisionOrigin
     }
 
     /// Returns an overlay of this state machine, on which a worker can prepare an entry.
@@ -201,6 +204,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         missing.removeAll()
         if !missingHeads.isEmpty { missingHeads.removeAll() }
         if !records.isEmpty { records.removeAll() }
+        if stagedLock != nil { stagedLock = nil }
         staged = mark
         staged.appliedIndex = entry.index
         staged.appliedTerm = entry.term
@@ -215,7 +219,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         let entry = try prepared.get()
         (staged, batch, arena, replies, faults) = (entry.mark, entry.batch, entry.arena, entry.replies, entry.faults)
         (collections.pages, events, expiredCount) = (entry.pages, entry.events, entry.expiredCount)
-        collections.hasLongRoot = entry.hasLongRoot
+        (collections.hasLongRoot, stagedLock) = (entry.hasLongRoot, entry.lock)
         return .ready
     }
 
@@ -229,6 +233,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     func commit() throws(StorageError) {
         try store.write(batch, mark: staged)
         mark = staged
+        if stagedLock != nil { cachedLock = stagedLock }
         isReady = false
         if !collections.pages.isEmpty { rememberPages() }
         if collections.hasLongRoot { longPages.hasLongRoot = true }
@@ -321,8 +326,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
 
     private func prepare(_ request: Request, _ command: EntryCommand, wantsReply: Bool) throws(ApplyError) {
         if case .shardOrder(let order) = request.body { return try obey(order, command, wantsReply: wantsReply) }
-        guard isServed(command) else {
-            if wantsReply { reply(command, failing: .moving, "shard \(shard) is moving or has moved; retry") }
+        guard isServed(command), try !meetsLock(request) else {
+            if wantsReply { refuse(request, command) }
             return
         }
         if request.operation.isCompound {
@@ -498,10 +503,16 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         )
     }
 
-    private func reply(_ command: EntryCommand, failing code: ServiceError.Code, _ message: String) {
-        var answer = StagedReply(outcome: .failed)
+    /// Answers a command that had no effect, so that the leader routes it again.
+    private func refuse(_ request: Request, _ command: EntryCommand) {
+        let state = isServed(command) ? "is locked by a transaction" : "is moving or has moved"
+        var answer = failed(ServiceError(.moving, "shard \(shard) \(state); retry"))
+        if plantedBugs.contains(.answersFromReleasedShard), case .round(let fields) = request.body,
+            case .resolve = try? RoundCommand(fields).step
+        {
+            answer = StagedReply(outcome: .done)
+        }
         answer.ordinal = command.ordinal
-        answer.fault = note(ServiceError(code, message))
         replies.append(answer)
     }
 

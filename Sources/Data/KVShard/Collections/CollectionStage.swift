@@ -63,12 +63,16 @@ struct PreparedEntry: Sendable {
     let faults: [ServiceError]
     let events: KeyEvents
     let expiredCount: UInt64
+    let lock: ShardLock?
 }
 
 extension PageKey {
     /// The page's key in the block cache; nil for head rows, which are not cached.
     ///
     /// A head row may be looked up after a range deletion, when a cached copy would be stale. Other pages are never
-    /// read after deletion, because collection ids are not reused.
-    var remembered: RememberedKey? { part == .head ? nil : RememberedKey(family: id, number: place) }
+    /// read after deletion, because collection ids are not reused within a slot.
+    func remembered(_ plantedBugs: PlantedBugs) -> RememberedKey? {
+        let slot = plantedBugs.contains(.remembersWithoutSlot) ? 0 : UInt64(slot.rawValue)
+        return part == .head ? nil : RememberedKey(family: id, number: place | slot << 49)
+    }
 }

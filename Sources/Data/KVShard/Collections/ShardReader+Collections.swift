@@ -96,7 +96,9 @@ extension ShardReader {
     }
 
     func page(_ key: PageKey, memoryOnly: Bool) throws -> [UInt8]? {
-        if moment == nil, let name = key.remembered, let page = store.recall(name), !page.isEmpty { return page }
+        if moment == nil, let name = key.remembered(plantedBugs), let page = store.recall(name), !page.isEmpty {
+            return page
+        }
         var page: [UInt8]?
         var presence = RowPresence.absent
         try key.withRowKey { key in

@@ -65,8 +65,8 @@ extension ShardStateMachine {
 
     var commandContext: CommandContext {
         var context = CommandContext(time: staged.loggedTime)
-        context.revision = staged.revision
-        context.secret = secretOfParts ?? mark.chainedHash
+        (context.revision, context.revisionOrigin) = (trialRevision, trialInputs.revisionOrigin)
+        context.secret = trialInputs.secret ?? mark.chainedHash
         context.allowance = allowance
         context.recordsEvents = demand.contains(.changes)
         let workBytesMax =

@@ -183,7 +183,7 @@ extension ShardStateMachine {
         func prefetchHeader(_ address: UnsafeRawPointer, count _: Int) { prefetchMemory(address, count: 1) }
         pages.visit(prefetch: prefetchHeader) { key, page in
             longPages.note(bytes: page?.count ?? 0, of: key)
-            guard let name = key.remembered else { return }
+            guard let name = key.remembered(plantedBugs) else { return }
             store.remember(page?.count ?? 0 <= CollectionStage.rememberedBytesMax ? page : nil, as: name)
         }
     }

@@ -16,7 +16,8 @@ extension ShardStateMachine {
         // requires each command's changes separately.
         guard start + 1 < requests.count, BorrowedKey(requests[start + 1].key) == key, !demand.contains(.changes),
             case .collection(let first) = requests[start].body, let type = CommandSeries.type(for: first.command),
-            isServed(commands[start]), let row = try present(key.bytes), missing.isEmpty, isLive(row),
+            isServed(commands[start]), try !meetsLock(requests[start]), let row = try present(key.bytes),
+            missing.isEmpty, isLive(row),
             row.kind.type == type, CommandSeries.canStart(on: row.kind)
         else { return [] }
         var series: [CollectionRequest] = []
@@ -74,7 +75,7 @@ private final class SeriesRows: CollectionRows {
     // lookup.
     private let readRow: (Bytes) throws -> KeyRow?
     private let readPage: (PageKey) throws -> [UInt8]?
-    private let vacate: (RememberedKey) -> Void
+    private let vacate: (PageKey) -> Void
 
     @inline(__always)
     init(_ machine: ShardStateMachine<some RowStore>) {
@@ -82,12 +83,16 @@ private final class SeriesRows: CollectionRows {
         readPage = { try machine.page($0) }
         // Cache an empty page in place of the old page. This keeps the cache slot, and readers treat an empty page as a
         // cache miss.
-        vacate = { if !machine.isOnWorker { machine.store.remember([], as: $0) } }
+        vacate = {
+            if !machine.isOnWorker, let name = $0.remembered(machine.plantedBugs) {
+                machine.store.remember([], as: name)
+            }
+        }
     }
 
     func row(of key: Bytes) throws -> KeyRow? { try readRow(key) }
 
     func page(_ key: PageKey) throws -> [UInt8]? { try readPage(key) }
 
-    func willChange(_ key: PageKey) { key.remembered.map(vacate) }
+    func willChange(_ key: PageKey) { vacate(key) }
 }

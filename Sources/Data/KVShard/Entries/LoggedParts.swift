@@ -117,7 +117,7 @@ extension ShardStateMachine {
             commands.replaceSubrange(position...position, with: stored)
             // Run the parts without size limits. The leader has already enforced its limits, and the result must not
             // depend on this replica's settings.
-            (allowance, secretOfParts) = (.unlimited, parts.secret)
+            (allowance, trialInputs.secret) = (.unlimited, parts.secret)
             return expanded
         }
         return payload

@@ -144,7 +144,7 @@ extension ShardStateMachine {
         var changes = rows.changes
         if plantedBugs.contains(.pushWakesNobody) { changes.events = KeyEvents() }
         // Advance the revision past the new collection ids, so that this shard never assigns those ids again.
-        changes.idsUsed = max(rows.lastID, staged.revision) - staged.revision
+        changes.idsUsed = max(rows.lastID, trialRevision) - trialRevision
         return stage(changes) ? StagedReply(outcome: .done) : failed(Self.entryIsFull(shard))
     }
 }

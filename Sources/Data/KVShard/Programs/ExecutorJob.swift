@@ -2,10 +2,12 @@ import KVBase
 package import KVRequests
 import KVStorage
 
-/// One client request in the leader executor: a program, a multi-slot request, or a request too long for one entry.
+/// One client request that runs on overlays: a program, a multi-slot request, or a request too long for one entry.
 package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     /// The callbacks to run after the job's writes have been applied.
     package private(set) var afterCommit: [@Sendable () -> Void] = []
+    /// The callbacks to run if the coordinator keeps this pass, even if the job has failed.
+    private(set) var unlessDiscarded: [@Sendable () -> Void] = []
     private let trial: GroupTrial<Store>
     private let runner: (any ProgramRunner)?
     private let millisecondsAhead: UInt64
@@ -27,7 +29,15 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
 
     // MARK: ProgramKeys
 
-    package var time: UInt64 { trial.stamp.time - min(trial.stamp.time, millisecondsAhead) }
+    package var time: UInt64 {
+        trial.pass?.work.inputs.time ?? trial.stamp.time - min(trial.stamp.time, millisecondsAhead)
+    }
+
+    package var seed: UInt64? { trial.pass?.jobSeed }
+
+    package func unlessDiscarded(_ action: @escaping @Sendable () -> Void) {
+        if trial.pass == nil { action() } else { unlessDiscarded.append(action) }
+    }
 
     @_specialize(where Store == Tablet)
     package func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
@@ -42,7 +52,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     }
 
     private static var undecodable: ServiceError {
-        ServiceError(.badRequest, "the leader's lane cannot run this request")
+        ServiceError(.badRequest, "this request cannot run in a script or a transaction")
     }
 
     // MARK: Requests
@@ -59,11 +69,14 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             if case .collection(let long) = inner.body, long.command.keyLayout == .first {
                 return perform(inner, bytes, body)
             }
-            inLoggedTime(bytes, isTransaction: false, body) { bytes, body in
+            inLoggedTime(bytes, of: request.slot, isTransaction: false, body) { bytes, body in
                 guard let moved = try? Request(bytes, from: .logged) else { return body(.failed(Self.undecodable)) }
                 trial.runAcross(moved, body)
             }
-        default: inLoggedTime(bytes, isTransaction: request.operation == .transaction, body) { trial.run($0, $1) }
+        default:
+            inLoggedTime(bytes, of: request.slot, isTransaction: request.operation == .transaction, body) {
+                trial.run($0, $1)
+            }
         }
     }
 
@@ -71,17 +84,19 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     /// time.
     private func inLoggedTime(
         _ bytes: UnsafeRawBufferPointer,
+        of slot: Slot,
         isTransaction: Bool,
         _ body: (borrowing Reply) -> Void,
         _ run: (UnsafeRawBufferPointer, (borrowing Reply) -> Void) -> Void
     ) {
+        let millisecondsAhead = trial.pass?.millisecondsAhead(in: slot) ?? millisecondsAhead
         guard millisecondsAhead > 0 else {
             // Swift does not allow passing one non-escaping closure parameter to another.
             return withoutActuallyEscaping(body) { run(bytes, $0) }
         }
         let moved = Request.movingMoments(of: bytes, by: Int64(millisecondsAhead)) ?? Array(bytes)
         withoutActuallyEscaping(body) { body in
-            moved.withUnsafeBytes { [millisecondsAhead] bytes in
+            moved.withUnsafeBytes { bytes in
                 run(bytes) { $0.movingMoments(earlierBy: millisecondsAhead, isOfTransaction: isTransaction, body) }
             }
         }
@@ -99,6 +114,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         return answer
     }
 
+    /// Runs a program; the reply's integer is 1 if the job has used several groups.
     private func runProgram(_ code: [UInt8], _ body: (borrowing Reply) -> Void) {
         guard let runner else {
             let error = ServiceError(.unavailable, "the leader is still starting")
@@ -112,7 +128,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             if outcome.isCommitted { afterCommit += outcome.afterCommit }
             return outcome.isCommitted
         }
-        answer.withUnsafeBytes { body(Reply(.done, value: $0)) }
+        answer.withUnsafeBytes { body(Reply(.done, integer: trial.pass?.jobSpansGroups == true ? 1 : 0, value: $0)) }
     }
 
     /// Checks all conditions, then runs the requests in order, as `ShardStateMachine` does for a single slot.

@@ -36,6 +36,7 @@ extension GroupTrial: CollectionRows {
         } catch Interruption.needsMemory {
             body(.failed(failing(with: limits.working.exceeded)))
         } catch {
+            if pass?.answerIfPageWasMissed(request, carrying: nil, body) == true { return }
             body(.failed(failing(with: error)))
         }
     }
@@ -51,6 +52,7 @@ extension GroupTrial: CollectionRows {
             context.revision = max(context.revision, overlay.staged.revision)
             context.secret = overlay.mark.chainedHash
         }
+        if pass != nil { context.revisionOrigin = context.revision }
         context.wallTime = context.time
         context.interruptionBytes = workBytesLeft
         context.heldBytesMax = max(limits.working.bytesMax, 2 * limits.bytesMax)
@@ -75,10 +77,13 @@ extension GroupTrial: CollectionRows {
 
     private func rename(_ source: Bytes, to destination: Bytes, _ options: RenameOptions) throws -> Reply.Outcome {
         let context = try context(for: [source, destination])
-        guard let row = try row(of: source) else { return .absent }
         let isNew = try self.row(of: destination) == nil
+        guard var row = try row(of: source) else { return .absent }
         guard isNew || !options.contains(.onlyIfAbsent) else { return .conditionFailed }
         guard source != destination else { return .done }
+        if let pass, row.expiresAt != 0 {
+            row.expiresAt = pass.moment(row.expiresAt, movedFrom: source, to: destination)
+        }
         var outcome = try CollectionEngine.copy(row, from: source, to: destination, on: self, context)
         if !options.contains(.keepsSource) { outcome.changes.keys.append((source, nil)) }
         source.withUnsafeBytes { source in

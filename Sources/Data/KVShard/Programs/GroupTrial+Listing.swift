@@ -34,21 +34,17 @@ extension GroupTrial {
         if let failure { throw failure }
     }
 
+    /// Merges the keys of all shards, and throws if any shard belongs to another group.
     private func merge(of range: KeyRange) throws -> KeyMerge<Store> {
-        try KeyMerge(try firstSlotsOfShards().map { try overlay(for: $0, key: .empty) }, range)
-    }
-
-    /// Returns the first slot of each shard, and throws if any shard belongs to another group.
-    private func firstSlotsOfShards() throws(ServiceError) -> [Slot] {
-        var (slots, last) = ([Slot](), ShardID?.none)
+        if let failure { throw failure }
+        var overlays: [ShardStateMachine<Store>] = []
         for slot in (0..<Slot.count).lazy.map({ Slot(rawValue: UInt16($0)) }) {
-            let (shard, owner, _) = locate(slot)
-            guard owner == group else {
-                throw ServiceError.listingApart
-            }
-            if exchange(&last, with: shard) != shard { slots.append(slot) }
+            let (shard, owner, epoch) = locate(slot)
+            guard owner == group else { throw failing(at: .otherGroup, with: .listingApart) }
+            if overlays.last?.shard != shard { overlays.append(try overlay(of: shard, epoch)) }
         }
+        spansSlots = true
         spend(Slot.count * Self.rowWorkBytes / 16)
-        return slots
+        return try KeyMerge(overlays, range)
     }
 }

@@ -17,6 +17,14 @@ package final class GroupTrial<Store: RowStore> {
         package let epoch: Epoch
     }
 
+    /// Why a job must run at another time or place.
+    package enum Obstacle {
+        /// A round of the coordinator holds this slot.
+        case lock(ShardID, Slot)
+        /// The job needs another group's keys.
+        case otherGroup
+    }
+
     /// The overlays are reused for the next round only if they hold at most this many bytes.
     private static var continuedBytesMax: Int { 2 << 20 }
 
@@ -33,15 +41,19 @@ package final class GroupTrial<Store: RowStore> {
     package private(set) var needsParts = false
     /// Why the running job cannot take effect.
     private(set) var failure: ServiceError?
+    /// Set if the running job failed only because it cannot run here and now.
+    package private(set) var obstacle: Obstacle?
     /// Whether the running job has used several slots.
-    package private(set) var spansSlots = false
+    package internal(set) var spansSlots = false
     private(set) var workBytesLeft = 0
     /// The state of the current job's most recent key scan, if that scan stopped before the end of its range.
     var pausedListing: (rest: KeyRange, merge: KeyMerge<Store>)?
     let group: GroupID
     let locate: ShardLocator
     let limits: AtomicLimits
-    private let seeds: [ShardID: ShardStateMachine<Store>.Seed]
+    /// Set if the trial runs at the coordinator, on rows that were fetched from the groups.
+    let pass: Pass?
+    private let seed: (ShardID) -> ShardStateMachine<Store>.Seed?
     private var overlays: [ShardID: ShardStateMachine<Store>] = [:]
     private var copies: [UnsafeMutableRawBufferPointer] = []
     private var copiedBytes = 0
@@ -61,7 +73,14 @@ package final class GroupTrial<Store: RowStore> {
         limits: AtomicLimits = AtomicLimits()
     ) {
         self.limits = limits
-        (self.group, self.seeds, self.locate, self.stamp) = (group, seeds, locate, stamp)
+        (self.group, seed, self.locate, self.stamp, pass) = (group, { seeds[$0] }, locate, stamp, nil)
+    }
+
+    /// Creates a trial that treats all shards as one group, in which each shard keeps its own time.
+    init(_ pass: Pass) where Store == BorrowedRows {
+        (self.pass, limits, seed) = (pass, pass.work.inputs.limits, pass.seed(of:))
+        (group, stamp) = (.controller, EntryStamp(index: 0, term: 0, time: 0))
+        locate = { [locate = pass.work.inputs.locate] in (locate($0).shard, .controller, Epoch(0)) }
     }
 
     deinit { for copy in copies { copy.deallocate() } }
@@ -102,11 +121,17 @@ package final class GroupTrial<Store: RowStore> {
         var parted = PartedWrite(stamp, partBytes: limits.partBytes)
         let byShard = Dictionary(grouping: exchange(&writes, with: []), by: \.shard)
         for (shard, writes) in byShard.ordered(by: { $0.key < $1.key }) {
-            guard let mark = seeds[shard]?.mark else { preconditionFailure("a shard without a seed was written") }
+            guard let mark = seed(shard)?.mark else { preconditionFailure("a shard without a seed was written") }
             parted.add(writes.map(\.request), in: writes[0].slot, of: shard, mark, stagedBytes: stagedBytes[shard] ?? 0)
         }
         for copy in exchange(&copies, with: []) { copy.deallocate() }
         return parted
+    }
+
+    func forEachWrittenPage(_ body: (PageKey) -> Void) {
+        for overlay in overlays.values {
+            for change in overlay.collections.pages where change.page != nil { body(change.key) }
+        }
     }
 
     // MARK: Jobs
@@ -114,11 +139,17 @@ package final class GroupTrial<Store: RowStore> {
     /// Resets the per-job limits and state for the next client request.
     func beginJob() {
         (workBytesLeft, jobStart, heldBytes) = (limits.readBytesMax, writtenBytes, 0)
-        (failure, spansSlots, first) = (nil, false, nil)
+        (failure, obstacle, spansSlots, first) = (nil, nil, false, nil)
     }
 
     /// Fails the running job; only the first error is kept.
     func fail(_ error: ServiceError) { if failure == nil { failure = error } }
+
+    /// Fails the running job because of an obstacle, and returns `error`.
+    func failing(at obstacle: Obstacle, with error: ServiceError) -> ServiceError {
+        if failure == nil { self.obstacle = obstacle }
+        return failing(with: error)
+    }
 
     /// Runs `body`, and rolls back its requests if `body` returns false or the job fails.
     ///
@@ -128,6 +159,8 @@ package final class GroupTrial<Store: RowStore> {
         defer { pausedListing = nil }
         guard !body() || failure != nil else { return }
         guard failure != nil || writes.count > before.count else { return }
+        // A dry run is discarded as a whole.
+        guard pass?.isDry != true else { return }
         hasUndone = true
         if isContinued { fail(Self.startsOver) }
         // A failed request may be partly staged, so discard all overlays.
@@ -155,13 +188,18 @@ package final class GroupTrial<Store: RowStore> {
         if first == nil || (first?.key.isEmpty == true && first?.slot == slot) { first = (slot, Array(key)) }
         if first?.slot != slot { spansSlots = true }
         let (shard, owner, epoch) = locate(slot)
+        guard owner == group else { throw failing(at: .otherGroup, with: apart(key, owner)) }
+        pass?.use(slot, in: shard)
+        let overlay = try overlay(of: shard, epoch)
+        guard !overlay.isLocked(slot) else { throw failing(at: .lock(shard, slot), with: .locked(shard)) }
+        return overlay
+    }
+
+    /// The overlay of one of the group's shards, whatever its locks are.
+    func overlay(of shard: ShardID, _ epoch: Epoch) throws(ServiceError) -> ShardStateMachine<Store> {
         if let overlay = overlays[shard] { return overlay }
-        guard owner == group, let seed = seeds[shard], seed.mark.epoch == epoch else {
-            let error =
-                owner == group
-                ? ServiceError(.moving, "shard \(shard) is moving to another group; try again") : apart(key, owner)
-            fail(error)
-            throw error
+        guard let seed = seed(shard), seed.mark.epoch == epoch else {
+            throw failing(with: ServiceError(.moving, "shard \(shard) is moving to another group; try again"))
         }
         let overlay = ShardStateMachine(overlaying: seed)
         overlay.allowance = Allowance(bytes: limits.bytesMax)
@@ -214,6 +252,7 @@ package final class GroupTrial<Store: RowStore> {
                 if let error = reply.error, error.code == .overloaded { fail(error) }
                 body(reply)
             }
+            if pass?.answerIfPageWasMissed(request, carrying: bytes, body) == true { return false }
             guard let isChanged else { throw limits.tooMuchWork }
             if isContinued, overlay.collections.hasUsedHash { throw Self.startsOver }
             spend(overlay.trialWork - before)

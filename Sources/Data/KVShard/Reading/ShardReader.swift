@@ -17,8 +17,10 @@ package struct ShardReader<Store: RowStore>: Sendable {
     ///
     /// Reads are not logged, so the limits come from the settings of the node that serves the read.
     package var allowance = Allowance()
+    let plantedBugs: PlantedBugs
 
-    package init(shard: ShardID, store: Store) {
+    package init(shard: ShardID, store: Store, plantedBugs: PlantedBugs = []) {
+        self.plantedBugs = plantedBugs
         self.shard = shard
         self.store = store
     }
@@ -152,7 +154,7 @@ package struct PinnedShard<Store: RowStore>: Sendable {
 
 extension ShardStateMachine {
     /// A reader of this shard, for any thread.
-    package var reader: ShardReader<Store> { ShardReader(shard: shard, store: store) }
+    package var reader: ShardReader<Store> { ShardReader(shard: shard, store: store, plantedBugs: plantedBugs) }
 
     /// A reader of a snapshot of this shard, for any thread.
     ///

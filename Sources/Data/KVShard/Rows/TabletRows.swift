@@ -10,6 +10,7 @@ package import KVStorage
 //           0x00 · 's' · u64 session                     a session (big-endian, SessionRecord)
 //           0x00 · 'r' · u64 session · u64 sequence      the result of a request in a session (ReplyFormat)
 //           0x00 · 't' · token                           a token's result (TokenRecord)
+//           0x00 · 'd', 'g', 'l', 'p' · …                transactions across groups (RoundRows)
 //           0x02, 0x03 · …                               the rows of spread collections (CollectionFormat)
 //           0x04 · u64 revision                          the history of changes (HistoryFormat)
 //   value   u8 flags · varint version [· varint expiry] [· u8 type] [· varint first · varint last field expiry] · bytes

@@ -1,0 +1,70 @@
+package import KVBase
+
+//   varint group · varint index · varint revision · varint time · varint ahead · rows · list of: row key · rows
+//   rows   list of: row key · u8 present [· row]
+
+/// A leader's answer to `lock` or `fetch`: the state of the shard, and rows of the locked slots.
+///
+/// A long answer ends early, and the coordinator asks again for the rest.
+package struct Grant: Sendable {
+    package struct Stamp: Sendable {
+        let group: GroupID
+        var index: LogIndex
+        var revision: UInt64
+        /// The group's logged time, and how far it is ahead of real time.
+        var time: UInt64
+        let millisecondsAhead: UInt64
+    }
+
+    typealias Row = (key: [UInt8], value: [UInt8]?)
+
+    let stamp: Stamp
+    var rows: [Row] = []
+    /// For the query's first stretches, all rows from the lower bound to just before `end`.
+    var stretches: [(end: [UInt8], rows: [Row])] = []
+
+    var encoded: [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(rows.reduce(64) { $0 + $1.key.count + ($1.value?.count ?? 0) + 8 })
+        for number in [UInt64(stamp.group.rawValue), stamp.index, stamp.revision, stamp.time, stamp.millisecondsAhead] {
+            bytes.append(varint: number)
+        }
+        bytes.append(list: rows, Self.append)
+        bytes.append(list: stretches) { stretch, bytes in
+            bytes.append(lengthPrefixed: stretch.end)
+            bytes.append(list: stretch.rows, Self.append)
+        }
+        return bytes
+    }
+
+    /// The memory that a fetched row takes at the coordinator.
+    static func size(of row: Row) -> Int { row.key.count + (row.value?.count ?? 0) + 96 }
+
+    private static func append(_ row: Row, to bytes: inout [UInt8]) {
+        bytes.append(lengthPrefixed: row.key)
+        bytes.append(row.value == nil ? 0 : 1)
+        if let value = row.value { bytes.append(lengthPrefixed: value) }
+    }
+
+    private static func readRow(_ reader: inout ByteReader) throws(DecodingError) -> Row {
+        (try reader.readCopy(), try reader.readByte() == 0 ? nil : try reader.readCopy())
+    }
+}
+
+extension Grant {
+    package init(_ bytes: UnsafeRawBufferPointer) throws(DecodingError) {
+        var reader = ByteReader(bytes)
+        stamp = Stamp(
+            group: GroupID(try reader.readVarint32()),
+            index: try reader.readVarint(),
+            revision: try reader.readVarint(),
+            time: try reader.readVarint(),
+            millisecondsAhead: try reader.readVarint()
+        )
+        rows = try reader.readList(Self.readRow)
+        stretches = try reader.readList { reader throws(DecodingError) in
+            (try reader.readCopy(), try reader.readList(Self.readRow))
+        }
+        try reader.requireEnd()
+    }
+}

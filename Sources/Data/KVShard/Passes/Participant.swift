@@ -1,0 +1,170 @@
+package import KVBase
+import KVCollections
+import KVStorage
+
+/// The coordinator's view of one shard during one round: what it has locked and fetched, and what it still needs.
+package final class Participant {
+    /// All rows from `lower` to just before `end`.
+    private struct Fetched {
+        let lower: [UInt8]
+        let end: [UInt8]
+        /// The headers of the users' keys; pages are in `rows` instead.
+        let listed: [Grant.Row]
+
+        func covers(_ key: [UInt8]) -> Bool {
+            !key.lexicographicallyPrecedes(lower) && key.lexicographicallyPrecedes(end)
+        }
+    }
+
+    /// The size limit of a query's row keys, and also of its commands.
+    private static let queryBytesMax = 1 << 20
+    private static let listingBounds = (lower: [TabletRows.userPrefix], upper: [TabletRows.userEnd])
+
+    package let shard: ShardID
+    /// The shard's state at its latest lock; nil until the first lock is granted.
+    private(set) var stamp: Grant.Stamp?
+    /// Whether a lock was sent, so that the shard needs a `finish`.
+    package private(set) var wasAsked = false
+    private(set) var fetchedBytes = 0
+    private let plantedBugs: PlantedBugs
+    private var lockedSlots: Set<Slot> = []
+    private var rows: [[UInt8]: [UInt8]?] = [:]
+    /// The fetched stretches, and the number of passes that have missed, by the lower bound of their collection or listing.
+    private var ranges: [[UInt8]: (fetched: [Fetched], misses: Int)] = [:]
+
+    private var wantedSlots: Set<Slot> = []
+    private var wanted = RowQuery()
+    /// The row keys and the bounds of ranges that the current pass has missed.
+    private var missed: Set<[UInt8]> = []
+    private var carriedBytes = 0
+
+    init(_ shard: ShardID, plantedBugs: PlantedBugs) { (self.shard, self.plantedBugs) = (shard, plantedBugs) }
+
+    // MARK: Lookups
+
+    func holds(_ slot: Slot) -> Bool { lockedSlots.contains(slot) }
+
+    /// A fetched row: `.some(nil)` if it is absent, and nil if it was not fetched.
+    func row(_ key: [UInt8]) -> [UInt8]?? { rows[key] }
+
+    /// Whether a page that was not fetched is known not to exist.
+    func lacks(_ page: PageKey, _ rowKey: [UInt8]) -> Bool {
+        page.id > stamp?.revision ?? 0 || ranges[page.pageBounds.lower]?.fetched.contains { $0.covers(rowKey) } == true
+    }
+
+    /// The first listed key from `start` on: `.some(nil)` if there is none, and nil if more keys must be fetched.
+    func firstListed(from start: [UInt8]) -> Grant.Row?? {
+        var position = start
+        while let stretch = ranges[Self.listingBounds.lower]?.fetched.first(where: { $0.covers(position) }) {
+            var (low, high) = (0, stretch.listed.count)
+            while low < high {
+                let middle = (low + high) / 2
+                if stretch.listed[middle].key.lexicographicallyPrecedes(position) {
+                    low = middle + 1
+                } else {
+                    high = middle
+                }
+            }
+            if low < stretch.listed.count { return stretch.listed[low] }
+            position = stretch.end
+        }
+        guard position.lexicographicallyPrecedes(Self.listingBounds.upper) else { return .some(nil) }
+        let misses = countMiss(in: Self.listingBounds.lower)
+        if !wanted.stretches.contains(where: { $0.lower == position }) {
+            want(from: position, in: Self.listingBounds, bytes: Self.readAhead(misses))
+        }
+        return nil
+    }
+
+    // MARK: Misses
+
+    /// Notes that a slot must be locked; returns whether that is new.
+    func want(_ slot: Slot) -> Bool { wantedSlots.insert(slot).inserted }
+
+    func want(row key: [UInt8]) { if rows[key] == nil, missed.insert(key).inserted { wanted.rowKeys.append(key) } }
+
+    /// Asks for more than a missed page: the pages that `request` reads, and ever more of a collection that keeps missing.
+    func want(pagesAround page: PageKey, readBy request: UnsafeRawBufferPointer?, bytesMax: Int) {
+        var exactMisses = 1
+        if let request, carriedBytes + request.count <= Self.queryBytesMax {
+            wanted.requests.append(Array(request))
+            carriedBytes += request.count
+            exactMisses = 2
+        }
+        let bounds = page.pageBounds
+        guard page.part != .head, !missed.contains(bounds.lower) else { return }
+        let misses = countMiss(in: bounds.lower)
+        guard misses > exactMisses, bytesMax > 0 else { return }
+        let bytes = min(bytesMax, Self.readAhead(misses - exactMisses))
+        want(from: page.rowKey, in: bounds, bytes: bytes)
+        // Also fill the first gap, in case the job walks backwards or at random.
+        var gap = bounds.lower
+        while let stretch = ranges[bounds.lower]?.fetched.first(where: { $0.covers(gap) }) { gap = stretch.end }
+        if misses > exactMisses + 1, gap != page.rowKey {
+            want(from: gap, in: (bounds.lower, page.rowKey), bytes: bytes)
+        }
+    }
+
+    /// Starts at 16 KiB and grows sixteenfold, so that even a large collection takes few passes.
+    private static func readAhead(_ step: Int) -> Int { 1 << (10 + 4 * min(step, 4)) }
+
+    /// Returns how many passes have missed in a range, including the current pass.
+    private func countMiss(in range: [UInt8]) -> Int {
+        if missed.insert(range).inserted { ranges[range, default: ([], 0)].misses += 1 }
+        return ranges[range]?.misses ?? 0
+    }
+
+    private func want(from lower: [UInt8], in bounds: (lower: [UInt8], upper: [UInt8]), bytes: Int) {
+        // End at the next fetched stretch, so that a listing stays the same in every pass.
+        let later = (ranges[bounds.lower]?.fetched ?? []).map(\.lower).filter(lower.lexicographicallyPrecedes)
+        let upper = later.reduce(bounds.upper) { $1.lexicographicallyPrecedes($0) ? $1 : $0 }
+        wanted.stretches.append(RowQuery.Stretch(lower: lower, upper: upper, bytesMax: bytes))
+    }
+
+    func forgetMisses() { (wantedSlots, wanted, missed, carriedBytes) = ([], RowQuery(), [], 0) }
+
+    // MARK: Questions
+
+    /// The step that locks and fetches what is missing; nil if nothing is.
+    package func nextQuestion() -> RoundCommand.Step? {
+        guard !wantedSlots.isEmpty || !wanted.isEmpty else { return nil }
+        wasAsked = true
+        var (query, room) = (wanted, Self.queryBytesMax)
+        query.rowKeys = Array(wanted.rowKeys.prefix { exchange(&room, with: room - $0.count) > 0 })
+        query.stretches = Array(wanted.stretches.prefix(64))
+        return stamp == nil || !wantedSlots.isEmpty
+            ? .lock(wantedSlots.sorted(), query) : .fetch(lockedSlots.sorted(), query)
+    }
+
+    /// Takes the answer to `nextQuestion`.
+    package func accept(_ grant: Grant) {
+        // The new slots may have been written, or seen to expire, since the earlier lock.
+        if stamp == nil || !wantedSlots.isEmpty {
+            let earlier = exchange(&stamp, with: grant.stamp)
+            if let earlier, plantedBugs.contains(.keepsFirstTime) { stamp?.time = earlier.time }
+        }
+        lockedSlots.formUnion(exchange(&wantedSlots, with: []))
+        _ = keep(grant.rows)
+        wanted.rowKeys.removeAll { rows[$0] != nil }
+        wanted.requests = []
+        for (position, (end, found)) in zip(wanted.stretches.indices, grant.stretches) {
+            let lower = exchange(&wanted.stretches[position].lower, with: end)
+            let isListing = lower.first == TabletRows.userPrefix
+            let range = isListing ? Self.listingBounds.lower : Array(lower.prefix(Self.collectionPrefixBytes))
+            ranges[range]?.fetched.append(Fetched(lower: lower, end: end, listed: isListing ? found : []))
+            wanted.stretches[position].bytesMax -= keep(found, areHeaders: isListing)
+        }
+        wanted.stretches.removeAll { $0.bytesMax <= 0 || $0.lower == $0.upper }
+    }
+
+    private static let collectionPrefixBytes = PageKey(slot: Slot(rawValue: 0), id: 0, part: .node).pageBounds.lower
+        .count
+
+    /// Stores rows, and returns their size.
+    private func keep(_ found: [Grant.Row], areHeaders: Bool = false) -> Int {
+        for row in found where areHeaders || rows.updateValue(row.value, forKey: row.key) == nil {
+            fetchedBytes += Grant.size(of: row)
+        }
+        return found.reduce(0) { $0 + Grant.size(of: $1) }
+    }
+}

@@ -1,0 +1,105 @@
+import KVBase
+import KVCollections
+import KVRequests
+import KVStorage
+
+/// One run of a round's jobs on the rows that have been fetched so far.
+///
+/// A job *misses* if it uses a slot that is not locked, or a row that was not fetched. A script cannot pause, so the
+/// rest of the pass is then a *dry run*: it guesses what is missing, and only serves to find further misses.
+final class Pass {
+    let work: RoundWork
+    private(set) var isDry = false
+    private(set) var usedPages = PageHints()
+    private(set) var jobSeed: UInt64 = 0
+    /// The shards that the running job has used.
+    private(set) var jobShards: Set<ShardID> = []
+    private(set) var jobSpansGroups = false
+    private var jobGroup: GroupID?
+    /// The page that interrupted the running command.
+    private var missedPage: (key: PageKey, participant: Participant)?
+
+    init(_ work: RoundWork) { self.work = work }
+
+    func beginJob(seed: UInt64) {
+        (jobSeed, jobSpansGroups, jobGroup) = (seed, false, nil)
+        jobShards.removeAll(keepingCapacity: true)
+    }
+
+    func use(_ slot: Slot, in shard: ShardID) {
+        if jobShards.insert(shard).inserted {
+            let group = work.inputs.locate(slot).group
+            if exchange(&jobGroup, with: group) ?? group != group { jobSpansGroups = true }
+        }
+        let participant = work.participant(shard)
+        guard !participant.holds(slot) else { return }
+        work.want(slot, of: participant)
+        if participant.stamp == nil || !work.inputs.plantedBugs.contains(.writesWithoutLock) { isDry = true }
+    }
+
+    func seed(of shard: ShardID) -> ShardStateMachine<BorrowedRows>.Seed {
+        let participant = work.participant(shard)
+        let inputs = work.emptyWriteSet(of: participant)
+        let mark = TabletMark(revision: inputs.revision, loggedTime: inputs.time, chainedHash: inputs.secret)
+        let rows = BorrowedRows(mark) {
+            self.row($0, of: participant)
+        } firstRow: {
+            self.firstListed(from: $0, of: participant)
+        }
+        return rows.seed(of: shard)
+    }
+
+    private func row(_ key: [UInt8], of participant: Participant) -> [UInt8]?? {
+        let page = key.withUnsafeBytes(PageKey.init(rowKey:))
+        if let page { usedPages.note(page) }
+        if let row = participant.row(key) { return row }
+        if let page, participant.lacks(page, key) { return .some(nil) }
+        isDry = true
+        participant.want(row: key)
+        guard let page else { return .some(nil) }
+        missedPage = (page, participant)
+        return nil
+    }
+
+    private func firstListed(from start: [UInt8], of participant: Participant) -> Grant.Row? {
+        jobShards.insert(participant.shard)
+        jobSpansGroups = true
+        if let row = participant.firstListed(from: start) { return row }
+        isDry = true
+        return nil
+    }
+
+    /// If a missing page has interrupted the request, gives it a stand-in reply and returns true.
+    ///
+    /// Pass the encoded request in `bytes` if one shard can run it alone.
+    func answerIfPageWasMissed(
+        _ request: Request,
+        carrying bytes: UnsafeRawBufferPointer?,
+        _ body: (borrowing Reply) -> Void
+    ) -> Bool {
+        guard let (page, participant) = missedPage.take() else { return false }
+        participant.want(pagesAround: page, readBy: bytes, bytesMax: work.readAheadBytesMax)
+        // Scripts ignore the result of most writes, so a reply takes them further than an error would.
+        switch request.body {
+        case .collection:
+            var result: [UInt8] = []
+            result.append(token: .null)
+            result.withUnsafeBytes { body(Reply(.result, value: $0)) }
+        case .rename: body(Reply(.done))
+        default: body(.failed(ServiceError(.unavailable, "a page has not been fetched yet")))
+        }
+        return true
+    }
+
+    // MARK: Time
+
+    func millisecondsAhead(in slot: Slot) -> UInt64 {
+        work.participant(work.inputs.locate(slot).shard).stamp?.millisecondsAhead ?? 0
+    }
+
+    /// Converts an expiry from the logged time of one key's group to that of another key's group.
+    func moment(_ moment: UInt64, movedFrom source: Bytes, to destination: Bytes) -> UInt64 {
+        func ahead(_ key: Bytes) -> UInt64 { millisecondsAhead(in: key.withUnsafeBytes { Slot(key: $0) }) }
+        return max(moment + ahead(destination), ahead(source) + 1) - ahead(source)
+    }
+}

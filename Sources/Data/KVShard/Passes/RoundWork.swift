@@ -1,0 +1,157 @@
+package import KVBase
+import KVCollections
+package import KVRequests
+
+/// The data side of one of the coordinator's rounds: it keeps the fetched rows, and runs passes over them.
+///
+/// SENDABLE: used by the home scheduler and by one worker, in turns.
+package final class RoundWork: @unchecked Sendable {
+    /// The inputs that stay the same in every pass.
+    package struct Inputs: Sendable {
+        let locate: ShardLocator
+        package let limits: AtomicLimits
+        /// The time that scripts see, in milliseconds since 1970.
+        let time: UInt64
+        let secret: UInt64
+        package var hints = PageHints()
+        package var plantedBugs: PlantedBugs = []
+
+        package init(locate: @escaping ShardLocator, limits: AtomicLimits, time: UInt64, secret: UInt64) {
+            (self.locate, self.limits, self.time, self.secret) = (locate, limits, time, secret)
+        }
+    }
+
+    /// One job's result in one pass.
+    package struct Outcome: Sendable {
+        package let answer: Result<OwnedReply, ServiceError>
+        /// The callbacks to run before the job is answered.
+        package let actions: [@Sendable () -> Void]
+        package let shards: Set<ShardID>
+        package let hasWrites: Bool
+        package let nanoseconds: UInt64
+    }
+
+    package struct PassResult: Sendable {
+        /// The outcomes of the first jobs; the other jobs did not fit into the round.
+        package var outcomes: [Outcome] = []
+        /// The number of jobs before the first miss, whose outcomes can be committed.
+        package var completeCount = 0
+        /// The decision that commits those jobs.
+        package var shares: [RoundCommand.Share] = []
+        package var usedPages = PageHints()
+
+        package init() {}
+    }
+
+    /// A pass takes no further job after this time or this size of writes, because locks also delay plain requests.
+    package static let nanosecondsMax: UInt64 = 20_000_000
+    private static let writtenBytesMax = 512 << 10
+
+    package let inputs: Inputs
+    /// The shards that the round has used, in the order of their first use.
+    package private(set) var participants: [Participant] = []
+    private var byShard: [Participant?] = []
+    /// The number of slots that the round has asked for.
+    package private(set) var slotCount = 0
+
+    package init(_ inputs: Inputs) { self.inputs = inputs }
+
+    func participant(_ shard: ShardID) -> Participant {
+        let number = Int(shard.rawValue)
+        while byShard.count <= number { byShard.append(nil) }
+        if let known = byShard[number] { return known }
+        let new = Participant(shard, plantedBugs: inputs.plantedBugs)
+        byShard[number] = new
+        participants.append(new)
+        return new
+    }
+
+    /// Notes that a job's known keys must be locked and fetched before the first pass.
+    package func want(_ keys: KnownKeys) {
+        for (slot, rowKey) in keys.all {
+            let participant = participant(inputs.locate(slot).shard)
+            want(slot, of: participant)
+            if let rowKey { participant.want(row: rowKey) }
+        }
+    }
+
+    func want(_ slot: Slot, of participant: Participant) {
+        guard participant.want(slot) else { return }
+        slotCount += 1
+        for page in inputs.hints[slot] { participant.want(row: page.rowKey) }
+    }
+
+    // MARK: Memory
+
+    package var fetchedBytes: Int { participants.reduce(0) { $0 + $1.fetchedBytes } }
+
+    /// The error to report if the round has fetched more than one job may read or hold.
+    package var excess: ServiceError? {
+        guard fetchedBytes > fetchedBytesMax else { return nil }
+        return fetchedBytes > inputs.limits.readBytesMax ? inputs.limits.tooMuchWork : inputs.limits.working.exceeded
+    }
+
+    private var fetchedBytesMax: Int {
+        min(inputs.limits.readBytesMax, max(inputs.limits.working.bytesMax, 2 * inputs.limits.bytesMax))
+    }
+
+    /// Reading ahead slows down near the limit, so that pages that no job needs do not exhaust it.
+    var readAheadBytesMax: Int { (fetchedBytesMax / 8 * 7 - fetchedBytes) / 4 }
+
+    // MARK: Passes
+
+    func emptyWriteSet(of participant: Participant) -> WriteSet {
+        let time = inputs.plantedBugs.contains(.expiresByCoordinator) ? nil : participant.stamp?.time
+        return WriteSet(time: time ?? inputs.time, revision: participant.stamp?.revision ?? 0, secret: inputs.secret)
+    }
+
+    /// Runs the jobs in order, and notes what they miss; call it on a worker.
+    ///
+    /// `now` returns the monotonic time in nanoseconds.
+    package func runPass(
+        _ jobs: [(request: [UInt8], seed: UInt64)],
+        _ runner: (any ProgramRunner)?,
+        now: () -> UInt64
+    ) -> PassResult {
+        for participant in participants { participant.forgetMisses() }
+        let pass = Pass(self)
+        let (trial, start) = (GroupTrial(pass), now())
+        var (result, completeWrites, time) = (PassResult(), 0, start)
+        for (request, seed) in jobs
+        where time - start < Self.nanosecondsMax && trial.writtenBytes < Self.writtenBytesMax {
+            pass.beginJob(seed: seed)
+            let (job, writeCount) = (ExecutorJob(trial, runner, millisecondsAhead: 0), trial.writes.count)
+            let answer = request.withUnsafeBytes(job.run)
+            let began = exchange(&time, with: now())
+            result.outcomes.append(
+                Outcome(
+                    answer: answer,
+                    actions: job.unlessDiscarded + ((try? answer.get()) == nil ? [] : job.afterCommit),
+                    shards: pass.jobShards,
+                    hasWrites: trial.writes.count > writeCount,
+                    nanoseconds: time - began
+                )
+            )
+            if !pass.isDry { (result.completeCount, completeWrites) = (result.outcomes.count, trial.writes.count) }
+        }
+        guard result.completeCount > 0 else { return result }
+        result.usedPages = pass.usedPages
+        trial.forEachWrittenPage { result.usedPages.note($0) }
+        result.shares = withExtendedLifetime(trial) { shares(of: trial.writes[..<completeWrites]) }
+        return result
+    }
+
+    private func shares(of writes: ArraySlice<GroupTrial<BorrowedRows>.Write>) -> [RoundCommand.Share] {
+        var sets: [ShardID: WriteSet] = [:]
+        for write in writes {
+            sets[write.shard, default: emptyWriteSet(of: participant(write.shard))].requests.append(
+                lengthPrefixed: write.request
+            )
+        }
+        return participants.compactMap { participant in
+            participant.stamp.map {
+                .init(shard: participant.shard, group: $0.group, index: $0.index, writes: sets[participant.shard])
+            }
+        }
+    }
+}

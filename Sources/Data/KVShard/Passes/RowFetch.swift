@@ -1,0 +1,110 @@
+package import KVBase
+import KVCollections
+import KVRequests
+import KVStorage
+
+/// Answers a round's query at a shard's leader.
+package struct RowFetch<Store: RowStore>: Sendable {
+    /// The size at which an answer ends.
+    private static var bytesMax: Int { 2 << 20 }
+    private static var homeBytesMax: Int { 128 << 10 }
+    /// How many bytes the query's commands may read together.
+    private static var workBytesMax: Int { 16 << 20 }
+
+    private let query: RowQuery
+    private let stamp: Grant.Stamp
+    private var reader: ShardReader<Store>
+
+    package init(
+        _ query: RowQuery,
+        from machine: ShardStateMachine<Store>,
+        of group: GroupID,
+        loggedTime: UInt64,
+        millisecondsAhead: UInt64
+    ) {
+        (self.query, reader) = (query, machine.reader)
+        stamp = Grant.Stamp(
+            group: group,
+            index: machine.mark.appliedIndex,
+            revision: machine.mark.revision,
+            time: loggedTime,
+            millisecondsAhead: millisecondsAhead
+        )
+    }
+
+    /// The encoded `Grant`; nil if it takes the disk or much work.
+    package func answerFromMemory() -> [UInt8]? {
+        guard query.requests.isEmpty, query.stretches.isEmpty else { return nil }
+        var (grant, bytes) = (Grant(stamp: stamp), 0)
+        for key in query.rowKeys {
+            var row: [UInt8]?
+            let presence = try? key.withUnsafeBytes { key in
+                try reader.store.withRow(key, memoryOnly: true) { row = Array($0.prefix(Self.homeBytesMax)) }
+            }
+            bytes += Grant.size(of: (key, row))
+            guard let presence, presence != .needsDisk, bytes <= Self.homeBytesMax else { return nil }
+            grant.rows.append((key, row))
+        }
+        return grant.encoded
+    }
+
+    /// Takes a snapshot, so that a worker can call `answer`.
+    package mutating func pin() { reader.moment = reader.store.snapshot() }
+
+    /// Reads the rows from disk if necessary, and returns the encoded `Grant`.
+    package func answer() throws -> [UInt8] {
+        var (grant, room) = (Grant(stamp: stamp), Self.bytesMax)
+        for key in query.rowKeys where room > 0 {
+            let row = (key, try reader.copyOfRow(key))
+            grant.rows.append(row)
+            room -= Grant.size(of: row)
+        }
+        for stretch in query.stretches where room > 0 { grant.stretches.append(try read(stretch, &room)) }
+        if room > 0, !query.requests.isEmpty { grant.rows += pagesOfRequests(bytesMax: room) }
+        return grant.encoded
+    }
+
+    private func read(_ stretch: RowQuery.Stretch, _ room: inout Int) throws -> (end: [UInt8], rows: [Grant.Row]) {
+        let valueBytesMax = stretch.lower.first == TabletRows.userPrefix ? TabletRows.headerBytesMax : .max
+        var walk = try ShardWalk(reader, at: reader.moment, lower: stretch.lower, upper: stretch.upper)
+        var rows: [Grant.Row] = []
+        let roomMin = max(0, room - stretch.bytesMax)
+        while walk.isInside, room > roomMin {
+            let row = (Array(walk.rowKey), Array(walk.rowBytes.prefix(valueBytesMax)))
+            rows.append(row)
+            room -= Grant.size(of: row)
+            try walk.step()
+        }
+        return (walk.isInside ? Array(walk.rowKey) : stretch.upper, rows)
+    }
+
+    /// Tries the query's commands on an overlay, and returns the stored pages that they read.
+    ///
+    /// The result is only a forecast, so errors are ignored. The coordinator asks for each page that it still misses.
+    private func pagesOfRequests(bytesMax: Int) -> [Grant.Row] {
+        var (pages, seen, room) = ([Grant.Row](), Set(query.rowKeys), bytesMax)
+        let rows = BorrowedRows(TabletMark(revision: stamp.revision, loggedTime: stamp.time)) { key in
+            guard key.withUnsafeBytes(PageKey.init(rowKey:)) != nil else { return .some(try? reader.copyOfRow(key)) }
+            guard room > 0, case .success(let page) = Result(catching: { try reader.copyOfRow(key) }) else {
+                return nil
+            }
+            if seen.insert(key).inserted {
+                pages.append((key, page))
+                room -= Grant.size(of: (key, page))
+            }
+            return .some(page)
+        } firstRow: { _ in
+            nil
+        }
+        var encoded: [UInt8] = []
+        for request in query.requests { encoded.append(lengthPrefixed: request) }
+        encoded.withUnsafeBytes { encoded in
+            let overlay = ShardStateMachine(overlaying: rows.seed(of: reader.shard))
+            overlay.beginTrials(EntryStamp(index: 0, term: 0, time: 0))
+            for request in (try? Request.requests(ofTransaction: encoded)) ?? [] where room > 0 {
+                _ = try? overlay.trial(request, workEnd: Self.workBytesMax) { _ in }
+            }
+        }
+        return pages
+    }
+}

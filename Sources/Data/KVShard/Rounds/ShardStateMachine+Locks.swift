@@ -1,0 +1,165 @@
+package import KVBase
+import KVRequests
+import KVStorage
+
+// A shard as a participant of rounds: it locks slots, and later applies the round's writes to them.
+
+extension ShardStateMachine {
+    /// Whether a round holds the shard, as of the last applied entry.
+    @inline(__always)
+    package var isLocked: Bool { mark.flags.contains(.locked) }
+
+    /// Whether a round holds the slot, as of the last applied entry; true if the lock row cannot be read.
+    @inline(__always)
+    package func isLocked(_ slot: Slot) -> Bool { isLocked && (try? appliedLock())?.slots.contains(slot) != false }
+
+    /// The lock row as of the last applied entry.
+    ///
+    /// Only the first call after the tablet was opened reads the row, which may need the disk.
+    package func appliedLock() throws(ApplyError) -> ShardLock {
+        if let cachedLock { return cachedLock }
+        var lock = ShardLock()
+        if let row = try reader.copyOfRow(RoundRows.lock) { lock = try parsed(row, ShardLock.init(_:)) }
+        cachedLock = lock
+        return lock
+    }
+
+    private func currentLock() throws(ApplyError) -> ShardLock {
+        if let stagedLock { stagedLock } else { try appliedLock() }
+    }
+
+    /// Whether a lock keeps a logged request from taking effect; the leader's lock queue makes this rare.
+    @inline(__always)
+    func meetsLock(_ request: Request) throws(ApplyError) -> Bool {
+        guard staged.flags.contains(.locked) else { return false }
+        return switch request.operation.lockScope {
+        case .nothing: false
+        case .slot: try currentLock().slots.contains(request.slot)
+        case .shard: true
+        }
+    }
+
+    /// The revision from which commands take the ids of new collections.
+    var trialRevision: UInt64 { staged.revision &- trialInputs.revisionsSince }
+
+    private func stage(_ lock: ShardLock) {
+        stagedLock = lock
+        if lock.isHeld { staged.flags.insert(.locked) } else { staged.flags.remove(.locked) }
+        _ = write(RoundRows.lock, lock.encoded)
+    }
+
+    func lock(_ slots: [Slot], for round: RoundID) throws(ApplyError) -> StagedReply {
+        var lock = try currentLock()
+        if !lock.isHeld(by: round) {
+            guard round > lock.round else { return StagedReply(roundClosedBy: lock.round) }
+            guard !lock.isHeld else { return StagedReply(outcome: .conditionFailed) }
+            lock = ShardLock(round: round, isHeld: true)
+        }
+        lock.slots.formUnion(slots)
+        stage(lock)
+        return StagedReply(outcome: .done)
+    }
+
+    /// Stores the next part of a write set; the reply's version is the entry's index.
+    func store(_ part: [UInt8], number: UInt32, for round: RoundID) throws(ApplyError) -> StagedReply {
+        var lock = try currentLock()
+        guard lock.isHeld(by: round), number <= lock.partCount else { return StagedReply(roundClosedBy: lock.round) }
+        if number == lock.partCount {
+            _ = write(RoundRows.part(number), part)
+            lock.partCount += 1
+            stage(lock)
+        }
+        var answer = StagedReply(outcome: .done)
+        answer.version = staged.appliedIndex
+        return answer
+    }
+
+    /// Applies a round's writes and unlocks the shard; nil if rows must be read first.
+    ///
+    /// `fields` is the encoded command, which ends with the requests.
+    func finish(
+        _ round: RoundID,
+        _ writes: WriteSet?,
+        _ fields: UnsafeRawBufferPointer
+    ) throws(ApplyError) -> StagedReply? {
+        let lock = try currentLock()
+        guard lock.isHeld ? lock.round == round : lock.round < round else { return StagedReply(outcome: .done) }
+        var answer = StagedReply(outcome: .done)
+        if let writes {
+            if writes.partCount > 0, !isOnWorker { return try leavePartsToWorker() }
+            let requests = try decodedTransaction(
+                UnsafeRawBufferPointer(rebasing: fields.suffix(writes.requests.count))
+            )
+            let holdsSlots =
+                requests.allSatisfy { lock.slots.contains($0.slot) }
+                || plantedBugs.contains(.finishesUnheldSlot) || plantedBugs.contains(.writesWithoutLock)
+            if holdsSlots, writes.partCount == 0 {
+                guard try replay(requests, of: writes) else { return nil }
+            } else {
+                let text =
+                    "shard \(shard) lost the locks of round \(round) in a recovery, so it dropped the round's writes"
+                answer = failed(ServiceError(.conflict, text))
+            }
+        }
+        for number in 0..<lock.partCount { _ = write(RoundRows.part(number), nil) }
+        stage(ShardLock(round: plantedBugs.contains(.forgetsLastRound) ? RoundID() : round))
+        return answer
+    }
+
+    /// Runs a write set's requests with the inputs that they had at the coordinator; false if rows must be read first.
+    private func replay(_ requests: [Request], of writes: WriteSet) throws(ApplyError) -> Bool {
+        let own = (trialInputs, staged.loggedTime, allowance)
+        defer { (trialInputs, staged.loggedTime, allowance) = own }
+        if plantedBugs.contains(.finishesInFullEntry) { allowance = .init() }
+        staged.revision = max(staged.revision, writes.revision)
+        staged.loggedTime = writes.time
+        trialInputs = TrialInputs(
+            secret: writes.secret,
+            revisionOrigin: writes.revision,
+            revisionsSince: staged.revision - writes.revision
+        )
+        // The keys can be noted this late, because the locks have kept the entry's earlier commands from writing them.
+        for request in requests where !collections.needsWorker {
+            do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
+            _ = try perform(request)
+        }
+        return missing.isEmpty && !collections.needsWorker
+    }
+
+    /// Replaces a `finish` in `commands` whose write set is stored in parts with one that holds the requests.
+    ///
+    /// Returns the payload with the new command appended.
+    func expandingWriteSets(of payload: [UInt8], at index: LogIndex) throws(ApplyError) -> [UInt8] {
+        for (position, logged) in commands.enumerated() where index > mark.appliedIndex && isServed(logged) {
+            guard let command = payload.withUnsafeBytes({ RoundCommand(request: logged.request(in: $0)) }),
+                case .finish(var writes?) = command.step, writes.partCount > 0,
+                try appliedLock().isHeld(by: command.round), try appliedLock().partCount == writes.partCount
+            else { continue }
+            for number in 0..<exchange(&writes.partCount, with: 0) {
+                guard let part = try reader.copyOfRow(RoundRows.part(number)) else {
+                    throw .damagedRow(shard, .invalid(offset: 0, what: "a write set without its part \(number)"))
+                }
+                writes.requests += part
+            }
+            let whole = RoundCommand(command.round, .finish(writes)).batch(in: .ofCoordinator).bytes
+            (commands[position].offset, commands[position].length) = (payload.count, whole.count)
+            return payload + whole
+        }
+        return payload
+    }
+}
+
+extension ShardReader {
+    /// Reads any row, from disk if necessary.
+    package func copyOfRow(_ rowKey: [UInt8]) throws(ApplyError) -> [UInt8]? {
+        var row: [UInt8]?
+        do {
+            _ = try rowKey.withUnsafeBufferPointer { key throws(StorageError) in
+                try store.withRow(UnsafeRawBufferPointer(key), at: moment, memoryOnly: false) { row = Array($0) }
+            }
+        } catch {
+            throw .storage(shard, error)
+        }
+        return row
+    }
+}
