@@ -57,7 +57,7 @@ final class UserAdministration: @unchecked Sendable {
             let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
             group.proposeControl(
                 command.encoded,
-                origin: Origin(sink: ControlSink(completion), tag: 0, deadline: deadline)
+                origin: Origin(sink: CallbackSink { completion($0.error) }, tag: 0, deadline: deadline)
             )
         }
     }

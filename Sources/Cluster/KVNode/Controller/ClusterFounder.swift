@@ -52,7 +52,9 @@ final class ClusterFounder: @unchecked Sendable {
         plan.placedReplicas = replicasAtFounding()
         if plan.placedReplicas != nil { plan.featureLevel = max(plan.featureLevel, PlacementPolicy.featureLevel) }
         // A cluster that uses placement cannot be downgraded anyway, so enable the higher feature levels immediately.
-        for level in [FeatureLevel.collections, FeatureLevel.applications, FeatureLevel.largeWrites].map(UInt32.init)
+        for level in [
+            FeatureLevel.collections, FeatureLevel.applications, FeatureLevel.largeWrites, FeatureLevel.transactions,
+        ].map(UInt32.init)
         where plan.placedReplicas != nil && unconfirmedFounders(level).isEmpty {
             plan.featureLevel = level
         }

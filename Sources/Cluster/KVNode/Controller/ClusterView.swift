@@ -2,6 +2,7 @@ import KVBase
 import KVController
 import KVReplication
 import KVRequests
+import KVShard
 import KVTransport
 import Synchronization
 
@@ -167,8 +168,16 @@ final class ClusterView: @unchecked Sendable {
         }
         layout.isDivided = controller.state.hasFurtherGroups
         layout.hasLeaderExecutor = connected.values.allSatisfy { $0.featureLevel >= FeatureLevel.applications }
+        layout.hasCoordinator = hasCoordinator
         layout.plantedBugs = settings.plantedBugs
         sharedLayout.withLock { $0 = layout }
+    }
+
+    var shardLocator: ShardLocator {
+        { [map = shardMap] slot in
+            let shard = map.shard(of: slot)
+            return (shard, map.owner(of: shard).group, map.owner(of: shard).epoch)
+        }
     }
 
     // MARK: Feature levels
@@ -176,6 +185,13 @@ final class ClusterView: @unchecked Sendable {
     var featureLevel: UInt8 { clusterLevel.load(ordering: .relaxed) }
 
     var hasLargeWrites: Bool { featureLevel >= FeatureLevel.largeWrites }
+
+    /// Whether requests may span groups; the first such request raises the feature level if necessary.
+    var hasCoordinator: Bool {
+        let level = FeatureLevel.transactions
+        return featureLevel >= level
+            || (settings.featureLevel >= level && connected.values.allSatisfy { $0.featureLevel >= level })
+    }
 
     func noteFeatureLevel() {
         clusterLevel.store(UInt8(clamping: controller.state.featureLevel), ordering: .relaxed)

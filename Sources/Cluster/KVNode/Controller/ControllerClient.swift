@@ -80,7 +80,7 @@ final class ControllerClient: @unchecked Sendable {
         let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
         group.proposeControl(
             command.encoded,
-            origin: Origin(sink: ControlSink(completion), tag: 0, deadline: deadline)
+            origin: Origin(sink: CallbackSink { completion($0.error) }, tag: 0, deadline: deadline)
         )
     }
 

@@ -111,7 +111,7 @@ final class ShardMover: @unchecked Sendable {
     /// Proposes the next step for a shard; returns whether it did.
     private func propose(_ next: ShardCourse, _ shard: ShardID, _ group: GroupReplica, owner: GroupID) -> Bool {
         switch next {
-        case .freeze(let epoch): group.propose(.freeze, shard: shard, epoch: epoch)
+        case .freeze(let epoch): guard group.propose(.freeze, shard: shard, epoch: epoch) else { return false }
         case .resume(let epoch, let since): group.propose(.resume(since: since), shard: shard, epoch: epoch)
         case .adopt(let arrival):
             let order = ShardOrder.adopt(

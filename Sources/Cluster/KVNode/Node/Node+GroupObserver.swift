@@ -66,12 +66,19 @@ extension Node: GroupObserver {
         snapshots.retainFrom(group.id)
     }
 
-    package var shardLocator: ShardLocator? {
-        { [map = cluster.shardMap] slot in
-            let shard = map.shard(of: slot)
-            return (shard, map.owner(of: shard).group, map.owner(of: shard).epoch)
-        }
+    package var shardLocator: ShardLocator? { cluster.shardLocator }
+
+    package var mayHaveRounds: Bool {
+        cluster.featureLevel >= FeatureLevel.transactions && controller.state.hasFurtherGroups
     }
+
+    package func coordinate(_ request: RoutedRequest, origin: Origin) { coordinator.add(request, origin: origin) }
+
+    package func passToCoordinator(_ request: RoutedRequest, origin: Origin) -> Bool {
+        coordinator.passOn(request, origin: origin)
+    }
+
+    package func isRunning(_ round: RoundID) -> Bool { coordinator.isRunning(round) }
 
     package func entryApplied(_ group: GroupReplica, _ entry: AppliedEntry) {
         onApply?(group.id, entry)

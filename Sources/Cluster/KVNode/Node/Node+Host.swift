@@ -46,9 +46,19 @@ extension Node {
 
     /// Transfers the leadership of every group to other nodes, so that this node can stop without clients noticing.
     ///
-    /// `completion` runs on the home scheduler once the new leaders have taken over, or after two seconds at the
+    /// `completion` runs on the home scheduler once the new leaders have taken over, or after 2.5 seconds at the
     /// latest.
-    package func handOver(completion: @escaping @Sendable () -> Void) { leadership.handOver(completion: completion) }
+    package func handOver(completion: @escaping @Sendable () -> Void) {
+        leadership.handOver { [self] in
+            // A former coordinator can still end its round through the new leaders.
+            guard !coordinator.isIdle else { return completion() }
+            lifecycle.wait(
+                until: clock.monotonicNanoseconds + 500_000_000,
+                { self.coordinator.isIdle },
+                then: completion
+            )
+        }
+    }
 
     /// Changes the `placement.*` settings of the running node.
     ///

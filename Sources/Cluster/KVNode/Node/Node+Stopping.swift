@@ -39,6 +39,7 @@ extension Node {
         for group in groups.sorted { group.logCommit() }
         host.submitWork()
         for group in groups.sorted { group.stop("the node is stopping") }
+        roundCalls.abandonAll()
         host.log.close { [self] error in
             if let error { log.error("the log was not closed cleanly", metadata: ["error": "\(error)"]) }
             closeFiles(of: groups.sorted[...]) { [self] in

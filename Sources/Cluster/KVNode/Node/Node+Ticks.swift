@@ -32,7 +32,7 @@ extension Node {
 
     /// The number of ticks that the node may sleep, counted from the last tick.
     private var ticksUntilDue: Int {
-        guard lifecycle.isFormed, readinessWatch.hasCaughtUp, router.isIdle,
+        guard lifecycle.isFormed, readinessWatch.hasCaughtUp, router.isIdle, coordinator.isIdle, lockResolver.isIdle,
             snapshots.transferCount == 0,
             !groups.mayHaveMovingShards
         else { return 1 }
@@ -52,6 +52,8 @@ extension Node {
                 isStalled: groups.sorted.contains { $0.isStorageBehind && $0.stopReason == nil },
                 at: now
             )
+            coordinator.tick(now: now)
+            lockResolver.tick(now: now)
             takeovers.tickRecoveries(now: now)
             readinessWatch.followReadiness(now)
         }
@@ -102,6 +104,7 @@ extension Node {
         ticks.turnEnded()
         storage.shared.blockCache.allowInlineReads(Self.inlineReadsPerLoop * (groupLoops?.counters.count ?? 1))
         if lifecycle.isFormed {
+            coordinator.advance()
             for group in groups.sorted { group.endTurn() }
         }
         router.sendForwarded()

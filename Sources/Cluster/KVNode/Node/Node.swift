@@ -56,6 +56,9 @@ package final class Node: @unchecked Sendable {
     let controllerClient: ControllerClient
     private let parking: RequestParking
     let router: Router
+    let roundCalls: RoundCalls
+    let coordinator: Coordinator
+    let lockResolver: LockResolver
     let cursors: ScanCursors
     let proxyServer: ProxyServer
     let waits: Waits
@@ -147,6 +150,9 @@ package final class Node: @unchecked Sendable {
             parking,
             firstID: firstID
         )
+        roundCalls = RoundCalls(context, cluster, leaders, router)
+        coordinator = Coordinator(context, host, groups, lifecycle, cluster, router, roundCalls)
+        lockResolver = LockResolver(context, groups, roundCalls)
         cursors = ScanCursors(context, scanPositions, lifecycle, cluster, router)
         proxyServer = ProxyServer(
             context,

@@ -515,6 +515,7 @@ final class Router: @unchecked Sendable {
     // MARK: Feature levels
 
     private static func features(ofLevel level: UInt8) -> String {
+        guard level < FeatureLevel.transactions else { return "transactions and scripts across groups" }
         guard level < FeatureLevel.largeWrites else { return "atomic writes of this size" }
         return level <= FeatureLevel.collections
             ? "hashes, lists, sets, sorted sets and bit commands"

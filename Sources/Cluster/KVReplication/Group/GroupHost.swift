@@ -167,6 +167,14 @@ package protocol GroupObserver: AnyObject {
     ///
     /// The call is made about once per turn, and only while `GroupHost.reportsHistory` is set.
     func historyChanged(_ group: GroupReplica)
+    /// Whether the logs may hold locks of transactions across groups.
+    var mayHaveRounds: Bool { get }
+    /// Takes a `coordinated` request that has reached the leader of shard 0.
+    func coordinate(_ request: RoutedRequest, origin: Origin)
+    /// Sends a request that needs several groups to the coordinator; returns false if the cluster has none yet.
+    func passToCoordinator(_ request: RoutedRequest, origin: Origin) -> Bool
+    /// Whether this node's coordinator is still working on a round.
+    func isRunning(_ round: RoundID) -> Bool
 }
 
 extension GroupObserver {
@@ -179,6 +187,12 @@ extension GroupObserver {
     package var eventDemand: EventDemand { [] }
     package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {}
     package func historyChanged(_ group: GroupReplica) {}
+    package var mayHaveRounds: Bool { false }
+    package func coordinate(_ request: RoutedRequest, origin: Origin) {
+        origin.fail(ServiceError(.unavailable, "the leader is still starting"))
+    }
+    package func passToCoordinator(_ request: RoutedRequest, origin: Origin) -> Bool { false }
+    package func isRunning(_ round: RoundID) -> Bool { false }
 
     /// The default implementation, which reports that the source group has not frozen the shard yet.
     package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource { .awaited }

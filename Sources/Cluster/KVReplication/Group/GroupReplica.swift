@@ -46,6 +46,7 @@ package final class GroupReplica: @unchecked Sendable {
     var expiryReads = ExpiryReads()
     var barriers = Barriers()
     var executor = LeaderExecutor()
+    var locks: LockKeeper.State
     var longReplies = LongReplies()
 
     // The log and the tablets.
@@ -101,6 +102,7 @@ package final class GroupReplica: @unchecked Sendable {
             memoryBytesMax: settings.logBytesInMemoryMax
         )
         proposals = Proposals(entryBytesMax: settings.entryBytesMax, plantedBugs: settings.plantedBugs)
+        locks = LockKeeper.State(queue: LockQueue(plantedBugs: settings.plantedBugs))
         standings = ReplicaStandings(silenceNanoseconds: settings.silenceNanoseconds)
     }
 
@@ -121,6 +123,7 @@ package final class GroupReplica: @unchecked Sendable {
         proposals.expire(at: now, unproposed: pressure.isFull ? diskFullError : nil)
         reads.expire(at: now)
         executor.expire(at: now)
+        if locks.isActive, core.role == .leader { lockKeeper?.tick() }
         longReplies.expire(at: now)
         failLateExpiryReads(at: now)
         barriers.expire(at: now, ServiceError(.timeout, "group \(id) did not confirm the read in time; try again"))

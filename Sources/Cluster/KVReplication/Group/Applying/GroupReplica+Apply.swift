@@ -11,6 +11,7 @@ extension GroupReplica {
     package func apply() {
         guard stopReason == nil else { return }
         applyCommitted(bytesMax: settings.applyBytesMax - exchange(&pipeline.bytesInRounds, with: 0))
+        if locks.hasNews { followLocks() }
         serveReads()
         dropAppliedTrial()
         if executor.holdsWrites { advanceExecutor() }
@@ -54,6 +55,8 @@ extension GroupReplica {
         switch entry.kind {
         case .empty:
             guard entry.index != store.state.versionsIndex || continueVersions(entry) else { return false }
+            // A new leader now knows all locks.
+            locks.noteChange()
             _ = proposals.takeWaiter(at: entry.index, term: entry.term)
             return true
         case .configuration:
@@ -129,6 +132,7 @@ extension GroupReplica {
         pipeline.commandsApplied()
         if !moving.isEmpty { returnMoving(moving, entry, origins) }
         if !origins.isEmpty, shards?.hasRefusedForSize == true { requestAllowances() }
+        if shards?.hasChangedLocks == true { locks.noteChange() }
         host.expiredKeys += shards?.expiredCount ?? 0
         if !demand.isEmpty, let events = shards?.takeEvents(), !events.isEmpty { observer?.keysChanged(self, events) }
         return true

@@ -51,6 +51,7 @@ extension GroupReplica {
             // Replicas use the entry's timestamp to decide whether a row has expired. If that timestamp is earlier than
             // the time that the search used, the rows might not count as expired, so start the search over.
             guard time >= expirySweep.time else { return expirySweep.reset() }
+            if locks.isActive, lockKeeper?.holds(.removals, payload: payload) == true { return }
             guard let proposed = try? propose(.commands, payload, time: time) else { return }
             expirySweep.proposed(at: proposed.index)
             host.turnEnd.ask()
@@ -102,6 +103,7 @@ extension GroupReplica {
     /// A refused proposal is dropped, because a later round finds the same work again.
     func proposeUpkeep(_ payload: [UInt8]) {
         guard !executor.isRunning else { return executor.postpone(payload) }
+        if locks.isActive, lockKeeper?.holds(.collection(payload), payload: payload) == true { return }
         _ = try? propose(.commands, payload)
         host.turnEnd.ask()
     }

@@ -24,6 +24,8 @@ package enum ReadOutcome {
     ///
     /// The leader must log the current time before it may report the key as absent.
     case needsTime
+    /// A round of the coordinator holds the slot, so the read must wait.
+    case locked
 }
 
 /// The state that a group's committed entries change: its shards' tablets, or the controller's state.

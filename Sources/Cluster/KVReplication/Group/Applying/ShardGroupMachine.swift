@@ -103,6 +103,28 @@ package final class ShardGroupMachine: GroupStateMachine {
     var hasRefusedForSize: Bool { applier.hasRefusedForSize }
 
     var workBytes: Int { applier.workBytes }
+    var hasChangedLocks: Bool { applier.hasChangedLocks }
+
+    func machine(of shard: ShardID) -> ShardStateMachine<Tablet>? { applier[shard] }
+
+    var hasLocks: Bool { tablets.contains { applier[$0.shard]?.isLocked == true } }
+
+    var heldLocks: [(shard: ShardID, round: RoundID)] {
+        applier.shards.compactMap { machine in
+            machine.isLocked ? (try? machine.appliedLock()).map { (machine.shard, $0.round) } : nil
+        }
+    }
+
+    func isLocked(_ place: LockQueue.Place) -> Bool {
+        guard let machine = applier[place.shard], machine.isLocked else { return false }
+        return place.slot.map(machine.isLocked) ?? true
+    }
+
+    /// Whether a read waits for locks when it is served; a stale read does not.
+    func heedsLocks(_ item: RequestBatch.Item) -> Bool {
+        item.consistency != .stale && !plantedBugs.contains(.readsLockedSlot)
+            && !plantedBugs.contains(.checksLockOnArrival)
+    }
 
     /// Whether this replica currently serves the shard at this epoch.
     package func serves(_ shard: ShardID, _ epoch: Epoch) -> Bool { applier[shard]?.serves(epoch) ?? false }
@@ -238,6 +260,7 @@ package final class ShardGroupMachine: GroupStateMachine {
             reply(.failed(ServiceError(.moving, "shard \(request.shard) is moving or has moved; try again")))
             return .done
         }
+        if machine.isLocked(request.item.slot), heedsLocks(request.item) { return .locked }
         let decoded = try Request(request.bytes)
         let progress = try machine.reader.read(
             decoded,

@@ -176,11 +176,15 @@ extension GroupReplica {
             .compactMap { membership.node(of: $0) }
     }
 
-    /// As leader: proposes a step of a shard move.
-    package func propose(_ order: ShardOrder, shard: ShardID, epoch: Epoch) {
+    /// As leader: proposes a step of a shard move; returns false if the step must first wait for the shard's locks.
+    @discardableResult
+    package func propose(_ order: ShardOrder, shard: ShardID, epoch: Epoch) -> Bool {
         var entry = EntryBuilder()
         entry.append(order, shard: shard, epoch: epoch)
+        let heedsLocks = order == .freeze && locks.isActive && !settings.plantedBugs.contains(.freezesLockedShard)
+        if heedsLocks, lockKeeper?.holds(.order(order, shard, epoch), payload: entry.payload) == true { return false }
         proposeControl(entry.take())
+        return true
     }
 
     /// Starts a round of heartbeats, because their responses carry the digests by which replicas are compared.

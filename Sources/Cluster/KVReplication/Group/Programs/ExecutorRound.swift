@@ -14,6 +14,8 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
         let answer: Result<OwnedReply, ServiceError>
         let afterCommit: [@Sendable () -> Void]
         let spansSlots: Bool
+        /// Set if the request had no effect, and must wait for a lock or go to the coordinator.
+        let obstacle: GroupTrial<Store>.Obstacle?
         var changesNothing = false
 
         /// Whether the request needs a shard that is moving; if so, it had no effect and must be routed again.
@@ -52,7 +54,14 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
             let writeCount = trial.writes.count
             let answer = program.bytes.withUnsafeBytes(job.run)
             if trial.needsAppliedState { return }
-            outcomes.append(Outcome(answer: answer, afterCommit: job.afterCommit, spansSlots: trial.spansSlots))
+            outcomes.append(
+                Outcome(
+                    answer: answer,
+                    afterCommit: job.afterCommit,
+                    spansSlots: trial.spansSlots,
+                    obstacle: trial.obstacle
+                )
+            )
             // Never report a blocking pop (`claim`) as having no effect: an earlier attempt may have popped an element.
             outcomes[outcomes.count - 1].changesNothing =
                 trial.writes.count == writeCount && program.item.operation != .claim
@@ -67,7 +76,7 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
     /// state they read was current.
     func entry() -> Proposals.Filling {
         var filled = Proposals.Filling()
-        for (program, outcome) in zip(programs, outcomes) where !outcome.isMoving {
+        for (program, outcome) in zip(programs, outcomes) where !outcome.isMoving && outcome.obstacle == nil {
             filled.entry.appendAdvanceTime(shard: program.shard, epoch: program.epoch)
             let sink = HeldAnswer(origin: program.origin, outcome)
             filled.origins.append(Origin(sink: sink, tag: 0, deadline: program.origin.deadline))

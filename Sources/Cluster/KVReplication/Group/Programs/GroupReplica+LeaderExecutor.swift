@@ -121,8 +121,25 @@ extension GroupReplica {
             executor.lastTrial != nil && core.lastIndex == round.stamp.index ? round.outcomes.count : nil
     }
 
+    /// If a program has met an obstacle, hands it to the lock queue or to the coordinator.
+    private func passOn(_ program: HeldRequest, after outcome: ExecutorRound<Tablet>.Outcome) {
+        guard let obstacle = outcome.obstacle, case .failure(let error) = outcome.answer else { return }
+        switch obstacle {
+        case .lock(let shard, let slot):
+            let places = [
+                LockQueue.Place(shard: shard, slot: slot), .init(shard: program.shard, slot: program.item.slot),
+            ]
+            lockKeeper?.hold([program], as: .write, at: places)
+        case .otherGroup:
+            program.withRequest {
+                if observer?.passToCoordinator($0, origin: program.origin) != true { program.origin.fail(error) }
+            }
+        }
+    }
+
     private func proposeEntry(of round: ExecutorRound<Tablet>) {
         for (program, outcome) in zip(round.programs, round.outcomes) where outcome.isMoving { returnMoving(program) }
+        defer { for (program, outcome) in zip(round.programs, round.outcomes) { passOn(program, after: outcome) } }
         let filled = round.entry()
         guard !filled.entry.isEmpty else { return }
         let time = max(round.stamp.time, core.log.lastTime)

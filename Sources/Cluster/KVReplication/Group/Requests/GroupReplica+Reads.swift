@@ -85,6 +85,9 @@ extension GroupReplica {
             case .onWorker(let reader, let loggedTime):
                 serveFromDisk(HeldRequest(request, origin), reader, loggedTime, now: now)
             case .needsTime: expiryReads.append(HeldRequest(request, origin))
+            case .locked:
+                let place = LockQueue.Place(shard: request.shard, slot: request.item.slot)
+                lockKeeper?.hold([HeldRequest(request, origin)], as: .read, at: [place])
             }
         } catch {
             origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))

@@ -21,16 +21,10 @@ extension GroupReplica {
             guard pressure.admitWrite(fits: fits, joinsPrevious: request.item.joinsPrevious) else {
                 return origin.fail(writeRefusal)
             }
-            if request.item.operation.isCompound, Request.isForExecutor(request.bytes, request.item.operation) {
-                executor.add(HeldRequest(request, origin))
-            } else if request.bytes.count > RequestBatch.wholeBytesMax {
-                origin.fail(RequestBatch.outgrownError(bytes: request.bytes.count))
-            } else {
-                weigh(request)
-                proposals.add(request, origin: origin)
-                if request.item.operation == .collectionWrite, host.hasWaiters {
-                    observer?.collectionWriteQueued(request.bytes)
-                }
+            if locks.isActive, lockKeeper?.holds(write: request, origin: origin) == true { return }
+            enqueue(request, origin: origin)
+            if request.item.operation == .collectionWrite, host.hasWaiters {
+                observer?.collectionWriteQueued(request.bytes)
             }
         } else {
             let waiting = reads.count + expiryReads.count
@@ -40,8 +34,35 @@ extension GroupReplica {
                 )
                 return
             }
+            if locks.isActive, settings.plantedBugs.contains(.checksLockOnArrival),
+                lockKeeper?.holds(arriving: request, origin) == true
+            {
+                return
+            }
             reads.add(request, origin: origin, isLeased: settings.leases && request.item.consistency == .lease)
         }
+    }
+
+    /// Queues an admitted write for the log, or for the component that runs it.
+    @inline(__always)
+    func enqueue(_ request: RoutedRequest, origin: Origin) {
+        if request.item.operation.isCompound, delegates(request, origin: origin) { return }
+        guard request.bytes.count <= RequestBatch.wholeBytesMax else {
+            return origin.fail(RequestBatch.outgrownError(bytes: request.bytes.count))
+        }
+        weigh(request)
+        proposals.add(request, origin: origin)
+    }
+
+    private func delegates(_ request: RoutedRequest, origin: Origin) -> Bool {
+        switch request.item.operation {
+        case .coordinated: observer?.coordinate(request, origin: origin)
+        case .round: lockKeeper.map(RoundServer.init)?.serve(request, origin: origin)
+        case let operation where Request.isForExecutor(request.bytes, operation):
+            executor.add(HeldRequest(request, origin))
+        default: return false
+        }
+        return true
     }
 
     /// Whether a write must be refused because a disk is full.
@@ -49,6 +70,7 @@ extension GroupReplica {
     /// Removals are accepted because they free space. During a leadership transfer, writes wait for the new leader.
     private func hasNoRoom(for request: RoutedRequest) -> Bool {
         pressure.isFull && core.transferTarget == nil && !Request.isRemoval(request.bytes)
+            && RoundCommand(request: request.bytes)?.unlocks != true
     }
 
     private var writeRefusal: ServiceError {
@@ -132,6 +154,7 @@ extension GroupReplica {
         }
         executor.stopLogging()
         for program in executor.takeWaiting() { reroute(program) }
+        lockKeeper?.giveBack()
         for batch in reads.takeUnconfirmed() { returnToRouter(batch) }
         rerouteExpiryReads()
     }

@@ -13,6 +13,10 @@ extension GroupReplica {
         var part = GroupView.Part()
         do {
             var view = try GroupView(request.bytes, of: id, shards, locate)
+            if locks.isActive, shards.heedsLocks(request.item), view.places.contains(where: shards.isLocked) {
+                lockKeeper?.hold([HeldRequest(request, origin)], as: .read, at: view.places)
+                return 0
+            }
             switch try view.readInMemory(into: &part, now: now) {
             case .answered:
                 if admitsReply(of: part.replies.count, to: request, origin) { send(part, next: 0, to: origin) }

@@ -18,6 +18,7 @@ struct GroupView: Sendable {
     private struct Read {
         let range: Range<Int>
         let shard: ShardID
+        let slot: Slot
     }
 
     /// The maximum size of one part; larger answers are split.
@@ -53,7 +54,7 @@ struct GroupView: Sendable {
             }
             let (shard, owner, epoch) = locate(slot)
             guard owner == group else { throw .apart("a key", in: group, "another key", in: owner) }
-            reads.append(Read(range: reader.offset - read.count..<reader.offset, shard: shard))
+            reads.append(Read(range: reader.offset - read.count..<reader.offset, shard: shard, slot: slot))
             guard shards.index(forKey: shard) == nil else { continue }
             guard let rows = machine.reader(of: shard, epoch) else {
                 throw ServiceError(.moving, "shard \(shard) is moving or has moved; try again")
@@ -65,6 +66,7 @@ struct GroupView: Sendable {
     private static var undecodable: ServiceError { ServiceError(.badRequest, "the reads cannot be decoded") }
 
     var count: Int { reads.count }
+    var places: [LockQueue.Place] { reads.map { LockQueue.Place(shard: $0.shard, slot: $0.slot) } }
     var hasManyReads: Bool { count > Self.homeReadsMax }
     /// The approximate memory that the view takes.
     var byteCount: Int { bytes.count + count * MemoryLayout<Read>.stride + shards.count * 128 }

@@ -20,9 +20,13 @@ struct Proposals {
         ///
         /// This can happen because joined requests (`joinsPrevious`) are added even to a full entry.
         var mayOverflow = false
+        /// Whether the entry holds steps of rounds, whose writes could leave no room for those of clients.
+        var isOfRounds = false
 
         @inline(__always)
-        func isFull(at bytesMax: Int) -> Bool { entry.size >= bytesMax || transactions >= transactionsMax }
+        func isFull(at bytesMax: Int) -> Bool {
+            entry.size >= bytesMax || transactions >= transactionsMax || isOfRounds
+        }
 
         @inline(__always)
         mutating func add(_ request: RoutedRequest, origin: Origin) {
@@ -41,11 +45,7 @@ struct Proposals {
         /// entry, a new entry is started for them.
         func divided() -> [Filling] {
             entry.payload.withUnsafeBytes { payload in
-                var (reader, requests) = (EntryReader(payload), [RoutedRequest]())
-                while let command = try? reader.next() {
-                    let (bytes, item) = (command.request(in: payload), items[Int(command.ordinal)])
-                    requests.append(RoutedRequest(bytes: bytes, item: item, shard: command.shard, epoch: command.epoch))
-                }
+                let requests = requests(in: payload)
                 var (entries, load, start) = ([Filling()], EntryLoad(), 0)
                 func fits(_ run: Range<Int>) -> Bool {
                     run.count
@@ -66,6 +66,15 @@ struct Proposals {
                 }
                 return entries
             }
+        }
+
+        fileprivate func requests(in payload: UnsafeRawBufferPointer) -> [RoutedRequest] {
+            var (reader, requests) = (EntryReader(payload), [RoutedRequest]())
+            while let command = try? reader.next() {
+                let (bytes, item) = (command.request(in: payload), items[Int(command.ordinal)])
+                requests.append(RoutedRequest(bytes: bytes, item: item, shard: command.shard, epoch: command.epoch))
+            }
+            return requests
         }
 
         /// Calls `body` with each request of the batch, in its original encoding.
@@ -126,6 +135,31 @@ struct Proposals {
         filling[filling.count - 1].add(request, origin: origin)
         if request.item.joinsPrevious, request.item.operation != .put { filling[filling.count - 1].mayOverflow = true }
         bytes += request.bytes.count
+    }
+
+    /// Adds a step of a round, in an entry without clients' writes.
+    mutating func add(step: RoutedRequest, origin: Origin) {
+        guard !plantedBugs.contains(.finishesInFullEntry) else { return add(step, origin: origin) }
+        if filling.last.map({ !$0.isOfRounds || $0.entry.size >= entryBytesMax }) ?? true {
+            filling.append(Filling(isOfRounds: true))
+        }
+        filling[filling.count - 1].add(step, origin: origin)
+        bytes += step.bytes.count
+    }
+
+    /// Takes back a caller's last write together with the writes to which it is joined.
+    mutating func takeLastJoined(of caller: any ReplySink) -> [HeldRequest] {
+        guard let last = filling.last, last.origins.last?.sink === caller else { return [] }
+        let start = last.items.lastIndex { !$0.joinsPrevious } ?? 0
+        return last.entry.payload.withUnsafeBytes { payload in
+            let writes = zip(last.requests(in: payload), last.origins)
+            var kept = Filling(mayOverflow: last.mayOverflow)
+            for (request, origin) in writes.prefix(start) { kept.add(request, origin: origin) }
+            filling.removeLast()
+            if start > 0 { filling.append(kept) }
+            bytes -= last.bytes - kept.bytes
+            return writes.dropFirst(start).map(HeldRequest.init)
+        }
     }
 
     /// Starts a new entry if this write would push the current entry past `entryWeightMax`.

@@ -1,0 +1,206 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVShard
+
+/// Runs the requests that span groups, one round at a time, while this node leads shard 0.
+///
+/// Safety does not depend on that leadership: shard 0's log lets only the newest generation commit. See
+/// docs/design/transactions.md.
+final class Coordinator {
+    private enum Phase {
+        case idle
+        /// Waiting for a generation.
+        case beginning
+        case running(Round)
+    }
+
+    private let context: NodeContext
+    private let host: GroupHost
+    private let groups: HostedGroups
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let router: Router
+    private let calls: RoundCalls
+    private let finisher: Finisher
+    private var phase = Phase.idle
+    private var queue = JobQueue()
+    /// The last round of this node's generation; nil if the node must begin a new generation.
+    private var lastRound: RoundID?
+    private var newestGeneration: UInt64 = 0
+    private var hints = PageHints()
+    private(set) var counters = TransactionCounters()
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ router: Router,
+        _ calls: RoundCalls
+    ) {
+        (self.context, self.host, self.groups, self.lifecycle) = (context, host, groups, lifecycle)
+        (self.cluster, self.router, self.calls) = (cluster, router, calls)
+        finisher = Finisher(context, cluster, calls)
+    }
+
+    var waitingCount: Int { queue.count }
+    var isIdle: Bool { if case .idle = phase { queue.count == 0 && calls.isIdle } else { false } }
+
+    func isRunning(_ id: RoundID) -> Bool {
+        guard case .running(let round) = phase else { return false }
+        return round.id == id && !context.settings.plantedBugs.contains(.abortsWhileDeciding)
+    }
+
+    private var isLeading: Bool {
+        groups[cluster.shardMap.owner(of: .ofCoordinator).group]?.isLeader == true && !lifecycle.isStopping
+    }
+
+    // MARK: Jobs
+
+    /// Sends a request that a leader could not run to the coordinator; returns false if a member is too old for that.
+    func passOn(_ request: RoutedRequest, origin: Origin) -> Bool {
+        guard cluster.hasCoordinator else { return false }
+        var batch = RequestBatch()
+        batch.coordinate(request.bytes, like: request.item, tag: origin.tag)
+        router.routeAdmitted(batch, to: origin.sink)
+        return true
+    }
+
+    /// Queues a `coordinated` request.
+    func add(_ request: RoutedRequest, origin: Origin) {
+        guard case .coordinated(let inner) = try? Request(request.bytes, from: .logged).body else {
+            return origin.fail(ServiceError(.badRequest, "the request across groups cannot be decoded"))
+        }
+        guard !queue.isFull else {
+            let text = "\(queue.count) requests across groups are already waiting; try again, or reduce the load"
+            return origin.fail(ServiceError(.overloaded, text))
+        }
+        let keys = KnownKeys(inner, host.programRunner)
+        // End early, so that the client and the requests in the lock queues get a definite answer.
+        let margin = min(origin.deadline, context.settings.group.requestTimeoutNanoseconds / 4)
+        let shards = Set(keys.all.lazy.map { [map = cluster.shardMap] in map.shard(of: $0.slot) })
+        queue.add(
+            Job(
+                request: Array(inner),
+                item: request.item,
+                origin: origin,
+                keys: keys,
+                seed: host.randomness.next(),
+                deadline: origin.deadline - margin,
+                shards: shards
+            )
+        )
+    }
+
+    func tick(now: UInt64) {
+        if lastRound != nil, !isLeading { lastRound = nil }
+        guard !isIdle else { return }
+        calls.review()
+        if case .running(let round) = phase {
+            let settings = context.settings.group
+            round.review(patienceNanoseconds: UInt64(settings.electionTicks) * settings.tickNanoseconds, now: now)
+        }
+        failLateJobs(now)
+    }
+
+    private func failLateJobs(_ now: UInt64) {
+        for job in queue.take(where: { $0.deadline <= now }) {
+            guard let group = finisher.silentGroup(among: job.shards) else {
+                let text = "the request across groups did not get its locks in time, so nothing was done; try again"
+                job.origin.fail(ServiceError(.overloaded, text))
+                continue
+            }
+            let text = "group \(group) holds some of the keys and does not answer, so nothing was done; try again"
+            job.origin.fail(ServiceError(.noLeader, text))
+        }
+    }
+
+    private func giveBack() {
+        for job in queue.take(where: { _ in true }) {
+            var batch = RequestBatch()
+            job.request.withUnsafeBytes { batch.coordinate($0, like: job.item, tag: job.item.tag) }
+            batch.bytes.withUnsafeBytes { router.reroute($0, item: job.item, origin: job.origin) }
+        }
+    }
+
+    // MARK: Rounds
+
+    /// Starts the next round if jobs wait; called at the end of each turn, so that the turn's jobs share the round.
+    func advance() {
+        guard queue.count > 0 else { return }
+        guard isLeading else { return giveBack() }
+        guard case .idle = phase else { return }
+        guard var id = lastRound else { return beginGeneration() }
+        var inputs = RoundWork.Inputs(
+            locate: cluster.shardLocator,
+            limits: context.settings.group.atomicLimits,
+            time: host.clock.wallMilliseconds,
+            secret: host.randomness.next()
+        )
+        (inputs.hints, inputs.plantedBugs) = (hints, context.settings.plantedBugs)
+        let work = RoundWork(inputs)
+        let canRun = { [finisher] (job: Job) in finisher.silentGroup(among: job.shards) == nil }
+        let now = context.clock.monotonicNanoseconds
+        let jobs = queue.takeRound(for: work) { $0.deadline > now && canRun($0) }
+        guard !jobs.isEmpty else { return }
+        id.counter += 1
+        let round = Round(id, jobs, work, host, calls, canRun: canRun) { [weak self] in self?.ended($0, $1) }
+        (lastRound, phase) = (id, .running(round))
+        round.fetch()
+    }
+
+    private func beginGeneration() {
+        phase = .beginning
+        let command = RoundCommand(RoundID(generation: newestGeneration), .begin)
+        let deadline = context.clock.monotonicNanoseconds + context.settings.leaderWaitNanoseconds
+        calls.send(command, to: .ofCoordinator, repeatingUntil: deadline) { [weak self] answer in
+            guard let self else { return }
+            phase = .idle
+            switch answer {
+            case .success(let reply): lastRound = RoundID(generation: reply.version)
+            case .failure(let error) where error.code == .timeout: break
+            case .failure(let error):
+                for job in queue.take(where: { _ in true }) { job.origin.fail(error.withoutEffect) }
+            }
+            context.turnEnd.ask()
+        }
+    }
+
+    private func ended(_ round: Round, _ ending: Round.Ending) {
+        phase = .idle
+        context.turnEnd.ask()
+        counters.passes += UInt64(round.passCount)
+        counters.fetchedBytes += UInt64(round.work.fetchedBytes)
+        queue.putBack(round.deferred)
+        switch ending {
+        case .committed(let result):
+            counters.committedRounds += 1
+            counters.jobs += UInt64(round.jobs.count)
+            hints.update(with: result.usedPages)
+            return finisher.commit(round, result)
+        case .givenUp(let silent):
+            finisher.abort(round, silent: silent)
+            queue.putBack(round.jobs)
+        case .closed(let generation):
+            (lastRound, newestGeneration) = (nil, max(newestGeneration, generation))
+            finisher.abort(round)
+            queue.putBack(round.jobs)
+        case .failed(let error, let shard):
+            finisher.abort(round)
+            let isAffected = { (job: Job) in shard.map(job.shards.contains) ?? true }
+            queue.putBack(round.jobs.filter { !isAffected($0) })
+            for job in round.jobs where isAffected(job) { job.origin.fail(error) }
+        case .unknown(let error, let result):
+            lastRound = nil
+            for (job, outcome) in zip(round.jobs, result.outcomes) {
+                // An earlier attempt of a claim may have popped an element.
+                let isClaim = job.request.first == Operation.claim.rawValue
+                job.origin.fail(outcome.hasWrites || isClaim ? error : error.withoutEffect)
+            }
+        }
+        counters.abandonedRounds += 1
+    }
+}

@@ -1,0 +1,75 @@
+import KVBase
+import KVReplication
+import KVRequests
+import KVShard
+
+/// Unlocks the shards of rounds that have ended, and answers the committed jobs.
+///
+/// It also knows which groups are silent, since a group that answers `finish` can take part in rounds again.
+final class Finisher {
+    /// A committed round's jobs, and the shards that have yet to apply its writes.
+    private final class Answers {
+        var waiting: [(origin: Origin, outcome: RoundWork.Outcome)] = []
+        var unfinished: Set<ShardID> = []
+
+        /// Answering at the decision would save a commit, but a scan could then miss an acknowledged write.
+        func sendReady() {
+            waiting.removeAll { origin, outcome in
+                guard outcome.shards.isDisjoint(with: unfinished) else { return false }
+                for action in outcome.actions { action() }
+                switch outcome.answer {
+                case .success(let reply): reply.lend(origin.complete)
+                case .failure(let error): origin.fail(error)
+                }
+                return true
+            }
+        }
+    }
+
+    private let context: NodeContext
+    private let cluster: ClusterView
+    private let calls: RoundCalls
+    /// The shards for which a round was given up, and which have not answered since.
+    private var silentShards: Set<ShardID> = []
+
+    init(_ context: NodeContext, _ cluster: ClusterView, _ calls: RoundCalls) {
+        (self.context, self.cluster, self.calls) = (context, cluster, calls)
+    }
+
+    /// A silent group that owns one of the shards; nil if there is none.
+    func silentGroup(among shards: Set<ShardID>) -> GroupID? {
+        guard !silentShards.isEmpty else { return nil }
+        let groups = Set(silentShards.map { cluster.shardMap.owner(of: $0).group })
+        return shards.map { cluster.shardMap.owner(of: $0).group }.filter(groups.contains).min()
+    }
+
+    func commit(_ round: Round, _ result: RoundWork.PassResult) {
+        let answers = Answers()
+        answers.waiting = Array(zip(round.jobs.map(\.origin), result.outcomes))
+        for share in result.shares {
+            if share.writes != nil { answers.unfinished.insert(share.shard) }
+            // If the shard does not answer in time, the jobs succeed anyway: its keys stay locked until it has the writes.
+            finish(round.id, share.writes, in: share.shard) {
+                if answers.unfinished.remove(share.shard) != nil { answers.sendReady() }
+            }
+        }
+        answers.sendReady()
+    }
+
+    /// Unlocks the shards of a round that cannot commit any more.
+    func abort(_ round: Round, silent: [ShardID] = []) {
+        silentShards.formUnion(silent)
+        for shard in round.work.participants.filter(\.wasAsked).map(\.shard) {
+            finish(round.id, nil, in: shard) { [self] in if silent.contains(shard) { silentShards.remove(shard) } }
+        }
+    }
+
+    private func finish(_ round: RoundID, _ writes: WriteSet?, in shard: ShardID, then next: @escaping () -> Void) {
+        let deadline = context.clock.monotonicNanoseconds + context.settings.group.requestTimeoutNanoseconds / 5 * 3
+        calls.send(RoundCommand(round, .finish(writes)), to: shard, repeatingUntil: deadline) { [context] answer in
+            if case .failure(let error) = answer { context.log.noteFailed(round, in: shard, error) }
+            next()
+            context.turnEnd.ask()
+        }
+    }
+}

@@ -1,0 +1,72 @@
+import KVBase
+import KVReplication
+import KVRequests
+import KVShard
+
+/// A client's request at the coordinator.
+struct Job {
+    /// The request inside the `coordinated` request that `item` describes.
+    let request: [UInt8]
+    let item: RequestBatch.Item
+    let origin: Origin
+    let keys: KnownKeys
+    let seed: UInt64
+    /// When the job fails unless it is being committed, in monotonic nanoseconds.
+    let deadline: UInt64
+    /// The shards that the job is known to need.
+    var shards: Set<ShardID>
+    /// Whether the job needs a round of its own, so that it does not keep other jobs' slots locked for long.
+    var runsAlone = false
+    /// How often a round with this job was given up because a group did not answer.
+    var setbacks = 0
+
+    var queuedBytes: Int { min(request.count, Limits.batchBytesMax) + 64 * keys.all.count }
+}
+
+/// The jobs that wait for a round, oldest first.
+struct JobQueue {
+    static let countMax = 4_096
+    static let bytesMax = 64 << 20
+    /// A round takes no further job once it has this many jobs or known slots.
+    static let roundJobsMax = 256
+    static let roundSlotsMax = 1_024
+
+    private var jobs: [Job] = []
+    private var bytes = 0
+
+    var count: Int { jobs.count }
+    var isFull: Bool { count >= Self.countMax || bytes >= Self.bytesMax }
+
+    mutating func add(_ job: Job) {
+        jobs.append(job)
+        bytes += job.queuedBytes
+    }
+
+    mutating func putBack(_ returned: some Collection<Job>) {
+        jobs.insert(contentsOf: returned, at: 0)
+        bytes += returned.reduce(0) { $0 + $1.queuedBytes }
+    }
+
+    mutating func take(where isTaken: (Job) -> Bool) -> [Job] {
+        var taken: [Job] = []
+        for job in exchange(&jobs, with: []) {
+            if isTaken(job) { taken.append(job) } else { jobs.append(job) }
+        }
+        bytes -= taken.reduce(0) { $0 + $1.queuedBytes }
+        return taken
+    }
+
+    /// Takes the oldest jobs that can run, and has `work` ask for their keys.
+    mutating func takeRound(for work: RoundWork, where canRun: (Job) -> Bool) -> [Job] {
+        var (count, isClosed) = (0, false)
+        return take { job in
+            guard !isClosed, canRun(job) else { return false }
+            isClosed = job.runsAlone
+            guard count == 0 || !job.runsAlone else { return false }
+            work.want(job.keys)
+            count += 1
+            if count >= Self.roundJobsMax || work.slotCount >= Self.roundSlotsMax { isClosed = true }
+            return true
+        }
+    }
+}

@@ -1,0 +1,84 @@
+import KVBase
+import KVReplication
+import KVRequests
+import KVShard
+import Logging
+
+/// Frees the shards that this node leads if their round's coordinator does not finish them.
+///
+/// A shard never unlocks by itself. Its leader has shard 0 close the round, and then finishes it as shard 0 says.
+final class LockResolver {
+    private struct Watch {
+        let round: RoundID
+        let since: UInt64
+        var call: UInt64?
+    }
+
+    /// How long a round may hold a shard before its leader asks about it.
+    private static let patienceNanoseconds: UInt64 = 50_000_000
+
+    private let context: NodeContext
+    private let groups: HostedGroups
+    private let calls: RoundCalls
+    private var watches: [ShardID: Watch] = [:]
+    /// The number of shards that this node has unlocked in place of a coordinator.
+    private(set) var resolvedCount: UInt64 = 0
+
+    init(_ context: NodeContext, _ groups: HostedGroups, _ calls: RoundCalls) {
+        (self.context, self.groups, self.calls) = (context, groups, calls)
+    }
+
+    var isIdle: Bool { watches.isEmpty }
+
+    /// The locked shards that this node leads, and since when their rounds have held them, in monotonic nanoseconds.
+    var lockedShards: [(shard: ShardID, since: UInt64)] {
+        watches.map { ($0.key, $0.value.since) }.ordered { $0.0 < $1.0 }
+    }
+
+    func tick(now: UInt64) {
+        var former = exchange(&watches, with: [:])
+        for group in groups.sorted where group.isLeader {
+            for (shard, round) in group.heldLocks {
+                let known = former[shard]?.round == round ? former.removeValue(forKey: shard) : nil
+                watches[shard] = known ?? Watch(round: round, since: now)
+                if let known, known.call == nil, now - known.since >= Self.patienceNanoseconds {
+                    resolve(round, in: shard)
+                }
+            }
+        }
+        for watch in former.values { watch.call.map(calls.cancel) }
+    }
+
+    private func resolve(_ round: RoundID, in shard: ShardID) {
+        guard !context.settings.plantedBugs.contains(.neverResolves) else { return }
+        send(RoundCommand(round, .resolve(shard)), to: .ofCoordinator, for: shard) { [self] reply in
+            let writes = try reply.value?.withUnsafeBytes { try RoundRows.decode($0).writes }
+            send(RoundCommand(round, .finish(writes)), to: shard, for: shard) { [self] _ in resolvedCount += 1 }
+        }
+    }
+
+    /// Sends a step; after a failure, the next tick starts over.
+    private func send(
+        _ command: RoundCommand,
+        to target: ShardID,
+        for shard: ShardID,
+        then next: @escaping (OwnedReply) throws -> Void
+    ) {
+        let call = calls.send(command, to: target, repeatingUntil: .max) { [self] answer in
+            watches[shard]?.call = nil
+            do { try next(answer.get()) } catch { context.log.noteFailed(command.round, in: shard, error) }
+        }
+        watches[shard]?.call = call
+    }
+}
+
+extension Logger {
+    func noteFailed(_ round: RoundID, in shard: ShardID, _ cause: any Error) {
+        let error = cause as? ServiceError
+        guard error?.isRetryable != true, error?.code != .unknownOutcome else { return }
+        self.error(
+            "a transaction across groups could not be finished",
+            metadata: ["round": "\(round)", "shard": "\(shard)", "error": "\(error?.message ?? "\(cause)")"]
+        )
+    }
+}

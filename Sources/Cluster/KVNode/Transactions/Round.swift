@@ -1,0 +1,208 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVShard
+
+/// One batch of jobs at the coordinator, from its first lock to its decision.
+///
+/// ```
+///   lock and fetch ──▶ pass ──▶ (store parts) ──▶ decide
+///         ▲─── missed ──┘
+/// ```
+///
+/// SENDABLE: touched on the home scheduler only; during a pass, `work` belongs to a worker.
+final class Round: @unchecked Sendable {
+    enum Ending {
+        case committed(RoundWork.PassResult)
+        /// Nothing was decided, and the jobs may run again; the shards did not answer.
+        case givenUp(silent: [ShardID])
+        /// A shard knows that the round is over, and names the newest generation that it has seen.
+        case closed(generation: UInt64)
+        /// Nothing was decided, and the jobs that need the shard fail; all jobs fail if the shard is nil.
+        case failed(ServiceError, ShardID?)
+        /// The decision may or may not be committed; the shards' leaders will find out.
+        case unknown(ServiceError, RoundWork.PassResult)
+    }
+
+    /// The most bytes of write sets in a decision, and the size of the parts in which the others go to their shards.
+    private static let partBytes = 1 << 20
+
+    let id: RoundID
+    let work: RoundWork
+    private(set) var jobs: [Job]
+    /// The jobs that have left the round to wait for a later one.
+    private(set) var deferred: [Job] = []
+    private(set) var passCount = 0
+    private let isShared: Bool
+    private let host: GroupHost
+    private let calls: RoundCalls
+    private let canRun: (Job) -> Bool
+    private let completion: (Round, Ending) -> Void
+    /// The unanswered call to each shard; empty during a pass and while the round decides.
+    private var open: [ShardID: UInt64] = [:]
+    private var lastProgress: UInt64 = 0
+    private var result = RoundWork.PassResult()
+
+    init(
+        _ id: RoundID,
+        _ jobs: [Job],
+        _ work: RoundWork,
+        _ host: GroupHost,
+        _ calls: RoundCalls,
+        canRun: @escaping (Job) -> Bool,
+        completion: @escaping (Round, Ending) -> Void
+    ) {
+        (self.id, self.jobs, self.work, isShared) = (id, jobs, work, jobs.count > 1)
+        (self.host, self.calls, self.canRun, self.completion) = (host, calls, canRun, completion)
+    }
+
+    /// Gives the round up if shards have been silent for too long; the patience doubles with each setback of a job.
+    func review(patienceNanoseconds: UInt64, now: UInt64) {
+        guard !open.isEmpty, let first = jobs.first else { return }
+        let doublings = UInt64(
+            min(3, first.setbacks + (work.fetchedBytes > Self.partBytes || !result.shares.isEmpty ? 2 : 0))
+        )
+        guard now >= lastProgress + patienceNanoseconds << doublings else { return }
+        for position in jobs.indices { jobs[position].setbacks += 1 }
+        end(.givenUp(silent: open.keys.ordered()))
+    }
+
+    private func end(_ ending: Ending) {
+        for call in exchange(&open, with: [:]).values { calls.cancel(call) }
+        completion(self, ending)
+    }
+
+    private func call(_ shard: ShardID, _ step: RoundCommand.Step, then next: @escaping (OwnedReply) throws -> Void) {
+        lastProgress = host.clock.monotonicNanoseconds
+        open[shard] = calls.send(RoundCommand(id, step), to: shard, repeatingUntil: .max) { [self] answer in
+            open[shard] = nil
+            do {
+                let reply = try answer.get()
+                if reply.outcome == .done { try next(reply) } else { end(.closed(generation: reply.version)) }
+            } catch {
+                let text = "the answer of shard \(shard) cannot be decoded: \(error)"
+                end(.failed((error as? ServiceError)?.withoutEffect ?? ServiceError(.internalError, text), shard))
+            }
+        }
+    }
+
+    // MARK: Passes
+
+    /// Locks and fetches what the jobs lack, and then runs a pass.
+    func fetch() {
+        for participant in work.participants { ask(participant) }
+        if open.isEmpty { runPass() }
+    }
+
+    private func ask(_ participant: Participant) {
+        guard let question = participant.nextQuestion() else { return }
+        call(participant.shard, question) { [self] reply in
+            participant.accept(try (reply.value ?? []).withUnsafeBytes { try Grant($0) })
+            if let excess = work.excess { return isShared ? isolate(jobs.indices) : end(.failed(excess, nil)) }
+            ask(participant)
+            if open.isEmpty { runPass() }
+        }
+    }
+
+    private func isolate(_ positions: Range<Int>) {
+        for position in positions { jobs[position].runsAlone = true }
+        end(.givenUp(silent: []))
+    }
+
+    private func runPass() {
+        passCount += 1
+        let requests = jobs.map { ($0.request, $0.seed) }
+        host.readers.submit { [self, home = host.home, clock = host.clock, runner = host.programRunner] in
+            let result = work.runPass(requests, runner) { clock.monotonicNanoseconds }
+            home.execute { self.judge(result) }
+        }
+    }
+
+    private func judge(_ result: RoundWork.PassResult) {
+        for (position, outcome) in result.outcomes.enumerated() { jobs[position].shards.formUnion(outcome.shards) }
+        let isLastLong = result.outcomes.last.map { $0.nanoseconds >= RoundWork.nanosecondsMax } ?? false
+        if isLastLong { jobs[result.outcomes.count - 1].runsAlone = true }
+        switch PassVerdict(
+            pass: passCount,
+            runCount: result.outcomes.count,
+            completeCount: result.completeCount,
+            isLastLong: isLastLong,
+            isShared: isShared
+        ) {
+        case .commit(let count):
+            keepJobs(count)
+            commit(result)
+        case .isolateFirst: isolate(0..<1)
+        case .runAgain(let count):
+            keepJobs(count)
+            runAgain()
+        }
+    }
+
+    private func keepJobs(_ count: Int) {
+        deferred.insert(contentsOf: jobs[count...], at: 0)
+        jobs.removeLast(jobs.count - count)
+    }
+
+    private func runAgain() {
+        if !isShared, let job = jobs.first, host.clock.monotonicNanoseconds >= job.deadline {
+            let text =
+                "the request still needed further keys or elements after \(passCount) passes over several groups,"
+                + " so nothing was done: declare its keys, give them a common {tag}, or work on less at a time"
+            return end(passCount > 2 ? .failed(ServiceError(.tooLarge, text), nil) : .givenUp(silent: []))
+        }
+        let blocked = jobs.filter { !canRun($0) }
+        guard !blocked.isEmpty else { return fetch() }
+        // Run the other jobs alone to learn which of the misses are theirs.
+        jobs = jobs.filter(canRun)
+        deferred.insert(contentsOf: blocked, at: 0)
+        if jobs.isEmpty { end(.givenUp(silent: [])) } else { runPass() }
+    }
+
+    // MARK: Deciding
+
+    private func commit(_ passResult: RoundWork.PassResult) {
+        result = passResult
+        var room = min(Self.partBytes, work.inputs.limits.entryBytesMax)
+        for (position, share) in result.shares.enumerated() {
+            guard let requests = share.writes?.requests else { continue }
+            if requests.count <= room {
+                room -= requests.count
+            } else {
+                result.shares[position].writes?.requests = []
+                store(requests[...], ofShare: position)
+            }
+        }
+        if open.isEmpty { decide() }
+    }
+
+    /// Stores a write set in its shard, one part after the other.
+    private func store(_ rest: ArraySlice<UInt8>, ofShare position: Int) {
+        let (share, bytes) = (result.shares[position], min(Self.partBytes, 4 * work.inputs.limits.partBytes))
+        call(share.shard, .part(number: share.writes?.partCount ?? 0, Array(rest.prefix(bytes)))) { [self] reply in
+            result.shares[position].writes?.partCount += 1
+            result.shares[position].index = reply.version
+            if rest.count > bytes { store(rest.dropFirst(bytes), ofShare: position) }
+            if open.isEmpty { decide() }
+        }
+    }
+
+    /// Logs the decision.
+    ///
+    /// A round that only reads needs it too, as proof that it has held all its locks at the same time.
+    private func decide() {
+        if work.inputs.plantedBugs.contains(.readsWithoutDecision), result.shares.allSatisfy({ $0.writes == nil }) {
+            return end(.committed(result))
+        }
+        // A second attempt would find the round closed even if the first had committed it.
+        calls.send(RoundCommand(id, .decide(result.shares)), to: .ofCoordinator, repeatingUntil: nil) { [self] answer in
+            switch answer {
+            case .success(let reply):
+                end(reply.outcome == .done ? .committed(result) : .closed(generation: reply.version))
+            case .failure(let error) where error.isRetryable && error.code != .timeout: end(.failed(error, nil))
+            case .failure(let error): end(.unknown(ServiceError(.unknownOutcome, error.message), result))
+            }
+        }
+    }
+}

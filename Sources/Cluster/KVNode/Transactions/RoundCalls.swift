@@ -1,0 +1,120 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVShard
+
+/// Sends the steps of rounds through the router, and repeats them until a shard's leader gives a final answer.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class RoundCalls: @unchecked Sendable {
+    typealias Answer = Result<OwnedReply, ServiceError>
+
+    private struct Call {
+        let batch: RequestBatch
+        let shard: ShardID
+        /// When to stop repeating the step, in monotonic nanoseconds; nil if it must be sent only once.
+        let deadline: UInt64?
+        let completion: (Answer) -> Void
+        var attempts = 0
+        /// The node that led the shard at the last attempt.
+        var leader: NodeID?
+    }
+
+    private let context: NodeContext
+    private let cluster: ClusterView
+    private let leaders: LeaderDirectory
+    private let router: Router
+    private var open: [UInt64: Call] = [:]
+    private var lastID: UInt64 = 0
+    private var arrived: [(id: UInt64, attempt: Int, answer: Answer)] = []
+
+    init(_ context: NodeContext, _ cluster: ClusterView, _ leaders: LeaderDirectory, _ router: Router) {
+        (self.context, self.cluster, self.leaders, self.router) = (context, cluster, leaders, router)
+    }
+
+    var isIdle: Bool { open.isEmpty }
+
+    /// Sends a step, and returns an id for `cancel`; `completion` never runs within this call.
+    @discardableResult
+    func send(
+        _ command: RoundCommand,
+        to shard: ShardID,
+        repeatingUntil deadline: UInt64?,
+        _ completion: @escaping (Answer) -> Void
+    ) -> UInt64 {
+        let slot = Slot(rawValue: UInt16(cluster.shardMap.slots(of: shard).lowerBound))
+        lastID += 1
+        open[lastID] = Call(batch: command.batch(in: slot), shard: shard, deadline: deadline, completion: completion)
+        attempt(lastID)
+        return lastID
+    }
+
+    func cancel(_ id: UInt64) { open[id] = nil }
+
+    /// Ends the late calls, and repeats those whose leader has been replaced and may never answer.
+    func review() {
+        let now = context.clock.monotonicNanoseconds
+        for id in open.keys.ordered() {
+            guard let call = open[id], let deadline = call.deadline else { continue }
+            if now >= deadline {
+                end(id, .failure(ServiceError(.timeout, "the leader of shard \(call.shard) did not answer in time")))
+            } else if let leader = leader(of: call.shard), leader != call.leader {
+                attempt(id)
+            }
+        }
+    }
+
+    /// Ends all calls, because the node is closing.
+    func abandonAll() {
+        let error = ServiceError(.unknownOutcome, "the coordinator has stopped; the write may or may not take effect")
+        while let id = open.keys.min() { end(id, .failure(error)) }
+    }
+
+    private func leader(of shard: ShardID) -> NodeID? { leaders.leader(of: cluster.shardMap.owner(of: shard).group) }
+
+    private func attempt(_ id: UInt64) {
+        guard var call = open[id] else { return }
+        (call.attempts, call.leader) = (call.attempts + 1, leader(of: call.shard))
+        open[id] = call
+        let sink = CallbackSink { [weak self, attempt = call.attempts] reply in
+            self?.receive((id, attempt, reply.error.map { .failure($0) } ?? .success(OwnedReply(copying: reply))))
+        }
+        // Use the usual deadline, because the requests of one entry or message share theirs.
+        let deadline = context.clock.monotonicNanoseconds + context.settings.group.requestTimeoutNanoseconds
+        let origin = Origin(sink: sink, tag: 0, deadline: deadline, arrival: router.takeArrivals(1))
+        call.batch.bytes.withUnsafeBytes { router.route($0, item: call.batch.items[0], origin: origin) }
+        context.turnEnd.ask()
+    }
+
+    /// Defers an answer, because it may come in the middle of applying an entry.
+    private func receive(_ arrival: (id: UInt64, attempt: Int, answer: Answer)) {
+        arrived.append(arrival)
+        guard arrived.count == 1 else { return }
+        context.home.execute { [self] in
+            for (id, attempt, answer) in exchange(&arrived, with: []) { judge(answer, to: id, attempt: attempt) }
+        }
+    }
+
+    private func judge(_ answer: Answer, to id: UInt64, attempt number: Int) {
+        guard let call = open[id] else { return }
+        guard call.deadline != nil, !Self.isFinal(answer) else { return end(id, answer) }
+        _ = context.home.schedule(afterNanoseconds: 1_000_000 << UInt64(min(number, 5))) { [weak self] in
+            if self?.open[id]?.attempts == number { self?.attempt(id) }
+        }
+    }
+
+    private static func isFinal(_ answer: Answer) -> Bool {
+        switch answer {
+        case .success(let reply): reply.outcome != .conditionFailed
+        case .failure(let error): error.code == .diskFull || !(error.isRetryable || error.code == .unknownOutcome)
+        }
+    }
+
+    private func end(_ id: UInt64, _ answer: Answer) { open.removeValue(forKey: id)?.completion(answer) }
+}
+
+extension ShardID {
+    /// The shard that records the coordinator's decisions.
+    static var ofCoordinator: ShardID { ShardID(0) }
+}

@@ -1,0 +1,180 @@
+package import KVBase
+import KVRaft
+import KVRequests
+package import KVShard
+import KVStorage
+
+/// Makes a leader's requests respect the locks of the coordinator's rounds; `LockQueue` decides which must wait.
+///
+/// It is a view of the replica, whose `locks` property holds the state.
+struct LockKeeper {
+    struct State {
+        var queue: LockQueue
+        /// Whether writes must be checked; false only while the leader knows that nothing is locked or waiting.
+        var isActive = true
+        /// Whether locks have changed since the waiters and `fetches` were last served.
+        var hasNews = false
+        /// The queries whose locks have just been applied.
+        var fetches: [RoundServer.Fetch] = []
+        /// What became of the last checked write, whose fate a joined write shares.
+        var lastWrite = Fate.admitted
+
+        mutating func noteChange() { (isActive, hasNews) = (true, true) }
+    }
+
+    enum Fate { case admitted, queued, refused }
+
+    let group: GroupReplica
+    let shards: ShardGroupMachine
+
+    private var now: UInt64 { group.host.clock.monotonicNanoseconds }
+
+    /// Whether a new leader has unapplied entries, which may hold locks.
+    private var mayLackLocks: Bool {
+        group.isLeader && !group.hasAppliedItsTerm && group.observer?.mayHaveRounds == true
+    }
+
+    func mustWait(_ kind: LockQueue.Waiter.Kind, at places: some Sequence<LockQueue.Place>) -> Bool {
+        let applied = LockQueue.Applied { [shards] in
+            shards.isLocked($0)
+        } isHeld: { [shards] round in
+            shards.heldLocks.contains { $0.round == round }
+        }
+        return mayLackLocks || group.locks.queue.mustWait(kind, at: places, applied)
+    }
+
+    // MARK: Entering the queue
+
+    /// Queues a write or a job if it must wait; returns false if the caller should go on with it.
+    func holds(write request: RoutedRequest, origin: Origin) -> Bool {
+        let isJoined = request.item.joinsPrevious && !group.settings.plantedBugs.contains(.admitsHalfAnMSET)
+        if isJoined, group.locks.lastWrite == .refused {
+            origin.fail(Self.queueIsFull)
+            return true
+        }
+        if isJoined, group.locks.lastWrite == .queued, group.locks.queue.joinLast(HeldRequest(request, origin)) {
+            return true
+        }
+        group.locks.lastWrite = .admitted
+        guard let place = LockQueue.Place(request.item.operation, request.item.slot, in: request.shard),
+            mustWait(.write, at: CollectionOfOne(place))
+        else { return false }
+        let writes = (isJoined ? group.proposals.takeLastJoined(of: origin.sink) : []) + [HeldRequest(request, origin)]
+        let places = writes.compactMap { LockQueue.Place($0.item.operation, $0.item.slot, in: $0.shard) }
+        group.locks.lastWrite = hold(writes, as: .write, at: places)
+        return true
+    }
+
+    /// Queues one of the leader's own entries if it must wait; returns false if the caller should propose it.
+    func holds(_ upkeep: LockQueue.Upkeep, payload: [UInt8]) -> Bool {
+        let places = LockQueue.Place.all(inEntry: payload)
+        guard mustWait(.upkeep(upkeep), at: places) else { return false }
+        hold([], as: .upkeep(upkeep), at: places)
+        return true
+    }
+
+    /// For `PlantedBugs.checksLockOnArrival`: refuses a read whose slot is locked now.
+    func holds(arriving read: RoutedRequest, _ origin: Origin) -> Bool {
+        guard mustWait(.write, at: [LockQueue.Place(shard: read.shard, slot: read.item.slot)]) else { return false }
+        origin.fail(.locked(read.shard))
+        return true
+    }
+
+    @discardableResult
+    func hold(_ requests: [HeldRequest], as kind: LockQueue.Waiter.Kind, at places: [LockQueue.Place]) -> Fate {
+        guard !group.locks.queue.isFull else {
+            for request in requests { request.origin.fail(Self.queueIsFull) }
+            return .refused
+        }
+        group.locks.queue.add(LockQueue.Waiter(kind: kind, places: places, requests: requests, since: now))
+        group.locks.isActive = true
+        if !group.isLeader { giveBack() }
+        return .queued
+    }
+
+    private static let queueIsFull = ServiceError(
+        .overloaded,
+        "too many requests already wait for transactions across groups; try again, or reduce the load"
+    )
+
+    // MARK: Leaving the queue
+
+    /// Lets the waiters go on whose locks have ended, and fails those that have waited too long.
+    func serveWaiters() {
+        group.locks.hasNews = false
+        guard group.isLeader else { return }
+        var (late, reads) = ([HeldRequest](), [HeldRequest]())
+        let now = now
+        for waiter in group.locks.queue.takeWaiters() {
+            let isBlocked = mustWait(waiter.kind, at: waiter.places)
+            if isBlocked, now - waiter.since < waitNanosecondsMax {
+                group.locks.queue.add(waiter)
+                continue
+            }
+            noteWait(of: waiter, until: now)
+            if isBlocked {
+                late += waiter.requests
+            } else if waiter.kind == .read {
+                reads += waiter.requests
+            } else {
+                release(waiter)
+            }
+        }
+        // Answer only now that the queue is whole again, because a caller may respond with its next request.
+        for request in late { request.origin.fail(.locked(request.shard)) }
+        for read in reads { read.withRequest { group.serve($0, origin: read.origin, now: group.logTime) } }
+    }
+
+    private func release(_ waiter: LockQueue.Waiter) {
+        group.host.turnEnd.ask()
+        switch waiter.kind {
+        case .read: break
+        case .write: for write in waiter.requests { write.withRequest { group.enqueue($0, origin: write.origin) } }
+        case .firstLock:
+            for lock in waiter.requests { lock.withRequest { RoundServer(self).serve($0, origin: lock.origin) } }
+        case .upkeep(.removals): if !group.executor.isRunning { group.proposeRemovals() }
+        case .upkeep(.collection(let payload)): group.proposeUpkeep(payload)
+        case .upkeep(.order(let order, let shard, let epoch)): group.propose(order, shard: shard, epoch: epoch)
+        }
+    }
+
+    private func noteWait(of waiter: LockQueue.Waiter, until now: UInt64) {
+        guard waiter.kind == .read || waiter.kind == .write else { return }
+        group.noteLockWait(of: waiter.requests, nanoseconds: now - waiter.since)
+    }
+
+    /// Shorter than the request timeout, so that a forwarding node learns that the request had no effect.
+    private var waitNanosecondsMax: UInt64 { group.settings.requestTimeoutNanoseconds / 5 * 4 }
+
+    func tick() {
+        if let since = group.locks.queue.oldestSince, now - since >= waitNanosecondsMax { serveWaiters() }
+        if group.hasAppliedItsTerm, group.locks.queue.isIdle, !shards.hasLocks { group.locks.isActive = false }
+    }
+
+    /// Returns the waiting requests to the router, after leadership was lost.
+    func giveBack() {
+        group.locks.isActive = true
+        group.locks.queue.forgetUnapplied()
+        for request in group.locks.queue.takeWaiters().flatMap(\.requests) { group.reroute(request) }
+    }
+}
+
+extension GroupReplica {
+    /// Nil for group 0, which has no shards.
+    var lockKeeper: LockKeeper? { (machine as? ShardGroupMachine).map { LockKeeper(group: self, shards: $0) } }
+
+    /// The shards that rounds hold, as of the last applied entry.
+    package var heldLocks: [(shard: ShardID, round: RoundID)] {
+        locks.isActive && stopReason == nil ? lockKeeper?.shards.heldLocks ?? [] : []
+    }
+
+    /// Serves the requests that waited for the entries just applied.
+    func followLocks() {
+        guard let keeper = lockKeeper else {
+            locks.hasNews = false
+            return
+        }
+        keeper.serveWaiters()
+        RoundServer(keeper).answer(exchange(&locks.fetches, with: []))
+    }
+}

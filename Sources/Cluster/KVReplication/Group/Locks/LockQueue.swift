@@ -1,0 +1,158 @@
+import KVBase
+import KVRequests
+import KVShard
+
+/// The requests that wait at a leader until a round of the coordinator unlocks their slots.
+///
+/// A slot counts as locked from the moment that its `lock` is queued for the log until `finish` is applied. No client's
+/// write therefore meets a lock in the log. A new round queues behind the waiting requests, so each of them waits only
+/// for the rounds that were under way when it came.
+struct LockQueue {
+    /// A slot, or a whole shard if `slot` is nil.
+    struct Place: Hashable {
+        let shard: ShardID
+        let slot: Slot?
+    }
+
+    /// The leader's own entries that need unlocked slots.
+    enum Upkeep: Equatable {
+        case removals
+        case collection([UInt8])
+        case order(ShardOrder, ShardID, Epoch)
+    }
+
+    struct Waiter {
+        enum Kind: Equatable {
+            case read
+            /// A write or a job, or several writes that must share an entry.
+            case write
+            /// A `lock` of a round that holds nothing in this group yet.
+            case firstLock(RoundID)
+            case upkeep(Upkeep)
+        }
+
+        let kind: Kind
+        var places: [Place]
+        var requests: [HeldRequest]
+        /// When the wait began, in monotonic nanoseconds.
+        let since: UInt64
+    }
+
+    /// The locks as of the last applied entry.
+    struct Applied {
+        let isLocked: (Place) -> Bool
+        let isHeld: (_ by: RoundID) -> Bool
+    }
+
+    static let countMax = 100_000
+    static let bytesMax = 64 << 20
+
+    private var waiters: [Waiter] = []
+    private(set) var count = 0
+    private var bytes = 0
+    /// The places of the waiting writes, which later writes must not overtake.
+    private var writtenPlaces: Set<Place> = []
+    /// The locks that are on their way through the log, by ticket and as a count for each place.
+    private var unapplied: [UInt64: (round: RoundID, places: [Place])] = [:]
+    private var unappliedPlaces: [Place: Int] = [:]
+    private var lastTicket: UInt64 = 0
+    private let plantedBugs: PlantedBugs
+
+    init(plantedBugs: PlantedBugs = []) { self.plantedBugs = plantedBugs }
+
+    var isIdle: Bool { waiters.isEmpty && unapplied.isEmpty }
+    var isFull: Bool { count >= Self.countMax || bytes >= Self.bytesMax }
+
+    // MARK: Locks
+
+    /// Notes a `lock` that is queued for the log, and returns the ticket for `lockAnswered`.
+    mutating func lockQueued(_ slots: [Slot], in shard: ShardID, by round: RoundID) -> UInt64 {
+        let places = slots.map { Place(shard: shard, slot: $0) } + [Place(shard: shard, slot: nil)]
+        for place in places { unappliedPlaces[place, default: 0] += 1 }
+        lastTicket += 1
+        unapplied[lastTicket] = (round, places)
+        return lastTicket
+    }
+
+    mutating func lockAnswered(_ ticket: UInt64) {
+        for place in unapplied.removeValue(forKey: ticket)?.places ?? [] {
+            if let count = unappliedPlaces.removeValue(forKey: place), count > 1 { unappliedPlaces[place] = count - 1 }
+        }
+    }
+
+    // MARK: Waiting
+
+    func mustWait(_ kind: Waiter.Kind, at places: some Sequence<Place>, _ applied: Applied) -> Bool {
+        switch kind {
+        case .read: return places.contains(where: applied.isLocked)
+        case .upkeep: return places.contains { unappliedPlaces[$0] != nil || applied.isLocked($0) }
+        case .write:
+            return places.contains { unappliedPlaces[$0] != nil || applied.isLocked($0) || followsWrite(at: $0) }
+        case .firstLock(let round):
+            guard !waiters.isEmpty else { return false }
+            // The waiting requests may wait for this very round.
+            let hasBegun = applied.isHeld(round) || unapplied.values.contains { $0.round == round }
+            return !hasBegun || plantedBugs.contains(.waitsForOwnRound)
+        }
+    }
+
+    private func followsWrite(at place: Place) -> Bool {
+        guard place.slot != nil else { return writtenPlaces.contains { $0.shard == place.shard } }
+        return writtenPlaces.contains(place) || writtenPlaces.contains(Place(shard: place.shard, slot: nil))
+    }
+
+    /// Adds a waiter; upkeep that already waits is not added again.
+    mutating func add(_ waiter: Waiter) {
+        if case .upkeep = waiter.kind, waiters.contains(where: { $0.kind == waiter.kind }) { return }
+        waiters.append(waiter)
+        count += waiter.requests.count
+        bytes += waiter.requests.reduce(0) { $0 + $1.item.queuedBytes }
+        if waiter.kind == .write { writtenPlaces.formUnion(waiter.places) }
+    }
+
+    /// Adds a write to the last waiter; returns false if that waiter is not a write of the same caller.
+    mutating func joinLast(_ write: HeldRequest) -> Bool {
+        guard waiters.last?.kind == .write, waiters.last?.requests.last?.origin.sink === write.origin.sink else {
+            return false
+        }
+        waiters[waiters.count - 1].requests.append(write)
+        (count, bytes) = (count + 1, bytes + write.item.queuedBytes)
+        guard let place = Place(write.item.operation, write.item.slot, in: write.shard) else { return true }
+        waiters[waiters.count - 1].places.append(place)
+        writtenPlaces.insert(place)
+        return true
+    }
+
+    /// Empties the queue; the caller adds those waiters again, in order, that must still wait.
+    mutating func takeWaiters() -> [Waiter] {
+        (count, bytes, writtenPlaces) = (0, 0, [])
+        return exchange(&waiters, with: [])
+    }
+
+    /// When the longest wait began; nil if nothing waits.
+    var oldestSince: UInt64? { waiters.first?.since }
+
+    mutating func forgetUnapplied() { (unapplied, unappliedPlaces) = ([:], [:]) }
+}
+
+extension LockQueue.Place {
+    /// The place that a write needs; nil if the write ignores locks.
+    init?(_ operation: Operation, _ slot: Slot, in shard: ShardID) {
+        guard operation.lockScope != .nothing else { return nil }
+        self.init(shard: shard, slot: operation.lockScope == .slot ? slot : nil)
+    }
+
+    /// The places that the commands of an entry need.
+    static func all(inEntry payload: [UInt8]) -> [Self] {
+        payload.withUnsafeBytes { payload in
+            var (reader, places) = (EntryReader(payload), [Self]())
+            // The builder's own output always decodes.
+            while let command = try? reader.next(),
+                let request = try? Request(command.request(in: payload), from: .logged)
+            {
+                if let place = Self(request.operation, request.slot, in: command.shard) { places.append(place) }
+            }
+            return places
+        }
+    }
+}
