@@ -84,11 +84,12 @@ package final class Participant {
     func want(row key: [UInt8]) { if rows[key] == nil, missed.insert(key).inserted { wanted.rowKeys.append(key) } }
 
     /// Asks for more than a missed page: the pages that `request` reads, and ever more of a collection that keeps missing.
-    func want(pagesAround page: PageKey, readBy request: UnsafeRawBufferPointer?, bytesMax: Int) {
+    func want(pagesAround page: PageKey, readBy request: MissedCommand?, bytesMax: Int) {
         var exactMisses = 1
-        if let request, carriedBytes + request.count <= Self.queryBytesMax {
-            wanted.requests.append(Array(request))
-            carriedBytes += request.count
+        if let request, carriedBytes + request.bytes.count <= Self.queryBytesMax {
+            if wanted.requests.isEmpty { wanted.chance = request.chance }
+            wanted.requests.append(Array(request.bytes))
+            carriedBytes += request.bytes.count
             exactMisses = 2
         }
         let bounds = page.pageBounds

@@ -70,15 +70,13 @@ final class Pass {
     }
 
     /// If a missing page has interrupted the request, gives it a stand-in reply and returns true.
-    ///
-    /// Pass the encoded request in `bytes` if one shard can run it alone.
     func answerIfPageWasMissed(
         _ request: Request,
-        carrying bytes: UnsafeRawBufferPointer?,
+        carrying command: MissedCommand?,
         _ body: (borrowing Reply) -> Void
     ) -> Bool {
         guard let (page, participant) = missedPage.take() else { return false }
-        participant.want(pagesAround: page, readBy: bytes, bytesMax: work.readAheadBytesMax)
+        participant.want(pagesAround: page, readBy: command, bytesMax: work.readAheadBytesMax)
         // Scripts ignore the result of most writes, so a reply takes them further than an error would.
         switch request.body {
         case .collection:

@@ -100,6 +100,10 @@ package struct RowFetch<Store: RowStore>: Sendable {
         for request in query.requests { encoded.append(lengthPrefixed: request) }
         encoded.withUnsafeBytes { encoded in
             let overlay = ShardStateMachine(overlaying: rows.seed(of: reader.shard))
+            overlay.trialInputs = TrialInputs(
+                secret: query.chance.secret,
+                revisionOrigin: stamp.revision &- query.chance.revisionsTaken
+            )
             overlay.beginTrials(EntryStamp(index: 0, term: 0, time: 0))
             for request in (try? Request.requests(ofTransaction: encoded)) ?? [] where room > 0 {
                 _ = try? overlay.trial(request, workEnd: Self.workBytesMax) { _ in }

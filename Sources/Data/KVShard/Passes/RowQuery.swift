@@ -1,6 +1,7 @@
 import KVBase
 
-//   list of row keys · list of requests · list of: lower row key · upper row key · varint bytes
+//   list of row keys · list of requests · list of: lower row key · upper row key · varint bytes ·
+//   if there are requests: u64 secret · varint revisions taken
 
 /// The rows that a round needs from one shard.
 package struct RowQuery: Sendable, Equatable {
@@ -11,11 +12,19 @@ package struct RowQuery: Sendable, Equatable {
         var bytesMax: Int
     }
 
+    /// The inputs of random choices, such as those of SPOP.
+    struct Chance: Sendable, Equatable {
+        var secret: UInt64 = 0
+        /// How many revisions the round had taken in the shard before the first of the `requests`.
+        var revisionsTaken: UInt64 = 0
+    }
+
     var rowKeys: [[UInt8]] = []
     /// Commands that missed a page.
     ///
     /// The leader tries them and returns every row that they read. Otherwise each page could cost a pass.
     var requests: [[UInt8]] = []
+    var chance = Chance()
     var stretches: [Stretch] = []
 
     package init() {}
@@ -32,6 +41,8 @@ package struct RowQuery: Sendable, Equatable {
                 bytesMax: Int(try reader.readVarint32())
             )
         }
+        guard !requests.isEmpty else { return }
+        chance = Chance(secret: try reader.readLittleEndian(), revisionsTaken: try reader.readVarint())
     }
 
     func append(to bytes: inout [UInt8]) {
@@ -42,5 +53,24 @@ package struct RowQuery: Sendable, Equatable {
             bytes.append(lengthPrefixed: stretch.upper)
             bytes.append(varint: UInt64(stretch.bytesMax))
         }
+        guard !requests.isEmpty else { return }
+        bytes.append(littleEndian: chance.secret)
+        bytes.append(varint: chance.revisionsTaken)
+    }
+}
+
+/// A command that missed a page, and that its shard can try alone.
+///
+/// SAFETY: `bytes` is a view that is valid during the call that passes it.
+struct MissedCommand {
+    let bytes: UnsafeRawBufferPointer
+    let chance: RowQuery.Chance
+
+    init(_ bytes: UnsafeRawBufferPointer, on overlay: ShardStateMachine<some RowStore>) {
+        self.bytes = bytes
+        chance = .init(
+            secret: overlay.mark.chainedHash,
+            revisionsTaken: overlay.staged.revision - overlay.mark.revision
+        )
     }
 }

@@ -252,7 +252,9 @@ package final class GroupTrial<Store: RowStore> {
                 if let error = reply.error, error.code == .overloaded { fail(error) }
                 body(reply)
             }
-            if pass?.answerIfPageWasMissed(request, carrying: bytes, body) == true { return false }
+            if pass?.answerIfPageWasMissed(request, carrying: MissedCommand(bytes, on: overlay), body) == true {
+                return false
+            }
             guard let isChanged else { throw limits.tooMuchWork }
             if isContinued, overlay.collections.hasUsedHash { throw Self.startsOver }
             spend(overlay.trialWork - before)
