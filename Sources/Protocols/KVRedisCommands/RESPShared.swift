@@ -106,6 +106,7 @@ package final class RESPShared: Sendable {
     let oversight: Oversight
     let scripts = ScriptCache()
     let scriptGate = ScriptGate()
+    let spanningScripts = SpanningScripts()
     let scriptSenders = AnswerRoom.Senders()
     let loadedScripts = Mutex(LoadedScripts())
     /// Serializes changes to the stored scripts.

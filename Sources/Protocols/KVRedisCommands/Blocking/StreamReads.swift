@@ -1,4 +1,5 @@
 import KVAccess
+import KVBase
 import KVRequests
 import KVService
 
@@ -77,6 +78,9 @@ struct StreamReads: CommandHandlers {
             to: &batch,
             spans: first.spans
         )
+        if first.spans, service.shardLayout.needsCoordinator(for: first.keys.lazy.map { Slot(key: $0) }) {
+            batch.coordinateLast()
+        }
         submit(batch, for: sequence) { replies in
             guard replies[0].isEmptyHanded else {
                 return session.blocking.endBlocking(sequence, .success(replies[0]), Blocking.writeAsResult)

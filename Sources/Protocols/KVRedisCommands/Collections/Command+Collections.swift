@@ -44,28 +44,28 @@ struct CollectionCommands: CommandHandlers {
     let session: RedisSession
 
     fileprivate func send(_ command: CollectionCommand, _ arguments: Arguments, _ shape: ReplyShape) throws(RESPError) {
-        let spans = try checkKeys(of: command, arguments)
+        let spannedSlots = try checkKeys(of: command, arguments)
         let tag = expect(shape, command.isWrite ? .write : .read)
         batch.collection(
             command,
             count: arguments.count - 1,
             tag: tag,
             consistency: command.isWrite ? .linearizable : consistency,
-            seed: command.needsSeed ? .random(in: .min ... .max) : 0,
+            seed: command.needsSeed ? session.destination.nextSeed() : 0,
             packedElementsMax: shared.packing.elementsMax(for: command)
         ) { arguments[$0 + 1] }
         if command.changesNothing(count: arguments.count - 1, { arguments[$0 + 1] }) {
             session.destination.markLoggedRead(tag)
         }
-        if spans {
-            session.destination.spanSlots()
+        if let spannedSlots {
+            session.destination.spanSlots(spannedSlots)
         } else if !session.destination.sendLastIfLong(), !command.isWrite, !command.isQuick {
             session.destination.allowLongReply(tag)
         }
     }
 
-    /// Throws if an argument or a key is too long; returns whether the keys are in more than one slot.
-    private func checkKeys(of command: CollectionCommand, _ arguments: Arguments) throws(RESPError) -> Bool {
+    /// Throws if an argument or a key is too long; returns the keys' slots if the command may use more than one.
+    private func checkKeys(of command: CollectionCommand, _ arguments: Arguments) throws(RESPError) -> [Slot]? {
         let sizes = arguments.ranges.dropFirst().lazy.map(\.count)
         if command == .xadd {
             // All fields of a stream's entry are stored as one value.
@@ -75,17 +75,17 @@ struct CollectionCommands: CommandHandlers {
         }
         guard command.keyLayout != .first else {
             _ = try key(arguments, 1)
-            return false
+            return nil
         }
         let indices = command.keyIndices(count: arguments.count - 1) { arguments[$0 + 1] }
         let slots = try indices.map { index throws(RESPError) in Slot(key: try key(arguments, index + 1)) }
         guard slots.contains(where: { $0 != slots[0] }) else {
             // A SORT pattern may refer to keys in other slots. The Redis Cluster listener skips this check, because the
             // engine refuses such patterns for its clients.
-            guard let slot = slots.first, !shared.settings.isRedirecting else { return false }
-            return command.hasPattern(outside: slot, count: arguments.count - 1) { arguments[$0 + 1] }
+            guard let slot = slots.first, !shared.settings.isRedirecting else { return nil }
+            return command.hasPattern(outside: slot, count: arguments.count - 1) { arguments[$0 + 1] } ? slots : nil
         }
         try requireSpanning()
-        return true
+        return slots
     }
 }

@@ -136,7 +136,7 @@ struct BlockingCommands: CommandHandlers {
         let milliseconds = try timeout(arguments, arguments.count - 1)
         let (keys, spans) = try session.blocking.blockingKeys(arguments, 1...2)
         guard mayWait else { return runWithoutWaiting(.lmove, keys + ends, spans: spans, Blocking.writeAsResult) }
-        // Check now that both keys are in one group; the leader would check only once the source has an element.
+        // If both keys must be in one group, check now; the leader would check only once the source has an element.
         if spans, var group = TransactionGroup(service.shardLayout, watching: WatchedKeys()) {
             for key in keys {
                 if let refusal = key.withUnsafeBytes({ group.admit($0) }) { throw .line(refusal.respLine) }

@@ -316,7 +316,7 @@ struct GenericCommands: CommandHandlers {
         let spans = Slot(key: source) != Slot(key: destination)
         if spans { try requireSpanning() }
         batch.rename(source, to: destination, options: options, tag: expect(shape, .write))
-        if spans { session.destination.spanSlots() }
+        if spans { session.destination.spanSlots((0...1).lazy.map { Slot(key: $0 == 0 ? source : destination) }) }
     }
 
     /// COPY source destination [DB index] [REPLACE].

@@ -190,7 +190,7 @@ struct ServerCommands: CommandHandlers {
     let session: RedisSession
 
     fileprivate func time(_ arguments: Arguments) throws(RESPError) {
-        let now = shared.settings.now()
+        let now = session.destination.time
         reply { output, _ in
             output.writeArrayHead(2)
             output.writeBulk(String(now / 1_000))

@@ -253,7 +253,7 @@ struct StringCommands: CommandHandlers {
             return
         }
         batch.joinAcrossSlots(from: first, tag: tag)
-        session.destination.isolateLast()
+        session.destination.isolateLast(using: (0..<parts).lazy.map { Slot(key: arguments[2 * $0 + 1]) })
     }
 
     fileprivate func append(_ arguments: Arguments) throws(RESPError) {

@@ -61,16 +61,19 @@ struct Monitoring: SessionPart {
         show(index, arguments, in: database, from: info.remoteAddress)
     }
 
-    /// Reports to MONITOR clients that a script is about to run this command.
-    func showToMonitors(fromScript index: Int, _ arguments: Arguments) {
-        guard shared.oversight.monitors.count > 0 else { return }
-        show(index, arguments, in: database, from: "lua")
+    /// The line that shows a script's command to MONITOR clients; nil if there is nothing to show, or nobody to see it.
+    func line(fromScript index: Int, _ arguments: Arguments) -> [UInt8]? {
+        shared.oversight.monitors.count > 0 ? line(index, arguments, in: database, from: "lua") : nil
     }
 
     private func show(_ index: Int, _ arguments: Arguments, in database: Database, from source: String) {
+        if let line = line(index, arguments, in: database, from: source) { shared.oversight.monitors.send(line) }
+    }
+
+    private func line(_ index: Int, _ arguments: Arguments, in database: Database, from source: String) -> [UInt8]? {
         // As in Redis, administrative commands stay hidden.
         let command = shared.table.commands[index]
-        guard !command.flags.contains(.admin) || command.flags.contains(.write) else { return }
-        shared.oversight.monitors.send(MonitorLine.make(arguments, at: shared.settings.now(), database, from: source))
+        guard !command.flags.contains(.admin) || command.flags.contains(.write) else { return nil }
+        return MonitorLine.make(arguments, at: shared.settings.now(), database, from: source)
     }
 }

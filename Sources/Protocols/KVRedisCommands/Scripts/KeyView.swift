@@ -8,6 +8,8 @@ enum ScriptInterruption: Error, Equatable {
     case needsLeader([UInt8])
     /// A Redis Cluster client has accessed keys in more than one slot.
     case crossSlot
+    /// The leader has met a lock, a moving shard or another group's key, and undoes the run.
+    case undone(ServiceError)
 }
 
 /// The interface through which a running script reads and writes keys.

@@ -294,7 +294,7 @@ final class ScriptCall: @unchecked Sendable {
         sendToLeader(of: move.key)
     }
 
-    /// Sends the script to the leader of a key's group.
+    /// Sends the script to the leader of a key's group, or to the coordinator.
     ///
     /// The first attempt omits the script's source code.
     private func sendToLeader(of key: [UInt8], withSource hasSource: Bool = false) {
@@ -310,13 +310,21 @@ final class ScriptCall: @unchecked Sendable {
         } catch {
             return fail(error.text)
         }
+        if session.scripts.needsCoordinator(order, keys, routedBy: key) { batch.coordinateLast() }
         if watch == nil { _ = beginWatch() }
         submit(batch, isRouted: !keys.isEmpty || !key.isEmpty) { [self] replies in
             let answer = replies[0].value ?? []
+            if replies[0].integer == 1 { noteSeveralGroups(routedBy: key) }
             if let bytes = AnswerRoom.refusedBytes(in: answer) {
                 return reserve(bytes) { [self] in sendToLeader(of: key) }
             }
             if answer.isEmpty, !hasSource { sendToLeader(of: key, withSource: true) } else { end(answer) }
         }
+    }
+
+    private func noteSeveralGroups(routedBy key: [UInt8]) {
+        // If the declared keys explain it, then the same script may stay within one group when it gets other keys.
+        guard !session.service.shardLayout.needsCoordinator(for: keys.lazy.map { Slot(key: $0) }) else { return }
+        session.shared.spanningScripts.note(order.call(routedBy: key), now: session.shared.settings.now())
     }
 }

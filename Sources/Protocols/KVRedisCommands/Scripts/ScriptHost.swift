@@ -27,6 +27,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
 
     private(set) var keys: Keys
     private(set) var tally = CallTally()
+    /// The side effects so far; if this is nil, they happen immediately.
+    var traces: ScriptTraces?
     private(set) var isOutOfTime = false
     private let watched: WatchedScript?
     private let order: ScriptOrder
@@ -36,7 +38,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private var actions: [@Sendable () -> Void] = []
     private var argumentBytes = 0
     private var reads: ScriptReads?
-    private var listing = ScriptListing()
+    private(set) var listing = ScriptListing()
     private var refusesGrowth: Bool
     /// Why the script was interrupted.
     private var earlyEnd: ScriptOutcome?
@@ -163,9 +165,16 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         try ranges.withUnsafeBufferPointer { try body(Arguments(base: base, ranges: $0)) }
     }
 
+    private func trace(_ add: (inout ScriptTraces) -> Void) {
+        let isHeld = traces != nil
+        var all = traces.take() ?? ScriptTraces()
+        add(&all)
+        if isHeld { traces = all } else { all.publish(to: session.shared) }
+    }
+
     private func log(_ request: ScriptRequest) {
         let text = String(decoding: Array(request.words.joined(separator: [0x20]).prefix(256)), as: UTF8.self)
-        session.shared.logger.debug("message from redis.log", metadata: .keys([.action: text]))
+        trace { $0.add(logLine: text) }
         output.writeSimple("OK")
     }
 
@@ -194,7 +203,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         if order.lacksReplicas, table.entries[index].flags.contains(.write) { throw ReplicaMinimum.refusal }
         if refusesGrowth, table.entries[index].flags.contains(.write) {
             if session.admission.mayGrow(index, arguments) {
-                session.shared.dataLimitRefusals.add()
+                trace { $0.dataLimitRefusals += 1 }
                 throw RESPError.line(Admission.shortDataLimitLine)
             }
             // As in Redis, `maxmemory` no longer applies after a script's first write. A job queue's script can
@@ -203,7 +212,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         }
         attempt = (index, true)
         if reads != nil { for key in session.tracking.keysRead(by: index, arguments) { reads?.add(key) } }
-        session.monitoring.showToMonitors(fromScript: index, arguments)
+        if let line = session.monitoring.line(fromScript: index, arguments) { trace { $0.add(monitorLine: line) } }
         if listsKeys {
             return try listing.answer(
                 arguments,

@@ -74,6 +74,17 @@ struct ScriptLauncher: CommandHandlers {
         }
         let tag = expect(.converted, .write, detail)
         (keys.first ?? []).withUnsafeBytes { batch.program(program, key: $0, tag: tag) }
+        if let first = keys.first, needsCoordinator(order, keys, routedBy: first) {
+            session.destination.noteSeveralGroups()
+        }
+    }
+
+    /// Whether a call's stored keys are in several groups, or a similar call has recently used several groups.
+    func needsCoordinator(_ order: ScriptOrder, _ keys: [[UInt8]], routedBy key: [UInt8]) -> Bool {
+        let layout = service.shardLayout
+        guard layout.coordinates, !order.isOfOneSlot else { return false }
+        return layout.needsCoordinator(for: keys.lazy.map { Slot(key: $0) })
+            || shared.spanningScripts.contains(order.call(routedBy: key), now: shared.settings.now())
     }
 
     /// Encodes a script for the leader.

@@ -25,6 +25,9 @@ struct ScriptListing {
     private var questionCount = 0
     private var hasRestarted = false
 
+    /// The cursors that this run has created and that are still valid.
+    var cursors: [UInt64] { used + origins.keys }
+
     mutating func answer(
         _ arguments: Arguments,
         from keys: inout some ScriptKeys,

@@ -88,6 +88,7 @@ struct ScriptPlacement {
             return .waitForRoom(then: .leader(first))
         case .interrupted(.needsLeader(let key)): return .move(move(to: keys.first ?? key, isLong: false))
         case .interrupted(.crossSlot): return .fail(RESPError.crossSlot.text)
+        case .interrupted(.undone(let error)): return .fail(error.respLine)
         case .exhausted(_, mayRunLonger: true):
             if hasGuessed || hasHadThread { return .move(moveForLength()) }
             hasHadThread = true

@@ -122,6 +122,19 @@ struct ScriptProgram {
         isBrief = flags.contains(.brief)
     }
 
+    /// Decodes only the stored keys of a program.
+    static func storedKeys(in bytes: UnsafeRawBufferPointer) throws(DecodingError) -> [[UInt8]] {
+        var reader = ByteReader(bytes)
+        _ = try reader.readByte()
+        guard let database = Database(try reader.readByte()) else { return [] }
+        // Skip the digest, the source, the function, the user and the credential version.
+        for _ in 0..<4 { _ = try reader.readLengthPrefixed() }
+        _ = try reader.readVarint()
+        var keys: [[UInt8]] = []
+        for _ in 0..<(try reader.readVarint()) { keys.append(database.stored(try reader.readLengthPrefixed())) }
+        return keys
+    }
+
     func encoded(withSource hasSource: Bool) -> [UInt8] {
         var flags: Flags = hasSource ? .hasSource : []
         if order.isReadOnly { flags.insert(.readOnly) }

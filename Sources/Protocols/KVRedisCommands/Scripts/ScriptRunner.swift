@@ -4,7 +4,7 @@ import KVRequests
 import KVScript
 import NIOCore
 
-/// Runs scripts on the leader, which has all of the group's keys and blocks other writes during the run.
+/// Runs scripts at a group's leader or at the coordinator, where no other write can change their keys during the run.
 ///
 /// The answer is encoded as RESP, and the client's node forwards it unchanged. An empty answer tells that node to send
 /// the script again with its source.
@@ -21,6 +21,11 @@ final class ScriptRunner: ProgramRunner {
         loop = LoopContext(eventLoop, shared)
     }
 
+    func declaredKeys(of program: UnsafeRawBufferPointer) -> [[UInt8]] {
+        // A malformed program is refused when it runs.
+        (try? ScriptProgram.storedKeys(in: program)) ?? []
+    }
+
     func run(_ bytes: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome {
         var output = ByteBuffer()
         do {
@@ -32,10 +37,8 @@ final class ScriptRunner: ProgramRunner {
                 return ProgramOutcome(answer: AnswerRoom.refusal(bytes: answer.count), isCommitted: false)
             case .answer(let answer, let actions):
                 return ProgramOutcome(answer: answer, isCommitted: true, afterCommit: actions)
-            case .failure(let line): output.writeError(line)
-            case .exhausted(let line):
-                shared.scriptOverruns.add()
-                output.writeError(line)
+            case .failure(let line), .exhausted(let line): output.writeError(line)
+            case .interrupted(.undone(let error)): output.writeError(error.respLine)
             case .interrupted: output.writeError(RESPError.crossSlot.text)
             }
         } catch {
@@ -46,15 +49,37 @@ final class ScriptRunner: ProgramRunner {
 
     private func run(_ program: ScriptProgram, on keys: any ProgramKeys) -> ScriptOutcome {
         let session = RedisSession(detachedFrom: shared, loop, user: program.user)
-        let keys = LeaderKeys(keys, session.service, program.order)
+        let (view, seed) = (LeaderKeys(keys, session.service, program.order), keys.seed)
+        if let seed { session.destination.beginPass(PassInputs(time: keys.time, seed: seed)) }
         let settings = shared.settings.scripts
-        let host = ScriptHost(program.order, session, keys, program.isBrief ? settings.brief : settings.full)
-        let outcome = host.run(scripts.engine, seed: .random(in: .min ... .max))
-        // A run with an oversized answer will be repeated, so leave it out of the statistics.
-        if case .answer(let answer, _) = outcome, answer.count > program.answerBytesMax ?? .max { return outcome }
-        shared.count(host.tally)
+        let host = ScriptHost(program.order, session, view, program.isBrief ? settings.brief : settings.full)
+        host.traces = ScriptTraces()
+        let outcome = host.run(scripts.engine, seed: seed ?? .random(in: .min ... .max))
+        switch outcome {
+        // These runs will be repeated, so they leave no traces.
+        case .answer(let answer, _) where answer.count > program.answerBytesMax ?? .max: return outcome
+        case .interrupted(.undone): return outcome
+        case .exhausted: host.traces?.isOverrun = true
+        default: break
+        }
+        guard seed != nil else {
+            shared.count(host.tally)
+            host.traces?.publish(to: shared)
+            return outcome
+        }
+        let cursors = TentativeCursors(host.listing.cursors, in: shared.service.ownScanPositions)
+        keys.unlessDiscarded { [shared, tally = host.tally, traces = host.traces] in
+            shared.count(tally)
+            traces?.publish(to: shared)
+            cursors?.keep()
+        }
         return outcome
     }
+}
+
+extension ServiceError {
+    /// Whether the leader undoes a script whose command got this error, even if the script would catch the error.
+    fileprivate var undoesScript: Bool { isApart || code == .overloaded || code == .moving }
 }
 
 /// Gives a script access to the leader's keys, and enforces its user's permissions.
@@ -88,6 +113,7 @@ private struct LeaderKeys: ScriptKeys {
                 return body(key, type)
             }
         } catch {
+            if error.undoesScript { throw ScriptInterruption.undone(error) }
             throw RESPError.line(error.respLine)
         }
     }
@@ -102,7 +128,12 @@ private struct LeaderKeys: ScriptKeys {
             }
         }
         let start = replies.count
-        keys.serve(bytes) { ReplyFormat.append($0, tag: tag, to: &replies) }
+        var failure: ServiceError?
+        keys.serve(bytes) { reply in
+            if reply.outcome == .failed { failure = reply.error }
+            ReplyFormat.append(reply, tag: tag, to: &replies)
+        }
+        if let failure, failure.undoesScript { throw ScriptInterruption.undone(failure) }
         handledBytes += replies.count - start
     }
 }

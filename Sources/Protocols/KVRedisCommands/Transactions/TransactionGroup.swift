@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-/// Checks that all keys of a transaction are in the same group as its first key.
+/// Checks that all keys of a transaction are in one group, while a member is too old for requests across groups.
 ///
 /// The check runs as each command is queued, because some clients hide an error that EXEC returns. The leader repeats
 /// the check.
@@ -11,9 +11,9 @@ struct TransactionGroup {
     /// The error to report if the watched keys belong to different groups; otherwise nil.
     private var watchRefusal: ServiceError?
 
-    /// Returns nil if a single group owns all keys of the cluster, since no check is needed then.
+    /// Returns nil if no check is needed, because the cluster has one group or can run requests across groups.
     init?(_ layout: ShardLayout, watching watch: WatchedKeys) {
-        guard layout.isDivided else { return nil }
+        guard layout.isDivided, !layout.hasCoordinator else { return nil }
         self.layout = layout
         for (key, _) in watch.keys where watchRefusal == nil {
             watchRefusal = key.withUnsafeBytes { admit($0) }

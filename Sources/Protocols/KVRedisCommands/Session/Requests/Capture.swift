@@ -25,6 +25,8 @@ final class Capture {
     var isSingle = false
     /// Whether all requests only read, even if they go through the log.
     var changesNothing = false
+    /// Whether one of the commands is known to use several groups.
+    var spansGroups = false
     /// The closures to run after the commands have taken effect.
     var actions: [@Sendable () -> Void] = []
     /// Whether the service has reported success.

@@ -12,6 +12,8 @@ struct Destination: SessionPart {
     struct State {
         /// Records the replies inside a transaction or script; nil while commands are answered directly.
         fileprivate var capture: Capture?
+        /// Set while the session translates the commands of a script at the coordinator.
+        fileprivate var pass: PassInputs?
     }
 
     let session: RedisSession
@@ -80,10 +82,28 @@ struct Destination: SessionPart {
         if state.capture == nil { wait() } else { reply(.ok, write) }
     }
 
-    /// Submits the batch's last request on its own.
+    /// Submits the batch's last request on its own, to the coordinator if `slots` are in several groups.
     ///
-    /// Does nothing inside a transaction or a script.
-    func isolateLast() { if state.capture == nil { session.pipeline.sendLastAlone() } }
+    /// Inside a transaction or a script, nothing is submitted.
+    func isolateLast(using slots: some Sequence<Slot>) {
+        guard !capturesOneCommand else { return }
+        let spansGroups = service.shardLayout.needsCoordinator(for: slots)
+        guard state.capture == nil else { return spansGroups ? noteSeveralGroups() : () }
+        if spansGroups { batch.coordinateLast() }
+        session.pipeline.sendLastAlone()
+    }
+
+    /// Sends the transaction that is being captured straight to the coordinator.
+    func noteSeveralGroups() { state.capture?.spansGroups = true }
+
+    /// Returns the seed for a command's random choices.
+    func nextSeed() -> UInt64 { state.pass?.nextSeed() ?? .random(in: .min ... .max) }
+
+    /// The time that TIME reports, in milliseconds since 1970.
+    var time: UInt64 { state.pass?.time ?? shared.settings.now() }
+
+    /// Makes `nextSeed` and `time` repeatable.
+    func beginPass(_ inputs: PassInputs) { state.pass = inputs }
 
     /// Notes that a request goes through the log although it only reads.
     func markLoggedRead(_ tag: UInt64) { if state.capture == nil { session.replies[tag >> 20].isLoggedRead = true } }
@@ -100,12 +120,12 @@ struct Destination: SessionPart {
         }
     }
 
-    /// Marks the batch's last request as spanning slots, and sends it to the leader executor.
+    /// Marks the batch's last request as spanning slots, and sends it to the leader executor or the coordinator.
     ///
     /// Inside a transaction or a script, the request is only marked.
-    func spanSlots() {
+    func spanSlots(_ slots: some Sequence<Slot>) {
         batch.makeLastSpanSlots()
-        isolateLast()
+        isolateLast(using: slots)
     }
 
     /// Runs an action now.
@@ -194,12 +214,14 @@ struct Destination: SessionPart {
         detail.capture = capture
         guard hasOneSlot, isSimple, !isLong else {
             let tag = expect(.transaction, .write, detail)
+            let isCoordinated = capture.spansGroups || (!hasOneSlot && spansGroups(from: first, in: layout))
             if layout?.hasLeaderExecutor == true {
                 batch.joinForExecutor(from: first, tag: tag)
             } else {
                 batch.joinAcrossSlots(from: first, tag: tag)
             }
             if isLong { batch.requireForLast(FeatureLevel.largeWrites) }
+            if isCoordinated { batch.coordinateLast() }
             return session.pipeline.sendLastAlone()
         }
         let isView = mayBeView && capture.changesNothing
@@ -207,6 +229,13 @@ struct Destination: SessionPart {
         // Joining cannot fail, because all keys are in one slot.
         _ = batch.joinAsTransaction(from: first, flags: isView ? .allOrNothing : [], tag: tag)
         if let stamp { batch.putLastInSession(stamp) }
+    }
+
+    private func spansGroups(from first: Int, in layout: ShardLayout?) -> Bool {
+        // A script without keys is routed by the empty key, which says nothing about the groups that it uses.
+        (layout ?? service.shardLayout).needsCoordinator(
+            for: batch.items[first...].lazy.filter { $0.operation != .program || $0.slot.rawValue != 0 }.map { $0.slot }
+        )
     }
 
     // MARK: Long commands

@@ -1,0 +1,20 @@
+import KVBase
+import KVRequests
+
+extension ShardLayout {
+    /// Whether the cluster has several groups, and can run requests that span them.
+    var coordinates: Bool { isDivided && hasCoordinator }
+
+    /// Whether a request that uses these slots should go straight to the coordinator.
+    ///
+    /// An outdated answer only costs time: the coordinator runs any request, and leaders pass on what they cannot run.
+    @inline(__always)
+    func needsCoordinator(for slots: @autoclosure () -> some Sequence<Slot>) -> Bool {
+        guard coordinates else { return false }
+        var first: GroupID?
+        return slots().contains { slot in
+            let group = locate(slot).group
+            return exchange(&first, with: group) ?? group != group
+        }
+    }
+}
