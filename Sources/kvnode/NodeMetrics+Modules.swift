@@ -41,6 +41,19 @@ extension NodeMetrics {
         registry.gauge(.snapshotKeptBytes).set(Double(node.snapshotBytes.kept))
     }
 
+    func showTransactions(_ node: NodeMeasurements, in registry: MetricRegistry) {
+        let counters = node.transactions
+        registry.counter(.transactionJobsTotal).set(counters.jobs)
+        registry.gauge(.transactionJobsWaiting).set(Double(node.queues.jobs))
+        registry.counter(.transactionRoundsTotal, "committed").set(counters.committedRounds)
+        registry.counter(.transactionRoundsTotal, "abandoned").set(counters.abandonedRounds)
+        registry.counter(.transactionPassesTotal).set(counters.passes)
+        registry.counter(.transactionFetchedBytesTotal).set(counters.fetchedBytes)
+        registry.gauge(.lockedShards).set(Double(node.locks.shards))
+        registry.counter(.locksResolvedTotal).set(node.locks.resolved)
+        registry.histogram(.lockWaitSeconds).set(node.timings.lockWaits)
+    }
+
     func showStorage(_ node: NodeMeasurements, in registry: MetricRegistry) {
         let (storage, told) = (node.storage, node.status.storage)
         registry.counter(.flushesTotal).set(told.flushes)

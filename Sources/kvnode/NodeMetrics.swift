@@ -74,6 +74,7 @@ final class NodeMetrics: Sendable {
             registry.counter(.loopBusySecondsTotal, "\(loop)").set(counters.busyNanoseconds)
         }
         showRequests(node, in: registry)
+        showTransactions(node, in: registry)
         showStorage(node, in: registry)
         showPlacement(node, in: registry)
         showWatches(node.changes, in: registry)

@@ -61,9 +61,10 @@ extension Schema {
             "placement.divide",
             \.placement.divide,
             .ask,
-            "Allows the cluster to divide a group, so that more nodes can share its data. With several groups, all "
-                + "keys of a transaction or script must be in one group. ask waits for 'kvctl placement divide' if "
-                + "such requests used several slots in the last week."
+            "Allows the cluster to divide a group, so that more nodes can share its data. Dividing cannot be "
+                + "undone. Transactions and scripts across groups are slower, and outside MULTI, MSET, MGET and DEL "
+                + "are atomic only within a group. ask waits for 'kvctl placement divide' if atomic requests used "
+                + "several slots in the last week."
         ),
         .count(
             "placement.shards_per_group",

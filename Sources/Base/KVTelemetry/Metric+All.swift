@@ -36,6 +36,8 @@ extension Metric {
         .expiredKeysTotal, .expiryDelaySeconds, .unindexedTables,
         .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal, .largeWritePartsTotal,
         .blockedClients,
+        .transactionJobsTotal, .transactionJobsWaiting, .transactionRoundsTotal, .transactionPassesTotal,
+        .transactionFetchedBytesTotal, .lockedShards, .locksResolvedTotal, .lockWaitSeconds,
         .subscriptions, .messagesPublishedTotal, .messagesDeliveredTotal, .messageQueueBytes, .messageQueueDropsTotal,
         .trackedKeys, .invalidationsTotal,
         .watches, .watchCompactedTotal, .watchEventsTotal, .watchReadsTotal, .watchTailBytes,

@@ -25,6 +25,8 @@ public struct SlowRequest: Codable, Sendable {
     /// The total duration of the request, in microseconds.
     public let totalUs: UInt64
     /// Where the time went, in microseconds: queue, propose, sync, replicate, apply; empty if unknown.
+    ///
+    /// A request that waited for a transaction across groups also has the stage `lock`.
     public let stagesUs: [String: UInt64]
     /// The index of the request's log entry, which nodes send but clients do not decode.
     private var index: LogIndex = 0

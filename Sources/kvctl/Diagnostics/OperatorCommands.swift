@@ -163,8 +163,8 @@ struct SlowCommand: AsyncParsableCommand {
 
     private func table(_ endpoint: Endpoint, _ requests: [SlowRequest]) -> String {
         requests.map { request in
-            let stages = ["queue", "propose", "sync", "replicate", "apply"].map { name in
-                "\(name) \(milliseconds(request.stagesUs[name] ?? 0))"
+            let stages = ["queue", "lock", "propose", "sync", "replicate", "apply"].compactMap { name in
+                request.stagesUs[name].map { "\(name) \(milliseconds($0))" }
             }
             var details = request.user.map { ["user \($0)"] } ?? []
             if !request.stagesUs.isEmpty { details.append(stages.joined(separator: ", ")) }

@@ -8,7 +8,7 @@ public enum PlacementChange: Sendable, Equatable {
     case pause
     /// Ends a pause.
     case resume
-    /// Allows the driver to divide groups even if they have served multi-slot requests, which may then fail.
+    /// Allows the driver to divide groups even if they have served multi-slot requests, which then get slower.
     case agreeToDivide
     /// Moves one replica of a group to another node, and pins the group.
     case move(group: String, from: String, to: String)

@@ -1,4 +1,5 @@
 import KVAdminModel
+import KVBase
 import KVEnvironment
 import KVReplication
 import Logging
@@ -18,6 +19,7 @@ final class Alarms: @unchecked Sendable {
     private let snapshots: SnapshotCoordinator
     private let lifecycle: Lifecycle
     private let cluster: ClusterView
+    private let lockResolver: LockResolver
     private let clockKeeper: ClockKeeper
     private let shardMover: ShardMover
     private let placementRunner: PlacementRunner
@@ -32,6 +34,7 @@ final class Alarms: @unchecked Sendable {
         _ snapshots: SnapshotCoordinator,
         _ lifecycle: Lifecycle,
         _ cluster: ClusterView,
+        _ lockResolver: LockResolver,
         _ clockKeeper: ClockKeeper,
         _ shardMover: ShardMover,
         _ placementRunner: PlacementRunner,
@@ -48,6 +51,7 @@ final class Alarms: @unchecked Sendable {
         self.snapshots = snapshots
         self.lifecycle = lifecycle
         self.cluster = cluster
+        self.lockResolver = lockResolver
         self.clockKeeper = clockKeeper
         self.shardMover = shardMover
         self.placementRunner = placementRunner
@@ -146,6 +150,7 @@ final class Alarms: @unchecked Sendable {
                 found.append((.tabletFailing, text))
             }
         }
+        if let text = lastingLocks { found.append((.slotsLocked, text)) }
         for text in shardMover.moving.alarmTexts { found.append((.moveGivenUp, text)) }
         for text in clockKeeper.clockProblems { found.append((.clockBehind, text)) }
         if !readinessWatch.aloneAmongOthers.isEmpty {
@@ -168,6 +173,19 @@ final class Alarms: @unchecked Sendable {
             found.append((.nodeDuplicated, text))
         }
         return found + placementRunner.placing.alarms + health.hostAlarms
+    }
+
+    /// Describes the shards that one round has held for too long; nil if there are none.
+    private var lastingLocks: String? {
+        // A job ends within the request timeout. The rest of the allowance covers a failover of the coordinator.
+        let (now, allowance) = (clock.monotonicNanoseconds, 2 * settings.group.requestTimeoutNanoseconds)
+        let lasting = lockResolver.lockedShards.filter { now >= $0.since + allowance }
+        guard let since = lasting.map(\.since).min() else { return nil }
+        let shards = lasting.map { "\($0.shard)" }.joined(separator: ", ")
+        let group = cluster.shardMap.owner(of: .ofCoordinator).group
+        return "a transaction across groups has locked slots of shard \(shards) for \((now - since) / 1_000_000_000) s,"
+            + " so requests for their keys fail. Only group \(group) knows its outcome: start or reconnect a majority of"
+            + " that group's nodes. If they are lost, run 'kvctl group recover \(group)'"
     }
 
     /// A suffix for the alarm text that lists the group's disconnected nodes.

@@ -16,6 +16,8 @@ final class MetricsCollector: @unchecked Sendable {
     private let groupLoops: GroupLoops?
     private let parking: RequestParking
     private let router: Router
+    private let coordinator: Coordinator
+    private let lockResolver: LockResolver
     private let changeServer: ChangeServer
     private let shardMover: ShardMover
     private let placementRunner: PlacementRunner
@@ -32,6 +34,8 @@ final class MetricsCollector: @unchecked Sendable {
         _ groupLoops: GroupLoops?,
         _ parking: RequestParking,
         _ router: Router,
+        _ coordinator: Coordinator,
+        _ lockResolver: LockResolver,
         _ changeServer: ChangeServer,
         _ shardMover: ShardMover,
         _ placementRunner: PlacementRunner,
@@ -48,6 +52,8 @@ final class MetricsCollector: @unchecked Sendable {
         self.groupLoops = groupLoops
         self.parking = parking
         self.router = router
+        self.coordinator = coordinator
+        self.lockResolver = lockResolver
         self.changeServer = changeServer
         self.shardMover = shardMover
         self.placementRunner = placementRunner
@@ -75,6 +81,9 @@ final class MetricsCollector: @unchecked Sendable {
         found.changes = changeServer.changeCounts
         found.loops = groupLoops?.counters ?? [GroupLoops.Counters()]
         found.multiSlotRequests = router.multiSlotRequests.values.reduce(0, +)
+        found.transactions = coordinator.counters
+        found.locks = (lockResolver.lockedShards.count, lockResolver.resolvedCount)
+        found.queues.jobs = coordinator.waitingCount
         found.queues.leader = parking.parkedCount(.leader)
         found.queues.proxied = router.forwardedCount
         found.queues.logBytes = host.log.queuedBytes

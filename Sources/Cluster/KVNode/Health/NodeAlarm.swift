@@ -20,6 +20,8 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case commitStalled = "commit_stalled"
     /// Writes are delayed because flushes or compactions cannot keep up.
     case writesStalled = "writes_stalled"
+    /// A transaction across groups has locked slots for longer than any request may take.
+    case slotsLocked = "slots_locked"
     /// A shard move was aborted.
     case moveGivenUp = "move_given_up"
     /// The log's disk has no room: this node takes no writes.

@@ -105,6 +105,8 @@ package struct NodeMeasurements: Sendable {
         package var barriers = 0
         /// The number of entries that are committed but not yet applied.
         package var apply = 0
+        /// Requests across groups that wait for a round.
+        package var jobs = 0
         /// The total size of the writes that are not committed yet, in bytes.
         package var proposalBytes = 0
         /// The number of log bytes that are not durable yet.
@@ -133,6 +135,9 @@ package struct NodeMeasurements: Sendable {
     package var placement = Placement()
     /// The atomic requests over several slots that this node served as a leader.
     package var multiSlotRequests: UInt64 = 0
+    package var transactions = TransactionCounters()
+    /// The locked shards that this node leads, and how many it has unlocked in place of a coordinator.
+    package var locks: (shards: Int, resolved: UInt64) = (0, 0)
     /// The counters for queries of the change stream.
     package var changes = ChangeCounts()
     /// The active alarms.

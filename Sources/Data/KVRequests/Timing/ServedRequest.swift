@@ -44,7 +44,8 @@ package struct KeyStart: Sendable {
         }
     }
 
-    private init(request bytes: UnsafeRawBufferPointer) {
+    /// The first key of an encoded request.
+    package init(request bytes: UnsafeRawBufferPointer) {
         self.init()
         guard let request = try? Request(bytes, from: .logged) else { return }
         switch request.body {
@@ -57,5 +58,5 @@ package struct KeyStart: Sendable {
         }
     }
 
-    var bytes: [UInt8] { withUnsafeBytes(of: words) { Array($0.prefix(count)) } }
+    package var bytes: [UInt8] { withUnsafeBytes(of: words) { Array($0.prefix(count)) } }
 }

@@ -10,6 +10,8 @@ package struct SlowRequestRecord: Sendable, Equatable {
     package struct Stages: Sendable, Equatable {
         /// The time from arrival at the leader until the write was proposed or the read's heartbeat round began.
         package var queue: UInt64 = 0
+        /// The time spent waiting for the locks of a transaction across groups, which `queue` excludes.
+        package var lock: UInt64 = 0
         /// The time spent waiting for the log thread to start writing the entry; 0 for reads.
         package var propose: UInt64 = 0
         /// The time spent waiting for the entry to become durable on this node; 0 for reads.
@@ -21,11 +23,17 @@ package struct SlowRequestRecord: Sendable, Equatable {
 
         package init() {}
 
-        package var total: UInt64 { queue &+ propose &+ sync &+ replicate &+ apply }
+        package var total: UInt64 { queue &+ lock &+ propose &+ sync &+ replicate &+ apply }
 
-        /// The stages by name, in order.
+        /// The stages by name, in order; `lock` appears only if the request waited for a lock.
         package var named: [(name: String, nanoseconds: UInt64)] {
-            [("queue", queue), ("propose", propose), ("sync", sync), ("replicate", replicate), ("apply", apply)]
+            let later = [("propose", propose), ("sync", sync), ("replicate", replicate), ("apply", apply)]
+            return (lock > 0 ? [("queue", queue), ("lock", lock)] : [("queue", queue)]) + later
+        }
+
+        /// Moves time from `queue` to `lock`.
+        package mutating func countAsLockWait(_ nanoseconds: UInt64) {
+            (queue, lock) = (queue - min(queue, nanoseconds), nanoseconds)
         }
     }
 

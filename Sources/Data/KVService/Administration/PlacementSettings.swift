@@ -25,7 +25,7 @@ package struct PlacementSettings: Sendable, Equatable {
 
     /// Whether the placement driver may split a group's shards between two groups.
     ///
-    /// After a split, a multi-slot request fails if its keys are in different groups.
+    /// After a split, transactions across groups are slower, and a plain MSET is atomic only within each group.
     package enum Divide: String, Sendable, CaseIterable {
         /// A group that served multi-slot requests in the last week is divided only after the operator agrees.
         case ask

@@ -144,7 +144,7 @@ struct LockKeeper {
     }
 
     /// Shorter than the request timeout, so that a forwarding node learns that the request had no effect.
-    private var waitNanosecondsMax: UInt64 { group.settings.requestTimeoutNanoseconds / 5 * 4 }
+    var waitNanosecondsMax: UInt64 { group.settings.requestTimeoutNanoseconds / 5 * 4 }
 
     func tick() {
         if let since = group.locks.queue.oldestSince, now - since >= waitNanosecondsMax { serveWaiters() }

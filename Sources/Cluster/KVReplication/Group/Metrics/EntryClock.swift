@@ -20,6 +20,36 @@ struct EntryClock {
 
     private var open: Deque<Times> = []
     private static let openMax = 4_096
+    /// The longest lock wait among the writes that were released since the last proposal.
+    private var released: LockWait?
+    /// The longest lock wait in each open entry that has one.
+    private var lockWaits: Deque<(index: LogIndex, term: Term, wait: LockWait)> = []
+    private static let lockWaitsMax = 16
+
+    /// Notes a write that leaves the lock queue for the next entry.
+    mutating func release(_ wait: LockWait) {
+        if wait.nanoseconds > released?.nanoseconds ?? 0 { released = wait }
+    }
+
+    /// Assigns the released write to a proposed entry; returns the write's origin if the entry holds the write.
+    mutating func assignLockWait(to index: LogIndex, _ term: Term, holding origins: [Origin]) -> Origin? {
+        guard let wait = released.take() else { return nil }
+        let own = wait.request.origin
+        guard origins.contains(where: { $0.deadline == own.deadline && $0.tag == own.tag }) else { return nil }
+        while let last = lockWaits.last, last.index >= index { lockWaits.removeLast() }
+        if lockWaits.count == Self.lockWaitsMax { lockWaits.removeFirst() }
+        lockWaits.append((index, term, wait))
+        return own
+    }
+
+    /// Removes and returns the lock wait of an applied entry.
+    mutating func takeLockWait(_ index: LogIndex, _ term: Term) -> LockWait? {
+        while let first = lockWaits.first, first.index <= index {
+            lockWaits.removeFirst()
+            if first.index == index, first.term == term { return first.wait }
+        }
+        return nil
+    }
 
     /// Starts timing a proposed entry.
     mutating func propose(_ index: LogIndex, _ term: Term, requests: Int, arrived: UInt64, now: UInt64) {

@@ -9,11 +9,12 @@ extension GroupReplica {
     /// Starts timing a newly proposed entry that has callers waiting for it.
     func clockProposal(_ filled: Proposals.Filling, index: LogIndex, term: Term) {
         guard host.timings.isTiming else { return }
+        let waiter = entryClock.assignLockWait(to: index, term, holding: filled.origins)
         entryClock.propose(
             index,
             term,
             requests: filled.origins.count,
-            arrived: filled.origins.first.map(arrival) ?? 0,
+            arrived: (waiter ?? filled.origins.first).map(arrival) ?? 0,
             now: host.clock.monotonicNanoseconds
         )
     }
@@ -34,7 +35,13 @@ extension GroupReplica {
             )
         else { return }
         host.timings.record(stages, requests: requests)
+        let wait = entryClock.takeLockWait(entry.index, entry.term)
         guard host.timings.slow.isSlow(stages.total) else { return }
+        if let wait {
+            var stages = stages
+            stages.countAsLockWait(wait.nanoseconds)
+            return wait.request.withRequest { noteSlow($0.bytes, $0.shard, requests, entry.index, stages) }
+        }
         entry.payload.withUnsafeBytes { payload in
             var reader = EntryReader(payload)
             // The entry was applied, so decoding should not fail; a failure would only skip the slow log.
@@ -62,11 +69,11 @@ extension GroupReplica {
     }
 
     /// When a request reached this node: its deadline minus the request timeout.
-    private func arrival(_ origin: Origin) -> UInt64 {
+    func arrival(_ origin: Origin) -> UInt64 {
         origin.deadline > settings.requestTimeoutNanoseconds ? origin.deadline - settings.requestTimeoutNanoseconds : 0
     }
 
-    private func noteSlow(
+    func noteSlow(
         _ bytes: UnsafeRawBufferPointer,
         _ shard: ShardID,
         _ requests: Int,
@@ -82,7 +89,7 @@ extension GroupReplica {
                 group: id,
                 shard: shard,
                 operation: request.operation,
-                key: Array(request.key),
+                key: KeyStart(request: bytes).bytes,
                 requests: requests,
                 index: index,
                 stages: stages

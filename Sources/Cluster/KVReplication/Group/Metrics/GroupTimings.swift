@@ -27,6 +27,8 @@ package struct GroupTimings: Sendable {
     package var requestsPerEntry = Distribution.count
     /// How many reads share one round of heartbeats.
     package var readsPerRound = Distribution.count
+    /// The time in the lock queue, for the requests that had to wait there.
+    package var lockWaits = Distribution.latency
     package var slow: SlowLog
 
     /// Whether requests are timed at all.

@@ -11,8 +11,6 @@ struct ReplicaCounters: Sendable {
     var programs: UInt64 = 0
     /// The number of entries that this replica has proposed as parts of large writes.
     var parts: UInt64 = 0
-    /// Requests that have waited for a lock of a transaction across groups.
-    var lockWaits: UInt64 = 0
     /// Orphaned collections that the collector found.
     var collections: UInt64 = 0
     /// How often the replica was rebuilt from a snapshot after a quarantine.
