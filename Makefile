@@ -76,8 +76,8 @@ demo: setup
 	@exec scripts/demo
 
 bench:
-	@scripts/setup redis-server redis-tools etcd-server $(if $(filter protocols,$(ARGS)),wrk) $(if $(filter engine,$(ARGS)),rocksdb-tools)
-	@$(if $(KV_BUILT),,scripts/build-release kvnode kvbench $(if $(filter changes scale failures,$(ARGS)),kvctl))
+	@scripts/setup redis-server redis-tools etcd-server $(if $(filter protocols,$(ARGS)),wrk) $(if $(filter engine,$(ARGS)),rocksdb-tools) $(if $(filter transactions,$(ARGS)),python3-venv)
+	@$(if $(KV_BUILT),,scripts/build-release kvnode kvbench $(if $(filter changes scale transactions failures,$(ARGS)),kvctl))
 	@exec scripts/bench $(ARGS)
 
 dist: setup

@@ -16,6 +16,7 @@ Environment = collections.namedtuple("Environment", "folder requirements")
 TESTS = Environment(ROOT / ".build/python", ROOT / "scripts/python-requirements.txt")
 COMMON = Environment(ROOT / ".build/apps/common", APPS / "requirements-common.txt")
 ARQ = Environment(ROOT / ".build/apps/arq", APPS / "requirements-arq.txt")
+QUEUES = Environment(ROOT / ".build/apps/queues", APPS / "requirements-queues.txt")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -84,12 +85,16 @@ def install(framework):
         if not shutil.which("sidekiq"):
             raise ClusterError("sidekiq is not installed; run `sudo apt-get install -y ruby-sidekiq`, or name the other frameworks")
         return subprocess.run(["sidekiq", "--version"], capture_output=True, text=True, check=True).stdout.split()[-1]
-    folder, requirements = framework.environment
-    version = dict(line.lower().split("==") for line in requirements.read_text().splitlines() if "==" in line)[framework.name]
-    if not any(folder.glob(f"lib/*/site-packages/{framework.name.replace('-', '_')}-{version}.dist-info")):
+    return install_package(framework.environment, framework.name)
+
+
+def install_package(environment, name):
+    folder, requirements = environment
+    version = dict(line.lower().split("==") for line in requirements.read_text().splitlines() if "==" in line)[name]
+    if not any(folder.glob(f"lib/*/site-packages/{name.replace('-', '_')}-{version}.dist-info")):
         say(f"installing {requirements.relative_to(ROOT)} into {folder.relative_to(ROOT)} …", sys.stderr)
         for command in ([sys.executable, "-m", "venv", folder],
                         [folder / "bin/python3", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", requirements]):
             if subprocess.run(command, stdout=sys.stderr, check=False).returncode != 0:
-                raise ClusterError(f"cannot install {framework.name}; check that python3-venv is installed and that PyPI is reachable")
+                raise ClusterError(f"cannot install {name}; check that python3-venv is installed and that PyPI is reachable")
     return version

@@ -42,14 +42,34 @@ def wait_for_rest(cluster, timeout=180):
     raise ClusterError(f"placement did not come to rest within {timeout} s:\n{cluster.kvctl('placement', 'status')}")
 
 
+def coordinator(cluster, timeout=30):
+    """The node that leads shard 0, and therefore runs the transactions across groups."""
+    deadline = time.monotonic() + timeout
+    while time.monotonic() < deadline:
+        for group in layout(cluster).groups:
+            if 0 in group.shards and group.leader:
+                return cluster.node(group.leader)
+        time.sleep(0.1)
+    raise ClusterError(f"shard 0 has no leader after {timeout} s")
+
+
+def shard_of(key, shards):
+    """The shard of a key without a {tag}."""
+    return ((binascii.crc_hqx(key, 0) % SLOTS + 1) * shards - 1) // SLOTS
+
+
+def group_of(groups, key):
+    shard = shard_of(key, sum(len(group.shards) for group in groups))
+    return next(group for group in groups if shard in group.shards)
+
+
 def keys_by_group(groups, count):
     """The first `count` keys of a fixed ascending sequence, by the id of their group."""
     owners = {shard: group.id for group in groups for shard in group.shards}
     found = {group.id: [] for group in groups}
     for number in range(count):
         key = b"key:%012d" % number
-        slot = binascii.crc_hqx(key, 0) % SLOTS
-        found[owners[((slot + 1) * len(owners) - 1) // SLOTS]].append(key)
+        found[owners[shard_of(key, len(owners))]].append(key)
     return found
 
 

@@ -11,6 +11,7 @@ from benchmark.sections import (
     overview,
     protocols,
     scale,
+    transactions,
 )
 
 OVERVIEW = overview.MEASUREMENTS
@@ -19,6 +20,7 @@ SECTIONS = {
     "types": collection_types.MEASUREMENTS + messaging.MEASUREMENTS,
     "changes": changes.MEASUREMENTS,
     "scale": scale.MEASUREMENTS,
+    "transactions": transactions.MEASUREMENTS,
     "protocols": protocols.MEASUREMENTS,
     "engine": engine.MEASUREMENTS,
     "failures": failures.MEASUREMENTS,
