@@ -6,12 +6,13 @@ import KVShard
 
 /// A command from a log entry, decoded for display.
 struct LoggedCommand {
-    /// The deepest nesting in a log is a transaction inside a session.
-    private static let depthMax = 2
+    /// The deepest nesting in a log is a transaction inside a claim inside a write set.
+    private static let depthMax = 3
 
     let shard: ShardID
-    let epoch: Epoch
-    private(set) var operation: String
+    /// Nil for the writes in a decision, which does not record their shards' epochs.
+    let epoch: Epoch?
+    var operation: String
     private(set) var key: [UInt8]
     var value: [UInt8]?
     /// Options such as the condition and the expiry, unless they have their defaults.
@@ -20,8 +21,10 @@ struct LoggedCommand {
     private var arguments: [[UInt8]]?
     /// The other keys that the command names.
     private var otherKeys: [[UInt8]] = []
-    /// The nested requests: a transaction's operations, or the request wrapped in a session or idempotency token.
-    private var requests: [LoggedCommand] = []
+    /// The nested requests: those of a transaction or write set, or the one in a session or idempotency token.
+    var requests: [LoggedCommand] = []
+    /// Whether the command decides a round, and so stores its nested requests without applying them.
+    var isDecision = false
 
     /// Decodes an entry's commands, stopping at the first malformed command.
     ///
@@ -35,15 +38,14 @@ struct LoggedCommand {
             while let command = try? reader.next(),
                 let request = try? Request(command.request(in: payload), from: .logged)
             {
-                commands.append(LoggedCommand(command, request))
+                commands.append(LoggedCommand(request, shard: command.shard, epoch: command.epoch))
             }
             return commands
         }
     }
 
-    init(_ command: EntryCommand, _ request: Request, depth: Int = 0) {
-        shard = command.shard
-        epoch = command.epoch
+    init(_ request: Request, shard: ShardID, epoch: Epoch?, depth: Int = 0) {
+        (self.shard, self.epoch) = (shard, epoch)
         operation = "\(request.operation)"
         key = Array(request.key)
         switch request.body {
@@ -61,7 +63,7 @@ struct LoggedCommand {
             if let orphan = try? Collector.Orphan(fields, in: request.slot) { note(orphan) }
         case .transaction(let bytes) where depth < Self.depthMax:
             let inner = (try? Request.requests(ofTransaction: bytes)) ?? []
-            requests = inner.map { LoggedCommand(command, $0, depth: depth + 1) }
+            requests = inner.map { LoggedCommand($0, shard: shard, epoch: epoch, depth: depth + 1) }
         case .rows(let fields):
             guard let rows = try? LoggedRows(fields, in: request.slot) else { break }
             key = rows.changes.keys.first.map { Array($0.key) } ?? []
@@ -70,6 +72,7 @@ struct LoggedCommand {
         case .runParts(let fields):
             guard let parts = try? LoggedParts(fields, in: request.slot) else { break }
             details += [("collection", .number(parts.head.id)), ("parts", .number(parts.count))]
+        case .round(let fields) where depth == 0: note(round: fields)
         case .allowance(let bytes, let readBytes):
             details += [("bytes", .number(bytes)), ("readBytes", .number(readBytes))]
         case .history(let fields):
@@ -80,7 +83,7 @@ struct LoggedCommand {
         case .claim(_, let bytes) where depth < Self.depthMax, .inSession(_, let bytes) where depth < Self.depthMax,
             .once(_, _, let bytes) where depth < Self.depthMax:
             guard let inner = try? Request(bytes, from: .logged) else { break }
-            requests = [LoggedCommand(command, inner, depth: depth + 1)]
+            requests = [LoggedCommand(inner, shard: shard, epoch: epoch, depth: depth + 1)]
         default: break
         }
     }
@@ -127,9 +130,9 @@ struct LoggedCommand {
         }
     }
 
-    func fields(showsValue: Bool, _ output: Output) -> [(String, JSONValue)] {
+    func fields(showsValue: Bool) -> [(String, JSONValue)] {
         var fields: [(String, JSONValue)] = [
-            ("shard", .number(UInt64(shard.rawValue))), ("epoch", .number(epoch.rawValue)),
+            ("shard", .number(UInt64(shard.rawValue))), ("epoch", .optional(epoch?.rawValue)),
             ("operation", .text(operation)), ("key", .bytes(key)),
         ]
         if let value {
@@ -141,33 +144,37 @@ struct LoggedCommand {
             if showsValue { fields.append(("arguments", .list(arguments.map { .bytes($0) }))) }
         }
         if !requests.isEmpty {
-            fields.append(("requests", .list(requests.map { .object($0.fields(showsValue: showsValue, output)) })))
+            fields.append(("requests", .list(requests.map { .object($0.fields(showsValue: showsValue)) })))
         }
         return fields + details.map { ($0.name, $0.value) }
     }
 
     func text(showsValue: Bool, _ output: Output) -> String {
-        "shard \(shard) " + requestText(showsValue: showsValue, output)
+        "shard \(shard) " + requestText(showsValue: showsValue, output.keyFormat)
     }
 
-    private func requestText(showsValue: Bool, _ output: Output) -> String {
-        var text = "\(operation) \(output.keyFormat.show(key))"
+    func requestText(showsValue: Bool, _ keyFormat: KeyFormat) -> String {
+        var text = "\(operation) \(keyFormat.show(key))"
         if let arguments, showsValue {
-            text = ([operation] + arguments.map(output.keyFormat.show)).joined(separator: " ")
+            text = ([operation] + arguments.map(keyFormat.show)).joined(separator: " ")
         } else if let arguments {
             text += " (\(SSTDump.count(arguments.count, "argument")), \(arguments.reduce(0) { $0 + $1.count }) bytes)"
         }
         if !requests.isEmpty {
-            text += "[" + requests.map { $0.requestText(showsValue: showsValue, output) }.joined(separator: "; ") + "]"
+            text +=
+                "[" + requests.map { $0.requestText(showsValue: showsValue, keyFormat) }.joined(separator: "; ") + "]"
         }
         if let value {
             text += " \(value.count) bytes"
-            if showsValue { text += "  " + output.keyFormat.show(value) }
+            if showsValue { text += "  " + keyFormat.show(value) }
         }
         for (name, value) in details {
             switch value {
             case .text(let word): text += " \(name) \(word)"
             case .number(let number): text += " \(name) \(number)"
+            case .list(let values):
+                let numbers = values.compactMap { if case .number(let number) = $0 { "\(number)" } else { nil } }
+                text += " \(name) \(numbers.isEmpty ? "-" : numbers.joined(separator: ","))"
             default: break
             }
         }

@@ -10,7 +10,11 @@ import KVShard
 struct PartedCommands {
     /// The stored parts that no `runParts` command has used yet.
     private var parts: [PageKey: [UInt8]] = [:]
-    /// Whether a `runParts` command referred to parts that are no longer in the log.
+    /// The parts of each shard's unfinished write set, by their number.
+    private var writeSets: [ShardID: (round: RoundID, parts: [UInt32: [UInt8]])] = [:]
+    /// Each shard's last finished round, because a step can be logged more than once.
+    private var finished: [ShardID: RoundID] = [:]
+    /// Whether a command referred to parts that are no longer in the log.
     private(set) var isIncomplete = false
 
     /// Returns the commands in an entry.
@@ -36,6 +40,8 @@ struct PartedCommands {
                     let logged = try? LoggedParts(fields, in: request.slot)
                 {
                     commands += take(logged, for: command)
+                } else if case .round(let fields) = request.body, let step = try? RoundCommand(fields) {
+                    commands += follow(step, for: command)
                 }
             }
             return commands
@@ -51,12 +57,29 @@ struct PartedCommands {
             }
             joined += part
         }
-        return joined.withUnsafeBytes { bytes in
-            var (reader, commands) = (ByteReader(bytes), [LoggedCommand]())
-            while let encoded = try? reader.readLengthPrefixed(), let request = try? Request(encoded, from: .logged) {
-                commands.append(LoggedCommand(command, request))
+        return LoggedCommand.commands(joinedIn: joined, shard: command.shard, epoch: command.epoch)
+    }
+
+    /// Remembers a part of a write set, or returns the commands of the parts that a finish applies.
+    private mutating func follow(_ logged: RoundCommand, for command: EntryCommand) -> [LoggedCommand] {
+        let (shard, round) = (command.shard, logged.round)
+        guard round > finished[shard] ?? RoundID(), round >= writeSets[shard]?.round ?? round else { return [] }
+        switch logged.step {
+        case .part(let number, let part):
+            if writeSets[shard]?.round != round { writeSets[shard] = (round, [:]) }
+            writeSets[shard]?.parts[number] = part
+            return []
+        case .finish(let writes?) where writes.partCount > 0:
+            finished[shard] = round
+            guard let stored = writeSets.removeValue(forKey: shard), stored.round == round,
+                stored.parts.count == writes.partCount
+            else {
+                isIncomplete = true
+                return []
             }
-            return commands
+            let joined = stored.parts.ordered { $0.key < $1.key }.flatMap(\.value)
+            return LoggedCommand.commands(joinedIn: joined, shard: shard, epoch: command.epoch)
+        default: return []
         }
     }
 }

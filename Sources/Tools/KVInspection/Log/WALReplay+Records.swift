@@ -176,7 +176,7 @@ extension WALReplay {
             return .object([
                 ("index", .number(entry.index)), ("term", .number(entry.term)), ("kind", .text("\(entry.kind)")),
                 ("time", .number(entry.time)), ("bytes", .count(entry.payload.count)),
-                ("commands", .list(commands.map { .object($0.fields(showsValue: selection.showsValues, output)) })),
+                ("commands", .list(commands.map { .object($0.fields(showsValue: selection.showsValues)) })),
             ])
         }
         output.row("record", location + [("group", .number(UInt64(group.rawValue))), ("entries", .list(shown))], "")
@@ -285,7 +285,7 @@ extension WALReplay {
                     ("group", .number(UInt64(group.rawValue))), ("index", .number(entry.index)),
                     ("term", .number(entry.term)),
                     ("time", .number(entry.time)),
-                ] + command.fields(showsValue: true, output),
+                ] + command.fields(showsValue: true),
                 ""
             )
         }

@@ -41,7 +41,8 @@ extension WALReplay {
     ) throws(ToolFailure) -> ToolExit {
         let source = try ReplaySource(fileSystem, Paths.trimmed(name), options)
         let chosen = try source.tablets(options.shard)
-        let (index, warnings) = try source.lastIndex(options.until, chosen)
+        let (index, notes) = try source.lastIndex(options.until, chosen)
+        var warnings = notes
         try fileSystem.makeNewDirectory(directory)
         var rows: [[JSONValue]] = []
         for tablet in chosen {
@@ -52,6 +53,9 @@ extension WALReplay {
                 // the directory is not empty.
                 try? fileSystem.removeTree(directory)
                 throw error
+            }
+            if result.mark.flags.contains(.locked) {
+                warnings.append(RoundRow.warning(about: "shard \(tablet.name.shard)"))
             }
             rows.append([
                 .number(UInt64(tablet.name.shard.rawValue)), .text(target), .number(tablet.report.mark.appliedIndex),

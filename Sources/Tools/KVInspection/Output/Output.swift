@@ -161,7 +161,8 @@ package final class Output {
     package func shownKey(_ stored: [UInt8]) -> String {
         switch StoredKey(stored, isRaw: showsRawKeys) {
         case .user(let key), .raw(let key): keyFormat.show(key)
-        case .system(let name): "(system) " + keyFormat.show(name)
+        case .system(let name):
+            RoundRow(.system(name)).map { "(transaction) \($0.name)" } ?? "(system) " + keyFormat.show(name)
         case .collection(let page):
             "(collection \(page.id), slot \(page.slot.rawValue)) \(page.part)"
                 + (page.part == .head ? "" : " \(page.number)")
@@ -173,7 +174,9 @@ package final class Output {
     package func keyFields(_ stored: [UInt8], _ name: String = "key") -> [(String, JSONValue)] {
         switch StoredKey(stored, isRaw: showsRawKeys) {
         case .user(let key), .raw(let key): [(name, .bytes(key))]
-        case .system(let key): [(name, .bytes(key)), ("system", .flag(true))]
+        case .system(let key):
+            [(name, .bytes(key)), ("system", .flag(true))]
+                + (RoundRow(.system(key)).map { [("transaction", .text($0.name))] } ?? [])
         case .collection(let page):
             [
                 (name, .bytes(stored)), ("system", .flag(true)), ("collection", .number(page.id)),

@@ -47,7 +47,7 @@ extension SSTDump {
         let verdict = Verdict(
             targets.flatMap(\.findings),
             tornTails: targets.flatMap(\.tornTails),
-            "\(Self.count(count, "key"))" + whatLogsHave(beyond: targets)
+            "\(Self.count(count, "key"))" + whatLogsHave(beyond: targets) + unfinishedRounds(in: targets)
         )
         guard incompleteCount > 0 else { return verdict }
         return Verdict(
@@ -91,6 +91,11 @@ extension SSTDump {
             newest[shard] = max(newest[shard] ?? 0, epoch)
         }
         return targets.filter { target in shardAndEpoch(target).map { newest[$0.shard] == $0.epoch } ?? true }
+    }
+
+    private func unfinishedRounds(in targets: [SSTableTarget]) -> String {
+        let locked = targets.filter { $0.manifest?.mark.flags.contains(.locked) == true }.compactMap(\.directory)
+        return locked.isEmpty ? "" : "; " + RoundRow.warning(about: locked.joined(separator: ", "))
     }
 
     /// Returns a hint for the user if a node's log has entries that are not yet in the exported tables.

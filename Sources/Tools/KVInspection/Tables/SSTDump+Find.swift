@@ -147,7 +147,7 @@ extension SSTDump {
                 ("where", .text("log")), ("log", .text(log)), ("place", .text(found.location)),
                 ("group", .number(UInt64(found.group.rawValue))), ("index", .number(found.index)),
                 ("term", .number(found.term)), ("time", .number(found.time)),
-            ] + found.command.fields(showsValue: false, output),
+            ] + found.command.fields(showsValue: false),
             text:
                 "log \(log), \(found.location): group \(found.group), entry \(found.index) (term \(found.term)): "
                 + found.command.text(showsValue: false, output),

@@ -93,12 +93,13 @@ package struct SSTDump {
                 ("lastSequence", .number(manifest.lastSequence)), ("appliedIndex", .number(mark.appliedIndex)),
                 ("appliedTerm", .number(mark.appliedTerm)), ("revision", .number(mark.revision)),
                 ("loggedTime", .number(mark.loggedTime)), ("epoch", .number(mark.epoch.rawValue)),
-                ("frozen", .flag(mark.flags.contains(.frozen))),
+                ("frozen", .flag(mark.flags.contains(.frozen))), ("locked", .flag(mark.flags.contains(.locked))),
             ],
             "tablet \(directory): \(Self.count(manifest.tables.count, "table")), \(bytes) bytes, applied index \(mark.appliedIndex)"
                 + " (term \(mark.appliedTerm)), revision \(mark.revision), sequence \(manifest.lastSequence)"
                 + (manifest.isClosed ? ", closed" : ", not closed cleanly")
         )
+        if mark.flags.contains(.locked) { output.heading("locked: a transaction across groups has not finished here") }
         guard mark.flags.contains(.keepsHistory) else { return }
         output.row(
             "history",
