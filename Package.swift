@@ -257,8 +257,8 @@ let tree: [[Module]] = [
             "kvctl",
             .executable,
             [
-                "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVInspection", "KVPosix",
-                "KVRESPReader", "KVRedisFormat", "ArgumentParser", "NIOCore", "SystemPackage",
+                "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVInspection", "KVPlacement",
+                "KVPosix", "KVRESPReader", "KVRedisFormat", "ArgumentParser", "NIOCore", "SystemPackage",
             ]
         ),
         Module(

@@ -48,11 +48,13 @@ extension PlacementDriver {
         if isPaused {
             plan.notes.append("Placement is paused: the driver begins no step until 'kvctl placement resume'.")
         }
-        if future.state.hasFurtherGroups, !present.state.hasFurtherGroups {
+        let isAgreed = future.state.placement?.mayDivide == true && present.state.placement?.mayDivide != true
+        if future.state.hasFurtherGroups || isAgreed, !present.state.hasFurtherGroups {
             let use = present.multiSlotAge.map {
-                " The last request over several slots was \(Words.time($0 * 1_000_000)) ago."
+                "The last request over several slots was \(Words.time($0 * 1_000_000)) ago."
             }
-            plan.notes.append(Words.priceOfDividing + (use ?? ""))
+            plan.notes += present.costsOfDividing
+            if let use { plan.notes.append(use) }
         }
         return plan
     }

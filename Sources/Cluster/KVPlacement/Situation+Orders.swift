@@ -113,11 +113,15 @@ extension Situation {
     }
 
     /// A warning that an added node will get no data, because the only data group may not be divided.
+    ///
+    /// If nothing prevents dividing, it warns of members that are too old for transactions across groups.
     package var noteOnDividing: String? {
-        guard state.placement != nil, !state.hasFurtherGroups, state.voters.count > replicas else { return nil }
+        guard state.placement != nil, state.voters.count > replicas else { return nil }
+        let upgrade = DividingCosts.warning(about: oldNodes)
+        guard !state.hasFurtherGroups else { return upgrade }
         let never = "the cluster has one group and placement.divide is never. Set it to ask or auto to use more nodes"
         return (settings.divide == .never ? never : questionOnDividing).map {
             "further nodes add no capacity yet: " + $0
-        }
+        } ?? upgrade
     }
 }

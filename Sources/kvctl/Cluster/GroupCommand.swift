@@ -1,6 +1,7 @@
 import ArgumentParser
 import KVBase
 import KVClient
+import KVPlacement
 import SystemPackage
 
 struct GroupCommand: AsyncParsableCommand {
@@ -139,14 +140,13 @@ private struct GroupShow: AsyncParsableCommand {
 private struct GroupAdd: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add",
-        abstract: "Add an empty group. This restricts MULTI.",
+        abstract: "Add an empty group.",
         discussion: """
             With placement on, the cluster adds groups automatically as it grows. With placement off, a group has a \
             replica on every node and cannot be removed.
 
-            After the first 'group add', all keys in MULTI/EXEC must be in one group, or share a {tag}. Some \
-            clients wrap every pipeline in MULTI, so read docs/operations/placement.md first. On a terminal, the \
-            command asks for confirmation.
+            \(DividingCosts.text) Transactions across groups fail while a member's version lacks them. Read \
+            docs/operations/placement.md first. On a terminal, the command asks for confirmation.
 
             All nodes must run a version that supports multiple groups. Older versions can no longer open the nodes' \
             data.
@@ -169,7 +169,7 @@ private struct GroupAdd: AsyncParsableCommand {
             let isRemovable = (try? await session.client.placement().isEnabled) ?? false
             let warning =
                 (isRemovable ? "" : "the group cannot be removed; ")
-                + "from now on, all keys in MULTI/EXEC must be in one group"
+                + "transactions across groups are slower, and a plain MSET is atomic only within a group"
             if !yes, !order.dryRun {
                 try Confirmation.require(
                     "Add a group to \(session.clusterText(.administration))? If you do, \(warning)."

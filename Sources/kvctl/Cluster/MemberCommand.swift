@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import KVBase
 import KVClient
+import KVPlacement
 import SystemPackage
 
 struct MemberCommand: AsyncParsableCommand {
@@ -128,7 +129,8 @@ enum MemberChanges {
     private static func note(on consequence: Consequence, _ placement: ClusterPlacement, hasWaited: Bool) -> String {
         if consequence == .emptying, hasWaited { return "" }
         if placement.isPaused { return "placement is paused, so no data moves until 'kvctl placement resume'\n" }
-        return (consequence == .filling ? "the cluster fills the node" : "keep the node running until it is empty")
+        let filling = "note: \(DividingCosts.text)\nthe cluster fills the node"
+        return (consequence == .filling ? filling : "keep the node running until it is empty")
             + "; 'kvctl placement status --wait' follows the progress\n"
     }
 

@@ -2,11 +2,14 @@ import Glibc
 
 /// Asks the user to confirm an irreversible action.
 enum Confirmation {
+    /// Whether there is a terminal to ask on.
+    static var isPossible: Bool { isatty(STDIN_FILENO) == 1 && isatty(STDERR_FILENO) == 1 }
+
     /// Asks for confirmation on the terminal.
     ///
     /// Without a terminal it returns true, so that scripts continue.
     static func isGiven(_ question: String) -> Bool {
-        guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1 else { return true }
+        guard isPossible else { return true }
         write("\(question)\nType yes to continue: ", to: .standardError)
         return isYes(readLine())
     }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVClient
+import KVPlacement
 
 /// Shows and steers the placement driver.
 struct PlacementCommand: AsyncParsableCommand {
@@ -149,9 +150,11 @@ private struct PlacementDivide: AsyncParsableCommand {
         commandName: "divide",
         abstract: "Allow the cluster to divide groups, although clients use transactions over several slots.",
         discussion: """
-            More nodes can share the data only if there are several groups. With several groups, all keys in \
-            MULTI/EXEC must be in one group, or share a {tag}. The agreement also covers all later dividing. Read \
-            docs/operations/placement.md first. On a terminal, the command asks for confirmation.
+            More nodes can share the data only if there are several groups. \(DividingCosts.text)
+
+            Dividing cannot be undone, and the agreement also covers all later dividing. Afterwards, versions \
+            without transactions across groups can no longer join. Read docs/operations/placement.md first. On a \
+            terminal, the command asks for confirmation.
             """
     )
     @OptionGroup var order: OrderOptions
@@ -160,8 +163,10 @@ private struct PlacementDivide: AsyncParsableCommand {
 
     func run() async throws {
         try await order.perform { session in
-            if !yes, !order.dryRun {
-                try Confirmation.require("Allow dividing? Afterwards, all keys in MULTI/EXEC must be in one group.")
+            if !yes, !order.dryRun, Confirmation.isPossible {
+                // Only the cluster knows whether a member is too old for transactions across groups.
+                let notes = try await session.client.changePlacement(.agreeToDivide, isDryRun: true).notes
+                try Confirmation.require((notes + ["Allow dividing? It cannot be undone."]).joined(separator: "\n"))
             }
             try await order.give(.agreeToDivide, session, "allow dividing", waiting, for: .rest)
         }

@@ -110,7 +110,9 @@ final class ShardOrders: @unchecked Sendable {
             }
             if let reason = state.refusalOfGroup { throw ServiceError(.conflict, reason) }
             if state.placement == nil, let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }
-            if state.featureLevel < Self.levelOfGroups {
+            if let rise = cluster.riseForDividing {
+                control.proposeControl(rise.encoded)
+            } else if state.featureLevel < Self.levelOfGroups {
                 // Raise the feature level first, so that older versions of kv stop before they reach an unknown
                 // command.
                 control.proposeControl(try cluster.rise(to: Self.levelOfGroups, for: "additional groups").encoded)

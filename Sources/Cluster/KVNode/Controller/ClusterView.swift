@@ -193,6 +193,23 @@ final class ClusterView: @unchecked Sendable {
             || (settings.featureLevel >= level && connected.values.allSatisfy { $0.featureLevel >= level })
     }
 
+    /// The members that lacked transactions across groups when this node last saw them.
+    var nodesWithoutCoordinator: [NodeID] {
+        guard featureLevel < FeatureLevel.transactions else { return [] }
+        return controller.state.nodes.keys.ordered().filter {
+            ($0 == settings.node ? settings.featureLevel : peers.seenLevels[$0] ?? .max) < FeatureLevel.transactions
+        }
+    }
+
+    /// The command that enables transactions across groups; nil if they are enabled, or a member is away or too old.
+    ///
+    /// A cluster proposes it before it adds a group. If that were left to the first request across groups, one dead
+    /// node could make the request fail.
+    var riseForDividing: ControllerCommand? {
+        guard featureLevel < FeatureLevel.transactions else { return nil }
+        return try? rise(to: UInt32(FeatureLevel.transactions), for: "transactions across groups")
+    }
+
     func noteFeatureLevel() {
         clusterLevel.store(UInt8(clamping: controller.state.featureLevel), ordering: .relaxed)
         shareLayout()

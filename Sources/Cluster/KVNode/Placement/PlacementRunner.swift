@@ -35,6 +35,8 @@ final class PlacementRunner: @unchecked Sendable {
     private let memberList: MemberList
 
     private(set) var placing = PlacementWork()
+    /// Whether the driver has divided a group on this node, so that the feature level should rise as soon as it can.
+    private var hasDivided = false
 
     init(
         _ context: NodeContext,
@@ -86,6 +88,7 @@ final class PlacementRunner: @unchecked Sendable {
         situation.wallMilliseconds = host.clock.wallMilliseconds
         situation.clockToleranceMilliseconds = SteadyTime.slewMillisecondsMax
         situation.wrongClocks = host.wrongClocks
+        situation.oldNodes = cluster.nodesWithoutCoordinator
         situation.plantedBugs = settings.plantedBugs
         return situation
     }
@@ -125,6 +128,8 @@ final class PlacementRunner: @unchecked Sendable {
         let situation = situation
         let decision = placing.driver.decide(situation)
         placing.note(decision)
+        if decision.steps.contains(where: { $0.kind == .divide }) { hasDivided = true }
+        if hasDivided, let rise = cluster.riseForDividing { control.proposeControl(rise.encoded) }
         for command in decision.commands { control.proposeControl(command.encoded) }
         for step in decision.steps {
             log.info("began a placement step", metadata: ["group": "\(step.group)", "reason": "\(step.text)"])
@@ -224,6 +229,11 @@ final class PlacementRunner: @unchecked Sendable {
         for change: ParsedPlacementChange,
         in present: Situation
     ) throws(ServiceError) -> [ControllerCommand] {
+        switch change {
+        case .agreeToDivide, .addGroup:
+            return try [cluster.riseForDividing].compactMap(\.self) + present.commands(for: change)
+        default: break
+        }
         guard case .turnOn = change, !cluster.isPlaced else { return try present.commands(for: change) }
         if let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }
         let rise = try cluster.rise(to: PlacementPolicy.featureLevel, for: "placement")

@@ -18,6 +18,8 @@ package struct Situation: Sendable {
     package var wrongClocks: Set<NodeID> = []
     /// How far a group's logged time may be ahead of the clock before its shard moves are blocked.
     package var clockToleranceMilliseconds: UInt64 = 0
+    /// The members whose release lacks transactions across groups.
+    package var oldNodes: [NodeID] = []
     /// Bugs that a test switched on.
     package var plantedBugs: PlantedBugs = []
 
@@ -41,9 +43,8 @@ package struct Situation: Sendable {
 
     /// The time since the last multi-slot request, in milliseconds.
     ///
-    /// The driver checks this value because dividing the only data group could break such requests. The value is nil if
-    /// there was no such request in the past week. It is also nil if there are several data groups, because each
-    /// request is then already limited to one group.
+    /// The driver checks this value because dividing the only data group slows such requests, and splits an MSET.
+    /// The value is nil if there was no such request in the past week, or if the group is already divided.
     var multiSlotAge: UInt64? {
         guard !state.hasFurtherGroups,
             let last = [reportedMultiSlotUse, state.lastMultiSlotUse.values.max()].compactMap(\.self).max()
@@ -52,10 +53,14 @@ package struct Situation: Sendable {
         return age < Self.weekMilliseconds ? age : nil
     }
 
+    var costsOfDividing: [String] { [DividingCosts.text, DividingCosts.warning(about: oldNodes)].compactMap(\.self) }
+
     /// A message that asks the operator for consent to divide the only data group; nil if no consent is needed.
     var questionOnDividing: String? {
         guard settings.divide == .ask, state.placement?.mayDivide != true, let age = multiSlotAge else { return nil }
+        let costs = costsOfDividing.joined(separator: " ")
         return "the cluster served a request over several slots \(Words.time(age * 1_000_000)) ago, so its only group"
-            + " is not divided (placement.divide is ask). \(Words.priceOfDividing) To agree, run 'kvctl placement divide'"
+            + " is not divided (placement.divide is ask). \(costs) Dividing cannot be undone."
+            + " To agree, run 'kvctl placement divide'"
     }
 }

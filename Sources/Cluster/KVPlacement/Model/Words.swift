@@ -3,8 +3,6 @@ import KVService
 
 /// Formats numbers and lists for the driver's explanations.
 enum Words {
-    static let priceOfDividing = "With several groups, the keys of a transaction or script must be in one group."
-
     static func size(_ bytes: UInt64) -> String {
         for (shift, unit) in [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")] where bytes >> shift > 0 {
             return "\(bytes >> shift).\(bytes >> (shift - 10) % 1_024 * 10 / 1_024) \(unit)"
