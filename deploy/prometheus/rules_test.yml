@@ -366,3 +366,17 @@ tests:
             exp_annotations:
               summary: "a raised no_majority"
               description: "See kvctl status or GET /readyz for details."
+
+  - name: slots stay locked, so requests fail in a healthy group
+    interval: 15s
+    input_series:
+      - {series: 'kv_alarm{job="kv", instance="a", alarm="slots_locked"}', values: "1x20"}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: KVAlarm}
+      - eval_time: 15s
+        alertname: KVAlarmCritical
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv, instance: a, alarm: slots_locked}
+            exp_annotations:
+              summary: "a raised slots_locked"
+              description: "See kvctl status or GET /readyz for details."
