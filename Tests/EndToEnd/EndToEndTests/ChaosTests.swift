@@ -29,11 +29,12 @@ extension EndToEnd {
             #expect(run.text.contains("verdict: linearizable"), "\(run.everything)")
         }
 
-        @Test(.thorough) func `chaos while groups move between six nodes loses no key and no event`() throws {
-            let faults = ["--watch", "--seed", "11", "--only", "move,drain,kill,cut,join-and-leave"]
+        @Test(.thorough) func `chaos while groups move between six nodes loses no key, event or transfer`() throws {
+            let faults = ["--watch", "--transfers", "--seed", "11", "--only", "move,drain,kill,cut,join-and-leave"]
             let run = try script("chaos", ["--nodes", "6", "--placement", "--minutes", "0.35"] + faults, within: 300)
             #expect(try run.successfulText().contains("verdict: linearizable"), "\(run.everything)")
             #expect(run.text.contains("were told to every consumer"), "\(run.everything)")
+            #expect(run.text.contains("restored backups have the right sum"), "\(run.everything)")
         }
 
         @Test(.long)
