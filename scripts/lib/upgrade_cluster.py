@@ -1,15 +1,20 @@
 """Prepare and check the cluster of scripts/upgrade-test, as far as the old release has the features for it."""
 
+import contextlib
 import pathlib
 import subprocess
 import tempfile
 import time
 
+from bank import Teller, book_reads, check_books, open_accounts, outcomes_of
 from local_cluster import ClusterError, LocalCluster
 from placement import wait_for_rest
-from upgrade_load import POLL_SECONDS, WAIT_SECONDS_MAX
+from redis_server import Client
+from upgrade_load import POLL_SECONDS, WAIT_SECONDS_MAX, ask_until_served
+from upgrade_writes import Outcome
 
 SEVERAL_GROUPS = {"placement.shards_per_group": "4", "placement.divide": "auto"}
+TRANSFERS_PER_NODE = 10
 
 
 def group_settings(kvnode: str) -> dict[str, str]:
@@ -45,3 +50,19 @@ def wait_for_equal_replicas(cluster: LocalCluster) -> None:
             if "DIFFERENT" in str(error) or time.monotonic() > deadline:
                 raise
         time.sleep(10 * POLL_SECONDS)
+
+
+def transfer_across_groups(cluster: LocalCluster) -> int:
+    """Sends transactions and scripts over several groups to every node, and returns their number. All must succeed."""
+    tellers = [Teller(number, seed=0) for number in range(2)]
+    for node in cluster.nodes:
+        with contextlib.closing(Client(node.resp)) as client:
+            if node is cluster.nodes[0]:
+                open_accounts(client)
+            for teller in tellers * TRANSFERS_PER_NODE:
+                teller.transfer(client)
+    outcomes, count = outcomes_of(tellers), len(cluster.nodes) * len(tellers) * TRANSFERS_PER_NODE
+    check_books(outcomes, ask_until_served(cluster, book_reads(outcomes)))
+    if (succeeded := sum(teller.outcomes.count(Outcome.ACKNOWLEDGED) for teller in tellers)) != count:
+        raise ClusterError(f"only {succeeded} of {count} transactions across groups succeeded after the upgrade")
+    return count
