@@ -2,6 +2,7 @@
 
 import collections
 import dataclasses
+import re
 import shutil
 import subprocess
 import sys
@@ -9,6 +10,7 @@ import sys
 from local_cluster import ROOT, ClusterError, say
 
 APPS = ROOT / "scripts/lib/apps"
+DATABASES = 16
 ROUND_JOBS = 3
 ROUND_SECONDS = 0.5
 
@@ -23,9 +25,9 @@ QUEUES = Environment(ROOT / ".build/apps/queues", APPS / "requirements-queues.tx
 class Framework:
     # The name of its package.
     name: str
-    # None for Sidekiq, which is a Debian package.
+    # None if it comes from Debian.
     environment: Environment
-    # The arguments of `python3`, or whole commands for Sidekiq. The first process is the producer.
+    # The arguments of `python3`, or whole commands if it comes from Debian. The first process is the producer.
     commands: list
     uses: str
     # The framework's own behaviour if a connection breaks, as with Redis. It justifies the next two numbers.
@@ -38,6 +40,8 @@ class Framework:
     recovery_seconds: int = 3
     # Whether interrupted jobs return to the queue only after their worker has ended.
     recovers_by_restart: bool = False
+    # The Debian packages that it needs, separated by spaces. The first one gives its version.
+    packages: str = ""
 
     def command_lines(self, url):
         program = [str(self.environment.folder / "bin/python3")] if self.environment else []
@@ -46,7 +50,7 @@ class Framework:
 
 # The default pool can hang if its connections break during a job, with redis-server too. See docs/use/frameworks.md.
 CELERY_WORKER = "-m celery -A celery_app worker --pool solo --concurrency 1 --loglevel INFO"
-# The position in this list is the number of the framework's database.
+# The position in this list is the number of the framework's database, modulo DATABASES.
 FRAMEWORKS = [
     Framework("celery", TESTS, ["-m celery_app", CELERY_WORKER], "broker and results",
               "can lose the job being popped, and repeat the four reserved jobs and the one being sent", 1, 5,
@@ -75,17 +79,36 @@ FRAMEWORKS = [
               "can repeat the entry that it has not acknowledged", 0, 1, has_results=True),
     Framework("django-cacheops", COMMON, ["-m cacheops_app"], "query cache", "never reads a stale row after a successful save", 0, 0),
     Framework("sidekiq", None, ["ruby {apps}/sidekiq_app.rb", "sidekiq --require {apps}/sidekiq_app.rb --concurrency 1"],
-              "queue and schedule", "can lose or repeat one queued and one scheduled job", 2, 2, recovery_seconds=5),
+              "queue and schedule", "can lose or repeat one queued and one scheduled job", 2, 2, recovery_seconds=5, packages="ruby-sidekiq"),
+    Framework("bullmq", QUEUES, ["-m bullmq_app", "-m bullmq_app worker"], "queue, delays, priorities and results",
+              "can repeat the running job and the one being sent", 0, 2, has_results=True),
+    Framework("saq", QUEUES, ["-m saq_app", "-m saq saq_app.settings"], "queue and results",
+              "can repeat the three running jobs", 0, 3, has_results=True),
+    Framework("laravel", None, ["php {apps}/laravel_app.php", "php {apps}/laravel_app.php worker"], "queue and delays",
+              "can repeat the job that it is deleting", 0, 1,
+              packages="php-illuminate-queue php-illuminate-redis php-illuminate-events php-redis php-cli"),
+    Framework("rspamd", None, ["python3 -m rspamd_app"], "Bayes classifier",
+              "recognizes every message that it reported as learned", 0, 0, packages="rspamd"),
 ]
 
 
 def install(framework):
     """Installs the framework's environment unless it has the pinned version, and returns that version."""
     if not framework.environment:
-        if not shutil.which("sidekiq"):
-            raise ClusterError("sidekiq is not installed; run `sudo apt-get install -y ruby-sidekiq`, or name the other frameworks")
-        return subprocess.run(["sidekiq", "--version"], capture_output=True, text=True, check=True).stdout.split()[-1]
+        versions = [debian_version(package) for package in framework.packages.split()]
+        if not all(versions):
+            raise ClusterError(f"{framework.name} is not installed; run `scripts/setup {framework.packages}`, or name the other frameworks")
+        return versions[0]
     return install_package(framework.environment, framework.name)
+
+
+def debian_version(package):
+    """The upstream version of a package, or None if it is not installed."""
+    if not shutil.which("dpkg-query"):
+        return None
+    done = subprocess.run(["dpkg-query", "-W", "-f", "${db:Status-Status} ${Version}", package], capture_output=True, text=True, check=False)
+    found = re.match(r"installed (?:\d+:)?([\d.]+)", done.stdout)
+    return found and found[1]
 
 
 def install_package(environment, name):

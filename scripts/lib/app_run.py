@@ -3,6 +3,7 @@
 import collections
 import contextlib
 import os
+import re
 import signal
 import subprocess
 import time
@@ -10,8 +11,13 @@ import time
 from app_catalog import APPS, ROUND_JOBS, ROUND_SECONDS
 
 RESTART_SECONDS = 1
+UNPACED_ROUND_JOBS = 10
 # This many jobs in a row must succeed before the first kill and after the last one.
 STREAK_JOBS = 2 * ROUND_JOBS
+# A line of a log that reports an error, or that ends a Python traceback.
+ERROR_LINE = re.compile(r"^(?:[\w.]+(?:Error|Exception)\b|\S.*\b(?:ERROR|CRITICAL)\b).*", re.MULTILINE)
+# redis-py replaces some error codes with the names of its classes.
+FAILOVER_ERROR = re.compile(r"UNKNOWN|TRYAGAIN|CLUSTERDOWN|TryAgainError|ClusterDownError")
 
 Verdict = collections.namedtuple("Verdict", "jobs lost repeated kept errors restarts problems")
 
@@ -69,12 +75,12 @@ class Journal:
 class AppRun:
     """The producer never stops, because some frameworks recover jobs only while others arrive."""
 
-    def __init__(self, framework, url, folder):
+    def __init__(self, framework, url, folder, is_paced=True):
         folder.mkdir()
         self.framework = framework
         self.journal = Journal(folder / "journal")
         environment = {**os.environ, "PYTHONPATH": str(APPS), "PYTHONUNBUFFERED": "1", "APP_URL": url, "APP_JOURNAL": str(self.journal.path),
-                       "APP_ROUND_JOBS": str(ROUND_JOBS), "APP_ROUND_SECONDS": str(ROUND_SECONDS)}
+                       "APP_ROUND_JOBS": str(ROUND_JOBS if is_paced else UNPACED_ROUND_JOBS), "APP_ROUND_SECONDS": str(ROUND_SECONDS if is_paced else 0)}
         self.processes = [Process(command, folder / f"process-{index}.log", environment)
                           for index, command in enumerate(framework.command_lines(url))]
         self.problems = []
@@ -117,6 +123,14 @@ class AppRun:
             self.problems.append(f"a call failed before any node was killed: {self.journal.details['error'][0]}")
         elif not self.streak_end():
             self.problems.append("it completed too few jobs before any node was killed")
+
+    def check_errors(self):
+        """Accepts only the errors of a failover, from the producer and in the workers' logs."""
+        logged = [line for process in self.processes for line in ERROR_LINE.findall(process.log.read_text(errors="replace"))]
+        others = [line for line in self.journal.details["error"] + logged if not FAILOVER_ERROR.search(line)]
+        self.problems += [f"no failover explains this error: {line[:300]}" for line in others[:3]]
+        if self.restarts() and not logged:
+            self.problems.append("a process exited without logging an error")
 
     def begin_calm(self):
         self.calm_from = len(self.journal.jobs["sent"])

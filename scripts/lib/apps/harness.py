@@ -17,6 +17,8 @@ import asyncio
 import itertools
 import os
 import time
+from collections.abc import Callable
+from typing import Any
 
 URL = os.environ["APP_URL"]
 JOURNAL = os.environ["APP_JOURNAL"]
@@ -31,12 +33,12 @@ def note(event, job, detail=""):
         file.write(f"{event} {job} {' '.join(detail.split())[:300]}\n")
 
 
-def work(job):
+def work(job: int) -> int:
     note("done", job)
     return 2 * job
 
 
-def poll(read):
+def poll(read: Callable[[], Any]) -> Any:
     """The first value other than None that `read` returns within RESULT_SECONDS, or None."""
     deadline = time.monotonic() + RESULT_SECONDS
     while (value := read()) is None and time.monotonic() < deadline:
@@ -44,7 +46,7 @@ def poll(read):
     return value
 
 
-def produce(send, result=None, is_kept=None):
+def produce(send: Callable[[int], Any], result: Callable[[Any], Any] | None = None, is_kept: Callable[[Any], bool] | None = None) -> None:
     """Sends jobs in rounds, for ever.
 
     `send(job)` returns a handle. `result(handle)` waits briefly, and returns the result or None. `is_kept(handle)` is

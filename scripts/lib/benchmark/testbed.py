@@ -72,13 +72,6 @@ def settle(cluster: LocalCluster, seconds_max: float) -> bool:
     return False
 
 
-@contextlib.contextmanager
-def three_nodes(folder: Path) -> Iterator[LocalCluster]:
-    """A running cluster, for scripts that manage their folder themselves."""
-    with Testbed(folder) as bed:
-        yield bed.cluster(folder=folder)
-
-
 class Testbed(contextlib.ExitStack):
     """Owns the servers and connections of one measurement. Their files are in `folder`."""
 
