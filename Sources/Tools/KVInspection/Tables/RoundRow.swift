@@ -43,9 +43,9 @@ enum RoundRow {
         do {
             switch self {
             case .part: return ([], "")
-            case .lock: return Self.describe(try value.withUnsafeBytes(ShardLock.init(_:)))
+            case .lock: return Self.describe(try value.withUnsafeBytes({ try ShardLock($0) }))
             case .closedRound, .decision:
-                let (round, writes) = try value.withUnsafeBytes(RoundRows.decode)
+                let (round, writes) = try value.withUnsafeBytes({ try RoundRows.decode($0) })
                 return Self.describe(round, partCount: writes?.partCount ?? 0)
             }
         } catch {
@@ -57,10 +57,10 @@ enum RoundRow {
     func content(of value: [UInt8], _ keyFormat: KeyFormat) -> Description? {
         switch self {
         case .part: return nil
-        case .lock: return (try? value.withUnsafeBytes(ShardLock.init(_:))).map { _ in ([], "") }
-        case .closedRound: return (try? value.withUnsafeBytes(RoundRows.decode)).map { _ in ([], "") }
+        case .lock: return (try? value.withUnsafeBytes({ try ShardLock($0) })).map { _ in ([], "") }
+        case .closedRound: return (try? value.withUnsafeBytes({ try RoundRows.decode($0) })).map { _ in ([], "") }
         case .decision(let shard):
-            guard let writes = try? value.withUnsafeBytes(RoundRows.decode).writes else { return nil }
+            guard let writes = try? value.withUnsafeBytes({ try RoundRows.decode($0) }).writes else { return nil }
             let commands = LoggedCommand.commands(joinedIn: writes.requests, shard: shard, epoch: nil)
             return (
                 [("requests", .list(commands.map { .object($0.fields(showsValue: true)) }))],
