@@ -50,9 +50,10 @@ placement:
   # time that a reboot takes.
   # Takes a duration from 1s to 8760h. Environment: KVNODE_PLACEMENT_REPAIR_AFTER.
   repair_after: 10m
-  # Allows the cluster to divide a group, so that more nodes can share its data. With several groups, all keys
-  # of a transaction or script must be in one group. ask waits for 'kvctl placement divide' if such requests
-  # used several slots in the last week.
+  # Allows the cluster to divide a group, so that more nodes can share its data. Dividing cannot be undone.
+  # Transactions and scripts across groups are slower, and outside MULTI, MSET, MGET and DEL are atomic only
+  # within a group. ask waits for 'kvctl placement divide' if atomic requests used several slots in the last
+  # week.
   # Takes one of ask, auto, never. Environment: KVNODE_PLACEMENT_DIVIDE.
   divide: ask
   # The maximum number of shards in a group. 0 means that groups are divided only as far as balance needs.
