@@ -240,8 +240,8 @@ let tree: [[Module]] = [
             "KVBackup",
             .library,
             [
-                "KVBase", "KVController", "KVEnvironment", "KVInspection", "KVLog", "KVRaft", "KVReplication",
-                "KVShard", "KVStorage",
+                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVInspection", "KVLog", "KVRaft",
+                "KVReplication", "KVShard", "KVStorage",
             ]
         ),
         Module("KVOfflineTool", .library, ["KVInspection", "KVPosix", "ArgumentParser"])
@@ -435,9 +435,9 @@ let tree: [[Module]] = [
             "SimulationTests",
             .test,
             [
-                "KVAdminModel", "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment", "KVInspection",
-                "KVNode", "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation", "KVTestSupport",
-                "KVTransport",
+                "KVAdminModel", "KVBackup", "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment",
+                "KVInspection", "KVNode", "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation",
+                "KVTestSupport", "KVTransport",
             ]
         ),
         Module("kvsim", .executable, ["KVBase", "KVClusterSimulation", "KVNode", "KVRaft", "ArgumentParser"])

@@ -13,6 +13,8 @@ struct Recovery {
     /// The value of `--follow`.
     let followed: RecoveryTicket?
 
+    private static let transactionWarning = "If writes are lost, a transaction across groups may remain in part."
+
     /// Shows the data directory's contents and, if data loss is accepted, turns the node into its own cluster.
     /// - Throws: an error with a message for the operator.
     func run() async throws {
@@ -62,6 +64,7 @@ struct Recovery {
         print(
             "node \(settings.node) is now the only voter of the new cluster \(ticket.cluster). Start it as usual, without --recover."
         )
+        print(Self.transactionWarning)
         print(
             "Then remove the other nodes with 'kvctl member remove', and add hosts with empty data directories and --join."
         )
@@ -93,6 +96,7 @@ struct Recovery {
             """
             Compare all remaining data directories. Choose the one whose log has the highest term, then the highest end, and recover only \
             that one. Writes beyond the end of its log are lost. Uncommitted writes in its log take effect.
+            \(Self.transactionWarning)
             Copy the directory first. Then run the same command with --accept-data-loss. Keep the other old nodes stopped: until they \
             reach the recovered node, they can take writes that it never sees.
             """

@@ -15,6 +15,16 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         }
     }
 
+    /// The id of a batch of transactions across groups.
+    public struct Round: Codable, Equatable, Sendable {
+        /// The generation of the round's coordinator.
+        public let generation: UInt64
+        /// The round's position in its generation.
+        public let counter: UInt64
+
+        package init(generation: UInt64, counter: UInt64) { (self.generation, self.counter) = (generation, counter) }
+    }
+
     /// One shard's files and state.
     public struct Tablet: Codable, Equatable, Sendable {
         /// The shard.
@@ -35,6 +45,8 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         public let chainedHash: String
         /// The shard's files.
         public let files: [File]
+        /// The shard's last round, or for shard 0 the newest closed round; nil if the shard has seen no round.
+        public let lastRound: Round?
 
         package init(
             shard: ShardID,
@@ -44,7 +56,8 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
             revision: UInt64,
             loggedTime: UInt64,
             chainedHash: UInt64,
-            files: [File]
+            files: [File],
+            lastRound: Round?
         ) {
             self.shard = shard.rawValue
             self.epoch = epoch.rawValue
@@ -54,6 +67,7 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
             self.loggedTimeMs = loggedTime
             self.chainedHash = hexadecimal(chainedHash)
             self.files = files
+            self.lastRound = lastRound
         }
     }
 
@@ -93,6 +107,9 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
     /// The groups that own shards.
     public let groups: [Group]
 
+    /// Whether a transaction across groups has used any of the shards.
+    package var hasRounds: Bool { groups.contains { $0.tablets.contains { $0.lastRound != nil } } }
+
     package init(
         id: String,
         cluster: ClusterID,
@@ -115,6 +132,12 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
 }
 
 extension HeldSnapshot: CustomResponse {
+    func adjust(_ fields: inout ResponseFields) {
+        fields.omitNulls()
+    }
+}
+
+extension HeldSnapshot.Tablet: CustomResponse {
     func adjust(_ fields: inout ResponseFields) {
         fields.omitNulls()
     }

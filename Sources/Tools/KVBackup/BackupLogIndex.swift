@@ -64,7 +64,7 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     /// Decodes the file, and validates the names that become paths.
     /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
-        self = try ChecksummedJSON.decode(bytes, format: Self.formatNumber, path)
+        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatNumber, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
     }
 
@@ -113,9 +113,22 @@ extension BackupFolder {
         try read(path + "/" + BackupManifest.fileName) { _ in }.checksum
     }
 
+    /// - Throws: `damage` if `log.json` does not list the entries that every restore needs.
+    func checkTail(of manifest: BackupManifest) throws(BackupError) {
+        for group in manifest.groups where group.earliestCut.index > group.index {
+            guard try logIndex()?.files(of: group.group).last?.last ?? 0 < group.earliestCut.index else { continue }
+            throw BackupError(
+                .damage,
+                "\(path) lacks the log of group \(group.group) through index \(group.earliestCut.index), which completes its"
+                    + " transactions: copy \(BackupLogIndex.fileName) and log/ with the backup, or use another backup"
+            )
+        }
+    }
+
     /// Describes any damage in the saved log.
     func logFindings(_ manifest: BackupManifest) -> [String] {
         do throws(BackupError) {
+            try checkTail(of: manifest)
             guard let index = try logIndex() else {
                 let names = (try? fileSystem.list(path + "/log")) ?? []
                 guard let stray = names.first(where: { $0.hasSuffix(".log") }) else { return [] }

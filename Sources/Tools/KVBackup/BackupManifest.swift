@@ -59,6 +59,23 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         }
     }
 
+    /// An entry of a group's log.
+    package struct Position: Codable, Equatable, Sendable {
+        package var index: UInt64
+        package var term: UInt64
+    }
+
+    /// The state of transactions across groups, as of the ends of the groups' tails.
+    package struct Rounds: Codable, Equatable, Sendable {
+        /// The newest round whose outcome the backup holds.
+        package var generation: UInt64
+        package var counter: UInt64
+        /// False if a transaction may be present in part, because the backup is stale.
+        package var whole: Bool
+        /// The latest logged time in the tails, in milliseconds since 1970.
+        package var timeMs: UInt64 = 0
+    }
+
     /// A group's shards.
     package struct Group: Codable, Equatable, Sendable {
         package var group: UInt32
@@ -69,6 +86,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         package var tablets: [Tablet]
         /// The node that supplied the group; nil if one node supplied the whole backup.
         package var node: String?
+        /// The entry through which every restore replays the saved log; nil if the tablets are enough.
+        package var tail: Position?
 
         package init(group: UInt32, index: UInt64, term: UInt64, tablets: [Tablet]) {
             self.group = group
@@ -78,8 +97,9 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         }
     }
 
-    /// The format that this version writes and reads.
+    /// The format of a backup without `rounds`, which older releases can restore too.
     package static let formatNumber = 1
+    static let formatWithRounds = 2
     package static let fileName = "manifest.json"
 
     package var format = BackupManifest.formatNumber
@@ -100,6 +120,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     package var groups: [Group]
     /// The number of replicas of each group; nil if placement was off.
     package var replicas: Int?
+    /// Nil if no transaction across groups had run.
+    package var rounds: Rounds?
 
     package init(
         cluster: String,
@@ -127,6 +149,12 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         return (nodes.count == 1 ? "node " : "nodes ") + nodes.joined(separator: ", ")
     }
 
+    /// A warning if the backup may hold part of a transaction.
+    package var warning: String? {
+        rounds?.whole == false
+            ? "this backup was saved with --stale, so it may hold only part of a transaction across groups" : nil
+    }
+
     package var totalBytes: UInt64 { files.reduce(0) { $0 + $1.file.size } }
 
     /// Every file with its path below the backup's folder.
@@ -151,7 +179,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     /// Decodes a manifest, and validates the names and numbers that a restore will use.
     /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
-        self = try ChecksummedJSON.decode(bytes, format: Self.formatNumber, path)
+        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithRounds, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
     }
 
@@ -166,6 +194,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         var shards: Set<UInt32> = []
         for group in groups {
             guard group.group != 0, group.index > 0, group.term > 0 else { return "group \(group.group) has no index" }
+            guard group.tail?.index ?? .max >= group.index else { return "group \(group.group) is ahead of its tail" }
             for tablet in group.tablets {
                 guard Int(tablet.shard) < shardCount, shards.insert(tablet.shard).inserted else {
                     return "shard \(tablet.shard) is listed twice, or is not one of the \(shardCount) shards"

@@ -12,7 +12,7 @@ import KVStorage
 ///
 /// 1. Creates the marker file `RESTORING`, which keeps a node from using the directory.
 /// 2. Copies, verifies and syncs every file.
-/// 3. For a later `RestorePoint`, applies the saved log with the node's own state machine.
+/// 3. Applies the saved log up to the `RestorePoint`, with the node's own state machine.
 /// 4. Advances the revision counters, so that no version of the old cluster is issued again.
 /// 5. If shards had moved or were in several groups, gives each tablet a position in its new group's log.
 /// 6. Writes the group manifests from `RestoreLayout`, with each log truncated at the tablets' index.
@@ -29,6 +29,8 @@ package struct BackupRestore {
         package var bytes: UInt64
         /// Whether an earlier run had already restored the directory.
         package var wasComplete = false
+        /// How the restored state differs from the requested one.
+        package var warnings: [String] = []
     }
 
     private static let marker = IdentityStore.restoringName
@@ -38,9 +40,11 @@ package struct BackupRestore {
 
     private let environment: ToolEnvironment
     private let backup: BackupFolder
+    private let bugs: PlantedBugs
     private var fileSystem: any FileSystem { environment.fileSystem }
 
-    package init(_ environment: ToolEnvironment, from path: String) {
+    package init(_ environment: ToolEnvironment, from path: String, bugs: PlantedBugs = []) {
+        self.bugs = bugs
         self.environment = environment
         backup = BackupFolder(environment.fileSystem, path)
     }
@@ -59,7 +63,7 @@ package struct BackupRestore {
         guard let directory = plan.members[node]?.directory else {
             throw BackupError(.usage, "the plan has no member \(node)")
         }
-        let (manifest, layout, all) = try prepare(plan, until: end)
+        let (manifest, layout, all, warnings) = try prepare(plan, until: end)
         let shards = all.filter { layout.holds(node, shard: $0.tablet.shard) }
         // All restored shards start at the same log position: the highest index and term among them.
         let target = TruncationPoint(
@@ -71,7 +75,7 @@ package struct BackupRestore {
         defer { lock.release() }
         do throws(FileError) {
             if try isComplete(directory, node, plan) {
-                return Outcome(index: target.index, entries: 0, bytes: 0, wasComplete: true)
+                return Outcome(index: target.index, entries: 0, bytes: 0, wasComplete: true, warnings: warnings)
             }
         } catch { throw BackupError(.file, "\(error)") }
         do {
@@ -82,7 +86,7 @@ package struct BackupRestore {
             try writeController(layout, plan, directory)
             try writeGroups(shards, target, layout, directory)
             try complete(directory, node, plan)
-            return Outcome(index: target.index, entries: Self.entries(shards), bytes: copied)
+            return Outcome(index: target.index, entries: Self.entries(shards), bytes: copied, warnings: warnings)
         } catch let error as BackupError {
             throw error
         } catch {
@@ -90,15 +94,16 @@ package struct BackupRestore {
         }
     }
 
-    /// Validates a plan and a restore point, without writing anything.
-    package func check(_ plan: RestorePlan, until end: WALReplay.ReplayEnd?) throws(BackupError) {
-        _ = try prepare(plan, until: end)
+    /// Validates a plan and a restore point without writing anything, and returns the restore's warnings.
+    @discardableResult
+    package func check(_ plan: RestorePlan, until end: WALReplay.ReplayEnd?) throws(BackupError) -> [String] {
+        try prepare(plan, until: end).warnings
     }
 
     private func prepare(
         _ plan: RestorePlan,
         until end: WALReplay.ReplayEnd?
-    ) throws(BackupError) -> (BackupManifest, RestoreLayout, [Shard]) {
+    ) throws(BackupError) -> (BackupManifest, RestoreLayout, [Shard], warnings: [String]) {
         let manifest = try backup.manifest()
         guard ClusterID(manifest.cluster) != plan.cluster else {
             throw BackupError(
@@ -106,9 +111,9 @@ package struct BackupRestore {
                 "the plan has the id of the cluster that was backed up: create a new plan with 'kvctl snapshot plan'"
             )
         }
-        let layout = RestoreLayout(manifest, members: plan.members.keys.ordered())
-        let all = try Self.shards(of: manifest, RestorePoint(backup, manifest).lastEntries(end), layout)
-        return (manifest, layout, all)
+        let cut = try RestorePoint(backup, manifest).cut(at: end, bugs: bugs)
+        let layout = RestoreLayout(manifest, members: plan.members.keys.ordered(), hasRounds: cut.hasRounds)
+        return (manifest, layout, try Self.shards(of: manifest, cut.lastEntries, layout), cut.warnings)
     }
 
     /// Lists the backup folders needed to restore one member, with their sizes.

@@ -7,7 +7,7 @@ package import KVEnvironment
 /// links that copy instead of fetching it. Each backup is still self-contained, and can be deleted on its own.
 package struct BackupWriter: Sendable {
     private let repository: BackupFolder
-    private let folder: BackupFolder
+    let folder: BackupFolder
     private let name: String
     private let baseName: String?
     private let known: [String: BackupManifest.File]
@@ -145,9 +145,17 @@ package struct BackupWriter: Sendable {
     }
 
     /// Writes the manifest, renames the folder to its final name, and returns the new path.
-    package func finish(_ manifest: BackupManifest) throws(BackupError) -> String {
+    ///
+    /// The files of `tail` must have been fetched after the manifest's creation time.
+    package func finish(_ manifest: BackupManifest, tail: [BackupLogIndex.File]? = nil) throws(BackupError) -> String {
         if let fault = manifest.fault { throw BackupError(.damage, "the node sent an invalid backup: \(fault)") }
         let bytes = try manifest.encoded()
+        if let tail {
+            var index = BackupLogIndex(manifest: CRC32C.checksum(bytes))
+            index.files = tail
+            for group in manifest.groups { index.note(group.group, reaches: manifest.createdAtMs) }
+            try folder.replaceLogIndex(index)
+        }
         do throws(FileError) {
             for group in manifest.groups {
                 for tablet in group.tablets {

@@ -15,7 +15,8 @@ enum ChecksummedJSON {
     }
 
     /// - Throws: `damage` if the file is corrupt, `usage` for another format version.
-    static func decode<Value: Decodable>(_ bytes: [UInt8], format: Int, _ path: String) throws(BackupError) -> Value {
+    static func decode<Value: Decodable>(_ bytes: [UInt8], formatMax: Int, _ path: String) throws(BackupError) -> Value
+    {
         guard let end = bytes.firstIndex(of: UInt8(ascii: "\n")) else {
             throw BackupError(.damage, "\(path) is truncated: it has no complete line; use another backup")
         }
@@ -28,10 +29,10 @@ enum ChecksummedJSON {
         }
         do {
             let version = try JSONDecoder().decode(Version.self, from: Data(line)).format
-            guard version == format else {
+            guard (1...formatMax).contains(version) else {
                 throw BackupError(
                     .usage,
-                    "\(path) has format \(version), but this version reads format \(format): use the kvctl that wrote it"
+                    "\(path) has format \(version), but this version reads formats up to \(formatMax): use the kvctl that wrote it"
                 )
             }
             return try JSONDecoder().decode(Value.self, from: Data(line))

@@ -14,8 +14,10 @@ struct RestoreLayout {
     private(set) var owners: [GroupID]
     /// The number of replicas per group; nil if every member gets every shard.
     private let replicas: Int?
+    private let featureLevel: UInt32
 
-    init(_ manifest: BackupManifest, members: [NodeID]) {
+    init(_ manifest: BackupManifest, members: [NodeID], hasRounds: Bool = false) {
+        featureLevel = hasRounds ? UInt32(FeatureLevel.transactions) : PlacementPolicy.featureLevel
         nodes = [.controller: members, GroupID(1): members]
         owners = Array(repeating: GroupID(1), count: manifest.shardCount)
         replicas = manifest.replicas.flatMap { $0 < members.count ? $0 : nil }
@@ -48,7 +50,7 @@ struct RestoreLayout {
         guard let replicas else { return nil }
         var founding = ControllerCommand.Plan(
             cluster: plan.cluster,
-            featureLevel: PlacementPolicy.featureLevel,
+            featureLevel: featureLevel,
             nodes: plan.members.mapValues { ["peer": $0.peer] },
             groups: Dictionary(uniqueKeysWithValues: nodes.keys.map { ($0, founders(of: $0)) }),
             shardMap: try ShardMap(owners: owners.map { .init(group: $0, epoch: Self.firstEpoch) })

@@ -11,22 +11,64 @@ struct RestorePoint {
     /// A shard move found in a group's log; a restore cannot replay the log past a move.
     private typealias Move = (timeMs: UInt64, text: String)
 
+    /// The state that a restore produces.
+    struct Cut {
+        /// The last entry to apply for each group.
+        var lastEntries: [UInt32: TruncationPoint]
+        /// Whether the data has seen transactions across groups, and so needs their feature level.
+        var hasRounds: Bool
+        var warnings: [String]
+    }
+
     private let backup: BackupFolder
-    private let groups: [BackupManifest.Group]
+    private let manifest: BackupManifest
+    private var groups: [BackupManifest.Group] { manifest.groups }
 
     init(_ backup: BackupFolder, _ manifest: BackupManifest) {
         self.backup = backup
-        groups = manifest.groups
+        self.manifest = manifest
     }
 
-    /// The latest logged time in the backup's tablets, ignoring the saved log.
-    private var time: UInt64 { groups.flatMap(\.tablets).map(\.loggedTimeMs).max() ?? 0 }
+    /// The latest logged time that every restore includes.
+    private var time: UInt64 {
+        groups.flatMap(\.tablets).map(\.loggedTimeMs).reduce(manifest.rounds?.timeMs ?? 0, max)
+    }
 
-    /// The last entry to apply for each group.
+    /// The cut nearest to `end` that keeps every transaction whole.
     /// - Throws: `usage` if the saved log does not reach the point, `damage` if it is corrupt.
-    func lastEntries(_ end: WALReplay.ReplayEnd?) throws(BackupError) -> [UInt32: TruncationPoint] {
+    func cut(at end: WALReplay.ReplayEnd?, bugs: PlantedBugs) throws(BackupError) -> Cut {
+        try backup.checkTail(of: manifest)
+        let wanted = try lastEntries(end)
+        var cut = Cut(lastEntries: wanted, hasRounds: manifest.rounds != nil, warnings: [])
+        if let warning = manifest.warning { cut.warnings.append(warning) }
+        guard end != nil, !bugs.contains(.restoresByTimeAlone), let record = try backup.logIndex() else { return cut }
+        let logs = groups.map {
+            RoundCut.Log(
+                group: $0,
+                start: $0.earliestCut,
+                wanted: wanted[$0.group]?.index ?? 0,
+                limit: record.files(of: $0.group).last?.last ?? $0.index
+            )
+        }
+        let closed = manifest.rounds?.closed ?? RoundID()
+        let whole = try RoundCut.find(in: logs, closed: closed) { group, index, visit throws(BackupError) in
+            try RetainedLog(backup, group).forEachEntry(in: record.files, after: index) { visit($0) }
+        }
+        (cut.lastEntries, cut.hasRounds) = (whole.lastEntries, cut.hasRounds || whole.hasRounds)
+        for log in logs {
+            guard let index = whole.lastEntries[log.group.group]?.index, index != log.wanted else { continue }
+            cut.warnings.append(
+                "group \(log.group.group) is restored through index \(index) instead of \(log.wanted),"
+                    + " so that transactions across groups stay whole"
+            )
+        }
+        return cut
+    }
+
+    /// Each group's last entry up to `end`, regardless of transactions.
+    fileprivate func lastEntries(_ end: WALReplay.ReplayEnd?) throws(BackupError) -> [UInt32: TruncationPoint] {
         var lastEntries: [UInt32: TruncationPoint] = [:]
-        for group in groups { lastEntries[group.group] = TruncationPoint(index: group.index, term: group.term) }
+        for group in groups { lastEntries[group.group] = group.earliestCut }
         guard let end, !(try isReached(end)) else { return lastEntries }
         let record = try backup.logIndex()
         var moves: [Move] = []
@@ -95,10 +137,7 @@ struct RestorePoint {
             case .time(let time): guard entry.time <= time else { return false }
             case .committed: break
             }
-            // A move matters only if the backup has that shard in this group.
-            if entry.kind == .commands, let order = ShardOrderEntry(entry.payload),
-                group.tablets.contains(where: { $0.shard == order.shard.rawValue })
-            {
+            if let order = group.move(in: entry) {
                 let point =
                     if groups.count == 1 {
                         "'--until \(target.index)', \(backupTimeText(targetTime)),"

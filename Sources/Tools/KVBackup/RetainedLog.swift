@@ -28,6 +28,20 @@ package struct RetainedLog {
     /// - Throws: `file`; `usage` if another process is appending; `damage` for corrupt pages or a gap.
     package func append(from first: LogIndex, behind start: LogIndex, _ pages: [[UInt8]]) throws(BackupError) {
         guard !pages.isEmpty else { return }
+        try update { index throws(BackupError) in
+            let end = index.files(of: group.rawValue).last?.last ?? start
+            guard end + 1 == first else {
+                throw BackupError(
+                    .usage,
+                    "\(folder.path): the saved log changed and now ends at index \(end); run the command again"
+                )
+            }
+            index.files.append(try write(pages, from: first))
+        }
+    }
+
+    /// Verifies pages and durably writes them as one file, without listing it in `log.json`.
+    func write(_ pages: [[UInt8]], from first: LogIndex) throws(BackupError) -> BackupLogIndex.File {
         var (last, time) = (first - 1, UInt64(0))
         for page in pages {
             for entry in try Self.entries(page, group) {
@@ -37,28 +51,9 @@ package struct RetainedLog {
         }
         let name = "\(group)-\(first).log"
         let path = directory + "/" + name
-        try update { index throws(BackupError) in
-            let end = index.files(of: group.rawValue).last?.last ?? start
-            guard end + 1 == first else {
-                throw BackupError(
-                    .usage,
-                    "\(folder.path): the saved log changed and now ends at index \(end); run the command again"
-                )
-            }
-            try write(pages, to: path)
-            let (size, checksum) = try folder.read(path) { _ in }
-            index.files.append(
-                .init(
-                    name: name,
-                    group: group.rawValue,
-                    first: first,
-                    last: last,
-                    timeMs: time,
-                    size: size,
-                    crc32c: checksum
-                )
-            )
-        }
+        try write(pages, to: path)
+        let (size, crc) = try folder.read(path) { _ in }
+        return .init(name: name, group: group.rawValue, first: first, last: last, timeMs: time, size: size, crc32c: crc)
     }
 
     /// Durably records that the log has every write acknowledged by `timeMs`, in milliseconds since 1970.
@@ -90,6 +85,7 @@ package struct RetainedLog {
 
     private func write(_ pages: [[UInt8]], to path: String) throws(BackupError) {
         do {
+            try folder.fileSystem.createDirectory(directory)
             let partial = path + BackupFolder.partialSuffix
             if folder.fileSystem.exists(partial) { try folder.fileSystem.remove(partial) }
             let writer = try LogWriter.create(folder.fileSystem, path: partial)
@@ -110,7 +106,7 @@ package struct RetainedLog {
         try follow(entries(page, GroupID(group)), GroupID(group), after: last)
     }
 
-    private static func entries(_ page: [UInt8], _ group: GroupID) throws(BackupError) -> [Entry] {
+    static func entries(_ page: [UInt8], _ group: GroupID) throws(BackupError) -> [Entry] {
         try decode(page.count, group) { () throws(DecodingError) in
             try page.withUnsafeBufferPointer { (bytes) throws(DecodingError) in
                 try NodeLogRecord(.raftEntries, UnsafeRawBufferPointer(bytes))
@@ -133,9 +129,17 @@ package struct RetainedLog {
         after index: LogIndex,
         _ body: (Entry) throws(BackupError) -> Bool
     ) throws(BackupError) {
+        try forEachEntry(in: folder.logIndex()?.files ?? [], after: index, body)
+    }
+
+    func forEachEntry(
+        in files: [BackupLogIndex.File],
+        after index: LogIndex,
+        _ body: (Entry) throws(BackupError) -> Bool
+    ) throws(BackupError) {
         var next = index + 1
         var isOver = false
-        for file in try folder.logIndex()?.files(of: group.rawValue) ?? [] where !isOver {
+        for file in files where file.group == group.rawValue && !isOver {
             guard file.first <= next else {
                 throw BackupError(
                     .damage,

@@ -8,7 +8,8 @@ struct GroupRecoverCommand: AsyncParsableCommand {
         abstract: "Continue a group that permanently lost its majority from its best surviving replica.",
         discussion: """
             Without --accept-data-loss, the command only shows what may be lost. Acknowledged writes that are missing \
-            from the survivor's log are lost, and unacknowledged writes in its log take effect.
+            from the survivor's log are lost, and unacknowledged writes in its log take effect. A transaction across \
+            groups may remain in part.
 
             The group serves again after about 16 seconds, and then gets new replicas. If a lost node returns, it \
             deletes its replica of the group. Group 0 must have a leader; otherwise run 'kvctl recover' first.
@@ -51,6 +52,7 @@ struct GroupRecoverCommand: AsyncParsableCommand {
         write("survivor: node \(recovery.survivor), whose log ends at index \(recovery.lastIndex)\(time)\n")
         if !recovery.shards.isEmpty {
             write("may be lost: later writes to shards \(recovery.shards.joined(separator: ", "))\n")
+            write("may remain in part: transactions across groups, also on the keys of healthy groups\n")
         }
         if !recovery.discarded.isEmpty {
             write("to be deleted: the replicas on nodes \(recovery.discarded.joined(separator: ", "))\n")

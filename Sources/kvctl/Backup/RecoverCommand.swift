@@ -14,8 +14,9 @@ struct RecoverCommand: ParsableCommand {
             last log index.
 
             With --accept-data-loss, the node becomes the only member of a new cluster. Acknowledged writes that are \
-            missing from its log are lost. Unacknowledged writes in its log take effect. Make a new backup afterwards, \
-            because the new cluster's log cannot be added to older backups.
+            missing from its log are lost. Unacknowledged writes in its log take effect. A transaction across groups \
+            may remain in part. Make a new backup afterwards, because the new cluster's log cannot be added to older \
+            backups.
 
             If the node holds only some of the groups, it recovers only group 0 and prints a ticket. Pass that ticket \
             to --follow on every other surviving host. If group 0 still has a leader, use 'kvctl group recover' instead.

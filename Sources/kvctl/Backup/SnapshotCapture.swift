@@ -8,13 +8,11 @@ struct SnapshotPart: Sendable {
     let endpoint: Endpoint
 }
 
-extension ShardCoverage {
-    init(_ parts: [SnapshotPart]) {
-        self.init()
-        for group in parts.flatMap(\.held.groups) {
-            for tablet in group.tablets { add(shard: tablet.shard, epoch: tablet.epoch, group: group.group) }
-        }
-    }
+/// A failure after which a backup starts again with new snapshots.
+struct SnapshotSetback: Error {
+    let cause: ClientError
+    /// The node that failed, if any.
+    var node: String?
 }
 
 /// Asks nodes for snapshots that together cover every shard.
@@ -34,10 +32,10 @@ struct SnapshotCapture: Sendable {
     /// With backoff, the attempts span about 30 seconds, which is long enough for a group to finish dividing.
     private static let attemptsMax = 25
 
-    /// Takes the snapshots, one per source node.
+    /// Takes the snapshots, one per source node, passes them to `save`, and releases them.
     ///
-    /// It retries if a shard is moving, and switches to other nodes if a node fails.
-    func begin() async throws -> [SnapshotPart] {
+    /// It retries if a shard is moving or `save` throws a `SnapshotSetback`, and switches to other nodes if a node fails.
+    func withSnapshots<Saved>(_ save: ([SnapshotPart]) async throws -> Saved) async throws -> Saved {
         var sources = BackupSources(preferring: fence ? .leaders : stale ? .newest : .followers, node: from)
         var failure: any Error = ClientError.closed
         var refusedAttempts = 0
@@ -45,8 +43,20 @@ struct SnapshotCapture: Sendable {
             try await Task.sleep(for: .milliseconds(100 * attempt))
             let nodes = try await answeringNodes()
             let (parts, errors) = await ask(try choose(sources, nodes), nodes)
-            let missing = ShardCoverage(parts).missing(of: parts.first?.held.shardCount ?? 1)
-            if missing.isEmpty { return parts }
+            let missing = ShardCoverage(parts.map(\.held)).missing(of: parts.first?.held.shardCount ?? 1)
+            if missing.isEmpty {
+                do {
+                    let saved = try await save(parts)
+                    await end(parts)
+                    return saved
+                } catch {
+                    await end(parts)
+                    guard let setback = error as? SnapshotSetback else { throw error }
+                    failure = setback.cause
+                    if let node = setback.node { sources.noteFailure(of: node) }
+                    continue
+                }
+            }
             await end(parts)
             failure = errors.values.first ?? Self.failure(missing: missing)
             for node in errors.keys { sources.noteFailure(of: node) }
@@ -59,7 +69,7 @@ struct SnapshotCapture: Sendable {
     }
 
     /// Releases the snapshots; an unreachable node deletes its snapshot automatically after ten minutes.
-    func end(_ parts: [SnapshotPart]) async {
+    private func end(_ parts: [SnapshotPart]) async {
         for part in parts { try? await client.endSnapshot(part.held.id, on: part.endpoint, within: .seconds(5)) }
     }
 

@@ -131,10 +131,14 @@ struct SnapshotInspectCommand: ParsableCommand {
                     ? "all shards were saved at the same moment\n"
                     : "the groups may have been saved at different moments; \(remedy)\n"
             )
+            if let warning = manifest.warning { write("warning: \(warning)\n") }
             if let obstacle { write("warning: the saved log cannot be restored to its end: \(obstacle)\n") }
             for (group, log) in zip(manifest.groups, logs) {
                 let source = group.node.map { ", from node \($0)" } ?? ""
                 write("group \(group.group): index \(group.index), term \(group.term)\(source)\n")
+                if let tail = group.tail, tail.index > group.index {
+                    write("  every restore replays the log through index \(tail.index), to complete transactions\n")
+                }
                 write(
                     log.last > group.index
                         ? "  log through index \(log.last), \(backupTimeText(log.timeMs))\n"
@@ -309,19 +313,21 @@ struct SnapshotRestoreCommand: ParsableCommand {
                 )
             }
             if dryRun {
-                try BackupRestore(environment, from: backup).check(plan, until: end)
+                warn(try BackupRestore(environment, from: backup).check(plan, until: end))
                 return try show(shares)
             }
             let total = shares.reduce(0) { $0 + $1.bytes }
             var line = ProgressLine(unit: "bytes", total: total)
             var done: UInt64 = 0
             var rows: [Row] = []
+            var warnings: [String] = []
             for node in chosen {
                 let outcome = try BackupRestore(environment, from: backup).restore(node, of: plan, until: end) {
                     count in
                     done += count
                     line.show(count: done, position: done, note: ", member \(node)")
                 }
+                warnings = outcome.warnings
                 rows.append(
                     Row(
                         member: "\(node)",
@@ -333,6 +339,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
                 )
             }
             line.end()
+            warn(warnings)
             switch local.output {
             case .json: try writeJSON(rows)
             case .table:
@@ -348,6 +355,10 @@ struct SnapshotRestoreCommand: ParsableCommand {
             }
             return .ok
         }
+    }
+
+    private func warn(_ warnings: [String]) {
+        for warning in warnings { write("warning: \(warning)\n", to: .standardError) }
     }
 
     private func show(_ shares: [Share]) throws -> CtlExit {

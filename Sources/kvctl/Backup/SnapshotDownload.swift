@@ -27,9 +27,28 @@ final class SnapshotDownload: Sendable {
         self.writer = writer
         self.bytesPerSecond = bytesPerSecond
         self.limit = limit
-        coverage = ShardCoverage(parts)
+        coverage = ShardCoverage(parts.map(\.held))
         let total = parts.flatMap(\.held.groups).flatMap(\.tablets).flatMap(\.files).reduce(0) { $0 + $1.size }
         progress = Mutex(Progress(line: ProgressLine(unit: "bytes", total: total)))
+    }
+
+    /// Downloads the log that completes the snapshots' transactions.
+    ///
+    /// Call it before `run`, so that the tail is short and the nodes still have it.
+    func fetchTail(isStale: Bool) async throws -> BackupTail {
+        var tail = BackupTail(parts.map(\.held), isStale: isStale, for: writer)
+        while let (group, index) = tail.nextRead,
+            let part = parts.first(where: { $0.held.groups.contains { $0.group == group } })
+        {
+            do {
+                try tail.add(try await client.readLog(group: group, from: index, on: part.endpoint, within: limit))
+            } catch let error as ClientError where !error.isAboutLogin {
+                throw SnapshotSetback(cause: error, node: part.held.node)
+            } catch let error as BackupTail.Interruption {
+                throw SnapshotSetback(cause: .unavailable("\(error); try again, and see 'kvctl placement status'"))
+            }
+        }
+        return tail
     }
 
     /// Downloads all parts, and returns the groups to list in the backup's manifest.
@@ -54,18 +73,7 @@ final class SnapshotDownload: Sendable {
                 try writer.begin(group: held.group, shard: tablet.shard)
                 var files: [BackupManifest.File] = []
                 for file in tablet.files { files.append(try await fetch(file, of: tablet, in: held.group, part)) }
-                group.tablets.append(
-                    BackupManifest.Tablet(
-                        shard: tablet.shard,
-                        epoch: tablet.epoch,
-                        directory: tablet.directory,
-                        appliedIndex: tablet.appliedIndex,
-                        revision: tablet.revision,
-                        loggedTimeMs: tablet.loggedTimeMs,
-                        chainedHash: tablet.chainedHash,
-                        files: files
-                    )
-                )
+                group.tablets.append(BackupManifest.Tablet(tablet, files: files))
             }
             if !group.tablets.isEmpty { groups.append(group) }
         }

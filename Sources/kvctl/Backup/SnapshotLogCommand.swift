@@ -29,7 +29,8 @@ struct SnapshotLogCommand: AsyncParsableCommand {
             let nodes = try await answeringNodes(of: manifest.cluster, session.client)
             var rows: [Row] = []
             var failure: (any Error)?
-            for group in manifest.groups {
+            // Shard 0's log goes first, so that the other logs include the locks of all its decisions.
+            for group in manifest.groups.filter(\.hasCoordinator) + manifest.groups.filter({ !$0.hasCoordinator }) {
                 let log = RetainedLog(folder, group.group)
                 let before = try log.extent(after: group.index).last
                 // If one group fails, continue with the other groups, so that their saved logs get no gaps.
@@ -39,6 +40,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
                 } catch { failure = failure ?? error }
             }
             if let failure { throw failure }
+            rows = rows.ordered { $0.group < $1.group }
             if let obstacle = try folder.logObstacle() { throw CtlFailure(logOf: folder, obstacle: obstacle) }
             switch global.output {
             case .json: try writeJSON(rows)

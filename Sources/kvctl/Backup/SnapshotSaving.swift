@@ -49,15 +49,8 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
                 stale: stale,
                 limit: max(global.timeout.duration, .seconds(120))
             )
-            let parts = try await capture.begin()
-            let saved: Payload
-            do {
-                saved = try await save(parts, folder, session.client)
-            } catch {
-                await capture.end(parts)
-                throw error
-            }
-            await capture.end(parts)
+            let saved = try await capture.withSnapshots { try await save($0, folder, session.client) }
+            if let warning = saved.manifest.warning { write("warning: \(warning)\n", to: .standardError) }
             switch global.output {
             case .json: try writeJSON(saved)
             case .table:
@@ -97,6 +90,7 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
             limit: max(global.timeout.duration, .seconds(60))
         )
         do {
+            let tail = try await download.fetchTail(isStale: stale)
             var manifest = BackupManifest(
                 cluster: first.cluster,
                 node: first.node,
@@ -110,7 +104,8 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
                 groups: try await download.run()
             )
             if parts.allSatisfy({ $0.held.replicas != nil }) { manifest.replicas = first.replicas }
-            return Payload(path: try writer.finish(manifest), manifest: manifest)
+            tail.describe(in: &manifest)
+            return Payload(path: try writer.finish(manifest, tail: tail.files), manifest: manifest)
         } catch {
             writer.abandon()
             throw error

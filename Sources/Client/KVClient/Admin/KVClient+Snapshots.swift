@@ -5,6 +5,9 @@ extension KVClient {
     ///
     /// `fence` captures all shards at one point in time, which requires a node that leads every group. `stale` captures
     /// the node's data without consulting the leaders. Set at most one of the two.
+    ///
+    /// If any tablet has a `lastRound`, groups that were not fenced may hold parts of a transaction. The caller must then
+    /// also save the log's tail, as docs/formats/backup.md describes.
     /// - Throws: `ClientError`; `.httpStatus(503, …)` if another node leads, or no snapshot is possible now.
     public func beginSnapshot(
         on endpoint: Endpoint,
@@ -13,12 +16,13 @@ extension KVClient {
         within limit: Duration
     ) async throws(ClientError) -> HeldSnapshot {
         let path = "/admin/v1/snapshots" + (fence ? "?fence=true" : stale ? "?stale=true" : "")
-        return try Self.decode(try await http.send("POST", path, [], to: endpoint, within: limit), endpoint)
+        return try await beginSnapshot(path, endpoint, limit)
     }
 
     /// Takes a snapshot of some of a node's groups, for a cluster in which no node has all shards.
     ///
-    /// Shards may move between two calls, so the caller must check that its snapshots cover every shard.
+    /// Shards may move between two calls, so the caller must check that its snapshots cover every shard. It must
+    /// also save the log's tail if any tablet has a `lastRound`.
     /// - Throws: `ClientError`; `.httpStatus(503, …)` if the node lacks one of the groups, or a shard is moving.
     public func beginSnapshot(
         of groups: [UInt32],
@@ -27,7 +31,19 @@ extension KVClient {
         within limit: Duration
     ) async throws(ClientError) -> HeldSnapshot {
         let path = "/admin/v1/snapshots?stale=\(stale)&groups=" + groups.map { "\($0)" }.joined(separator: ",")
-        return try Self.decode(try await http.send("POST", path, [], to: endpoint, within: limit), endpoint)
+        return try await beginSnapshot(path, endpoint, limit)
+    }
+
+    private func beginSnapshot(
+        _ path: String,
+        _ endpoint: Endpoint,
+        _ limit: Duration
+    ) async throws(ClientError) -> HeldSnapshot {
+        let withRounds = path + (path.contains("?") ? "&" : "?") + "rounds=true"
+        var answer = try await http.send("POST", withRounds, [], to: endpoint, within: limit)
+        // A node from before transactions across groups refuses the parameter.
+        if answer.status == 400 { answer = try await http.send("POST", path, [], to: endpoint, within: limit) }
+        return try Self.decode(answer, endpoint)
     }
 
     /// Reads up to 4 MiB from a file of a snapshot, and verifies the checksum.

@@ -58,6 +58,10 @@ final class ClusterFounder: @unchecked Sendable {
         where plan.placedReplicas != nil && unconfirmedFounders(level).isEmpty {
             plan.featureLevel = level
         }
+        // Restored shards may hold locks, which older releases would ignore.
+        if groups.data.contains(where: { (try? $0.lastRounds())?.isEmpty == false }) {
+            plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.transactions))
+        }
         group.proposeControl(ControllerCommand.initialize(plan).encoded)
     }
 

@@ -4,6 +4,7 @@ import KVEnvironment
 import KVReplication
 import KVRequests
 import KVService
+import KVShard
 import Logging
 
 /// Takes snapshots for backups, and serves their files and the log that follows them.
@@ -125,8 +126,13 @@ final class Backups: @unchecked Sendable {
         }
         for group in replicas {
             let (term, owned) = (group.term, cluster.shardMap.shards(of: group.id))
+            let rounds: [ShardID: RoundID]
+            do { rounds = try group.lastRounds() } catch {
+                gathering.add(group.id, .failure(error))
+                continue
+            }
             group.backup(named: "backup-\(id)", on: environment.background) { [self] made in
-                let result = Result { try keep(made.get(), owned, of: group, for: id) }
+                let result = Result { try keep(made.get(), owned, rounds, of: group, for: id) }
                 guard consistency == .fenced, case .success(let part) = result else {
                     return gathering.add(group.id, result)
                 }
@@ -149,6 +155,7 @@ final class Backups: @unchecked Sendable {
     private func keep(
         _ checkpoint: BackupCheckpoint,
         _ shards: [ShardID],
+        _ rounds: [ShardID: RoundID],
         of group: GroupReplica,
         for id: String
     ) throws(FileError) -> CapturedGroup {
@@ -176,7 +183,8 @@ final class Backups: @unchecked Sendable {
                 revision: part.mark.revision,
                 loggedTime: part.mark.loggedTime,
                 chainedHash: part.mark.chainedHash,
-                files: part.files.map { HeldSnapshot.File(name: $0.name, size: $0.size) }
+                files: part.files.map { HeldSnapshot.File(name: $0.name, size: $0.size) },
+                lastRound: rounds[part.name.shard].map { .init(generation: $0.generation, counter: $0.counter) }
             )
         }
         return (folder, .init(id: group.id, index: checkpoint.index, term: checkpoint.term, tablets: tablets))

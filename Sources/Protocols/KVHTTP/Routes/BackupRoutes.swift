@@ -1,5 +1,6 @@
 import HTTPTypes
 import Hummingbird
+import KVAdminModel
 import KVBase
 import KVService
 import NIOCore
@@ -7,6 +8,7 @@ import NIOCore
 // The routes for `kvctl snapshot`. docs/operations/backup.md
 //
 //     POST   /admin/v1/snapshots?fence=&stale=&groups=     captures these groups, or all shards, and lists the files
+//                               &rounds=                   the caller keeps transactions across groups whole
 //     GET    /admin/v1/snapshots/{id}?path=&offset=&count= a piece of a file: checksum · bytes
 //     DELETE /admin/v1/snapshots/{id}                      releases the snapshot
 //     GET    /admin/v1/log?group=&from=&count=             applied entries: checksum · u64 last · u64 applied · entries
@@ -33,7 +35,8 @@ extension HTTPServerContext {
         guard let backup else { throw HTTPFailure(.notFound, "not_found", "this server does not support backups") }
         switch (endpoint, method) {
         case (.snapshots, .post):
-            try target.check(["fence", "stale", "groups"])
+            try target.check(["fence", "stale", "groups", "rounds"])
+            let knowsRounds = try target.flag("rounds")
             let consistency: BackupConsistency
             switch (try target.flag("fence"), try target.flag("stale")) {
             case (false, false): consistency = .current
@@ -47,6 +50,13 @@ extension HTTPServerContext {
                 throw .badRequest("'fence' and 'groups' cannot be used together")
             }
             let made = try await value { backup.beginBackup(consistency, of: groups, completion: $0) }
+            guard knowsRounds || !made.hasRounds else {
+                try await done { backup.endBackup(made.id, completion: $0) }
+                throw .badRequest(
+                    "this cluster has run transactions across groups, and an older client could save half of one:"
+                        + " use 'kvctl snapshot save' of the nodes' release"
+                )
+            }
             return json(.ok, report: made)
         case (.snapshot, .get):
             try target.check(["path", "offset", "count"])
