@@ -11,7 +11,8 @@ final class Pass {
     let work: RoundWork
     private(set) var isDry = false
     private(set) var usedPages = PageHints()
-    private(set) var jobSeed: UInt64 = 0
+    /// The seed of the running program; the programs of one transaction get different seeds.
+    private(set) var programSeed: UInt64 = 0
     /// The shards that the running job has used.
     private(set) var jobShards: Set<ShardID> = []
     private(set) var jobSpansGroups = false
@@ -22,9 +23,11 @@ final class Pass {
     init(_ work: RoundWork) { self.work = work }
 
     func beginJob(seed: UInt64) {
-        (jobSeed, jobSpansGroups, jobGroup) = (seed, false, nil)
+        (programSeed, jobSpansGroups, jobGroup) = (seed, false, nil)
         jobShards.removeAll(keepingCapacity: true)
     }
+
+    func beginProgram() { programSeed &+= 0xd6e8_feb8_6659_fd93 }
 
     func use(_ slot: Slot, in shard: ShardID) {
         if jobShards.insert(shard).inserted {

@@ -33,7 +33,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         trial.pass?.work.inputs.time ?? trial.stamp.time - min(trial.stamp.time, millisecondsAhead)
     }
 
-    package var seed: UInt64? { trial.pass?.jobSeed }
+    package var seed: UInt64? { trial.pass?.programSeed }
 
     package func unlessDiscarded(_ action: @escaping @Sendable () -> Void) {
         if trial.pass == nil { action() } else { unlessDiscarded.append(action) }
@@ -122,6 +122,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             return body(.failed(error))
         }
         var answer: [UInt8] = []
+        trial.pass?.beginProgram()
         trial.attempt {
             let outcome = runner.run(code, on: self)
             answer = outcome.answer
