@@ -243,7 +243,7 @@ final class BlockedClient: @unchecked Sendable {
         }
         guard let failure else {
             atRisk = []
-            return sweep()
+            return isStuckAcrossGroups ? finish(.failure(Self.stuck)) : sweep()
         }
         guard !atRisk.isEmpty else { return finish(.failure(failure)) }
         guard failure.isPassing, !isTooLate(since: began), waits.lifecycle.retirement == nil else {
@@ -254,6 +254,19 @@ final class BlockedClient: @unchecked Sendable {
         }
         session.later { self.settle(sources, since: began) }
     }
+
+    /// Whether a move to another group still fails well after the command's timeout.
+    ///
+    /// The source's leader would offer its element again and again while the other group is down.
+    private var isStuckAcrossGroups: Bool {
+        now > deadline && now - deadline >= waits.settings.leaderWaitNanoseconds
+            && waits.cluster.spansGroups(take: request.sources[0].take)
+    }
+
+    private static let stuck = ServiceError(
+        .noLeader,
+        "the element cannot be moved to the destination's group, so nothing was done; try again, or see 'kvctl status'"
+    )
 
     /// Ends the wait without finding out whether an element was popped.
     func abandon(because error: ServiceError) { finish(.failure(outcome(after: error))) }

@@ -181,7 +181,10 @@ final class WaitServer: @unchecked Sendable {
                 try batch.append(encoded: $0, tag: UInt64(index), consistency: consistency, joinsPrevious: false)
             }
         }
-        if let claim { batch.claimLast(claim) }
+        if let claim {
+            batch.claimLast(claim)
+            if cluster.spansGroups(take: requests[0]), cluster.hasCoordinator { batch.coordinateLast() }
+        }
         let sink = GatheringSink(count: requests.count) { [self] results in
             home.perform { [self] in changeWaits { then(&$0, results) } }
         }
@@ -193,4 +196,21 @@ final class WaitServer: @unchecked Sendable {
     }
 
     var hasWaiters: Bool { !waitQueues.isEmpty }
+}
+
+extension ClusterView {
+    /// Whether a blocked client's command moves its element to another group.
+    func spansGroups(take: [UInt8]) -> Bool {
+        guard take.first == Operation.across.rawValue, shardLayout.isDivided else { return false }
+        return take.withUnsafeBytes { bytes in
+            guard case .across(let inner) = try? Request(bytes, from: .logged).body,
+                let request = try? Request(inner, from: .logged), case .collection(let move) = request.body
+            else { return false }
+            func owner(_ slot: Slot) -> GroupID { shardMap.owner(of: shardMap.shard(of: slot)).group }
+            var arguments = ByteReader(move.encodedArguments)
+            guard (try? arguments.readLengthPrefixed()) != nil, let destination = try? arguments.readLengthPrefixed()
+            else { return false }
+            return owner(Slot(key: destination)) != owner(request.slot)
+        }
+    }
 }

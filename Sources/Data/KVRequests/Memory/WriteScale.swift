@@ -39,6 +39,8 @@ package struct WriteScale {
         switch operation {
         case .put, .delete: RequestFlags(rawValue: bytes[1]).contains(.returnPrevious)
         case .expire, .append, .setRange, .rename, .transaction, .inSession, .once, .across, .claim: true
+        // The inner request follows a header of five bytes. A lone script reserves the room for its answer itself.
+        case .coordinated: bytes[5] != Operation.program.rawValue
         case .collectionWrite: mayWeigh(collectionWrite: bytes, hasLongElements)
         default: false
         }
@@ -73,7 +75,8 @@ package struct WriteScale {
         case .program: return Self.answerBytes
         case .get, .expire, .append: return weigh(stored(request.key))
         case .setRange(let offset, _): return weigh(stored(request.key), grownTo: Int(clamping: offset))
-        case .inSession(_, let inner), .once(_, _, let inner), .across(let inner), .claim(_, let inner):
+        case .inSession(_, let inner), .once(_, _, let inner), .across(let inner), .claim(_, let inner),
+            .coordinated(let inner):
             return add(inner, stored)
         case .transaction(let all):
             var (reader, weight) = (ByteReader(all), 0)
