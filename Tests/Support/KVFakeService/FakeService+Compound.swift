@@ -24,6 +24,7 @@ extension FakeService.State {
         case .collection(let collection): return try serve(collection, request)
         case .program(let program): return run(Array(program))
         case .across(let bytes): return try across(try Request(bytes, from: .logged))
+        case .coordinated(let bytes): return serve(bytes)
         case .clearDatabases(let databases):
             rows = rows.filter { !databases.contains(Database(of: $0.key)) }
             return FakeReply(outcome: .done)

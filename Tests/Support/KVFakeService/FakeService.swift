@@ -32,6 +32,7 @@ package final class FakeService: KeyValueService {
         var runner: (any ProgramRunner)?
         var revision: UInt64 = 0
         var now: UInt64 = 1_700_000_000_000
+        var hasCoordinator = false
         var isHolding = false
         var held: [Held] = []
         var error: ServiceError?
@@ -73,6 +74,7 @@ package final class FakeService: KeyValueService {
         let groups = state.withLock { $0.leaders.count }
         var layout = ShardLayout()
         layout.isDivided = groups > 1
+        layout.hasCoordinator = state.withLock { $0.hasCoordinator }
         layout.locate = { slot in
             let number = Int(slot.rawValue)
             return (ShardID(UInt32(number / 1_024)), GroupID(UInt32(1 + number * groups / Slot.count)))
@@ -117,8 +119,8 @@ package final class FakeService: KeyValueService {
     /// Makes `status` report one group for each of these leaders.
     ///
     /// The groups share the slots evenly.
-    package func divide(among leaders: [NodeID]) {
-        state.withLock { $0.leaders = leaders }
+    package func divide(among leaders: [NodeID], hasCoordinator: Bool = false) {
+        state.withLock { ($0.leaders, $0.hasCoordinator) = (leaders, hasCoordinator) }
     }
 
     /// From now on the nodes announce these addresses for Redis clients.

@@ -40,7 +40,7 @@ import Testing
         "MULTI; SET b 1; PING; SET c 1; SET a 1", "MULTI; RENAME b a", "WATCH b; MULTI; GET a",
         "WATCH b a; MULTI; GET b", "MULTI; EVAL return 2 b a", "SELECT 1; WATCH b; MULTI; ZUNION 2 c a",
     ])
-    func `are refused inside MULTI as soon as they are in two groups`(lines: String) throws {
+    func `are refused inside MULTI if they span groups while a member is too old`(lines: String) throws {
         harness.service.divide(among: [NodeID(1), NodeID(2)])
         let answers = try send(lines)
         #expect(answers.dropLast().allSatisfy { $0.hasPrefix("+") })

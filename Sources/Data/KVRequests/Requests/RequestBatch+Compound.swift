@@ -125,6 +125,7 @@ extension RequestBatch {
     /// consecutive tags, starting at `tag`. Concatenating their replies gives the replies to the original requests.
     package mutating func joinAsChain(from first: Int, tag: UInt64) {
         var links: [(slot: Slot, body: [UInt8], needs: Needs)] = []
+        links.reserveCapacity(items.count - first)
         var rest = items[first...]
         while let head = rest.first {
             let run = rest.prefix { $0.slot == head.slot }

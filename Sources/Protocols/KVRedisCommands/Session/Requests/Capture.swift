@@ -27,6 +27,8 @@ final class Capture {
     var changesNothing = false
     /// Whether one of the commands is known to use several groups.
     var spansGroups = false
+    /// Set while the requests are under way as a chain that a node could refuse.
+    var chain: DividedChains.Requests?
     /// The closures to run after the commands have taken effect.
     var actions: [@Sendable () -> Void] = []
     /// Whether the service has reported success.

@@ -208,6 +208,7 @@ struct Destination: SessionPart {
         if let layout, batch.mayChain(from: first, in: layout) {
             let tag = expect(parts: batch.chainLength(from: first), .chain, .write)
             session.replies[tag >> 20].aggregate?.capture = capture
+            if !layout.isDivided { capture.chain = DividedChains.Requests(batch, from: first) }
             return batch.joinAsChain(from: first, tag: tag)
         }
         let detail = Aggregate(parts: 1, keepsValues: false)

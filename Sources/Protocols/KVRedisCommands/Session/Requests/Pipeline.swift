@@ -27,6 +27,8 @@ struct Pipeline: SessionPart {
         fileprivate var batched = (reads: 0, writes: 0)
         fileprivate var sendsMuch = false
         fileprivate var loneCommand: LoneCommand?
+        /// The number of commands that wait in `DividedChains`.
+        fileprivate var refusedChainCount = 0
 
         init(_ shared: RESPShared) {
             window = PipelineWindow(shared.pipelineBytes)
@@ -101,8 +103,8 @@ struct Pipeline: SessionPart {
 
     // MARK: Lone commands
 
-    // Two kinds of command run alone: blocking commands, and commands for the leader executor. The executor does not
-    // keep its commands in order with other writes.
+    // Two kinds of command run alone: blocking commands, and commands for the leader executor or the coordinator.
+    // Neither keeps its commands in order with other writes, or with each other.
 
     /// Whether new commands must wait for an unanswered `LoneCommand`.
     @inline(__always)
@@ -118,6 +120,7 @@ struct Pipeline: SessionPart {
     }
 
     func startLoneCommand() {
+        if state.refusedChainCount > 0 { resolveRefusedChains() }
         guard state.loneCommand?.sequence == session.replies.head, let start = state.loneCommand?.start.take() else {
             return
         }
@@ -133,6 +136,19 @@ struct Pipeline: SessionPart {
             (state.batched.reads, state.submitted.reads) = (state.batched.reads - 1, state.submitted.reads + 1)
         }
         runAlone(sequence) { service.submit(lone, to: session) }
+    }
+
+    /// Counts a refused chain as one write in flight, and holds back new commands until it is answered.
+    func noteRefusedChain() {
+        state.refusedChainCount += 1
+        state.requestsInFlight += 1
+        state.submitted.writes += 1
+        if !isTakenByLoneCommand { state.loneCommand = LoneCommand(sequence: session.replies.tail - 1) }
+    }
+
+    private func resolveRefusedChains() {
+        let end = state.loneCommand.flatMap { $0.start == nil ? nil : $0.sequence } ?? session.replies.tail
+        while DividedChains(session: session).resolveOldest(submittedBefore: end) { state.refusedChainCount -= 1 }
     }
 
     // MARK: Order
