@@ -23,6 +23,10 @@ enum ExecutorTargets {
         require(logged != nil, "a request is accepted that no replica could apply")
         require(!batch.items[0].operation.isInternal, "a client has sent an internal request")
         consume(Request.isForExecutor(bytes, batch.items[0].operation))
+        if case .coordinated(let inner)? = logged?.body {
+            require((try? Request(inner)) != nil, "the coordinator gets a request that it cannot decode")
+            consume(KnownKeys(inner, nil).all.count)
+        }
         guard let moved = Request.movingMoments(of: bytes, by: 1_000) else { return }
         require(
             moved.withUnsafeBytes { (try? Request($0, from: .logged)) != nil },
@@ -46,6 +50,11 @@ enum ExecutorTargets {
         batch.joinAcrossSlots(from: 0, tag: 0)
         move()
         batch.claimLast(stamp)
+        move()
+        batch.coordinateLast()
+        move()
+        batch.claimLast(stamp)
+        batch.coordinateLast()
         batch.collection(.lpop, [[1]], tag: 0)
         batch.claimLast(stamp)
         batch.settle(stamp, as: Reply(.absent), in: Slot(rawValue: 1), tag: 0)

@@ -12,7 +12,7 @@ package struct FuzzTarget: Sendable {
     package static let all: [FuzzTarget] =
         StorageTargets.all + LogTargets.all + RecordTargets.all + NetworkTargets.all + HTTPTargets.all
         + SessionTargets.all + ScriptTargets.all + CallTargets.all + RedisFormatTargets.all + CollectionTargets.all
-        + ExecutorTargets.all + ChangeFeedTargets.all + HistoryTargets.all
+        + ExecutorTargets.all + ChangeFeedTargets.all + HistoryTargets.all + RoundTargets.all
 
     package static func named(_ name: String) -> FuzzTarget? { all.first { $0.name == name } }
 }
