@@ -29,6 +29,7 @@ final class FaultDriver: @unchecked Sendable {
         if options.faults.contains(.reordering) { network.reorderProbability = 0.03 }
         if options.faults.contains(.damage) { network.damageProbability = 0.01 }
         later()
+        cluster.rounds?.onStep = { [unowned self] in strike(afterStepAt: $0) }
         if options.faults.contains(.membership) { members.begin() }
         if options.faults.contains(.moves) { shards.begin() }
         if !options.faults.isDisjoint(with: .disk) { disks.begin() }
@@ -81,6 +82,20 @@ final class FaultDriver: @unchecked Sendable {
         case .lag: lag(host)
         case .powerLoss: losePower(host)
         default: wipe(host)
+        }
+    }
+
+    /// Sometimes strikes the coordinator or the leader that has just applied a step of a round.
+    private func strike(afterStepAt leader: SimulatedCluster.Host) {
+        guard options.faults.isSuperset(of: [.crash, .pause, .partition]), randomness.chance(0.004) else { return }
+        world.after(UInt64(randomness.below(500_000))) { [self] in
+            guard !isStopped, let host = randomness.chance(0.5) ? leader : cluster.coordinator else { return }
+            switch randomness.below(4) {
+            case 0: crash(host)
+            case 1: pause(host)
+            case 2: partition(host)
+            default: host.node?.transferLeadership(of: nil, to: randomness.pick(cluster.live)?.id) { _ in }
+            }
         }
     }
 

@@ -92,6 +92,43 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// A consumer whose position has been trimmed continues without getting `compacted`.
     case trimOvertakesReader = "trim-overtakes-reader"
 
+    /// A deposed coordinator's decision is accepted although its round is closed.
+    case decidesInOldGeneration = "decides-in-old-generation"
+    /// A round that only reads is answered without logging its decision.
+    case readsWithoutDecision = "reads-without-decision"
+    /// A leader never asks for the outcome of a round that still holds locks.
+    case neverResolves = "never-resolves"
+    /// A shard forgets its last round when it unlocks, so a repeated lock is granted again.
+    case forgetsLastRound = "forgets-last-round"
+    /// A round is reported as aborted although its decision can still be logged.
+    case abortsWhileDeciding = "aborts-while-deciding"
+    /// A group that no longer serves shard 0 reports every round as aborted.
+    case answersFromReleasedShard = "answers-from-released-shard"
+    /// Linearizable reads ignore locks.
+    case readsLockedSlot = "reads-locked-slot"
+    /// A read checks the locks when it arrives, instead of when it is served.
+    case checksLockOnArrival = "checks-lock-on-arrival"
+    /// A job may write a slot that its round has not locked.
+    case writesWithoutLock = "writes-without-lock"
+    /// A write set shares its entry with clients' writes, and is subject to that entry's limits.
+    case finishesInFullEntry = "finishes-in-full-entry"
+    /// A replica serves rows to a round without checking that the round holds their slots.
+    case fetchesWithoutLock = "fetches-without-lock"
+    /// A round decides expiry by the coordinator's clock instead of each shard's logged time.
+    case expiresByCoordinator = "expires-by-coordinator"
+    /// A round keeps the time of its first lock in a shard, even for slots that it locks later.
+    case keepsFirstTime = "keeps-first-time"
+    /// A shard is frozen for a move while a round holds locks in it.
+    case freezesLockedShard = "freezes-locked-shard"
+    /// A round's further locks queue behind the requests that wait for that round.
+    case waitsForOwnRound = "waits-for-own-round"
+    /// Writes that must be logged together wait for locks separately.
+    case admitsHalfAnMSET = "admits-half-an-mset"
+    /// The page cache's key omits the slot, so collections with the same id share their pages.
+    case remembersWithoutSlot = "remembers-without-slot"
+    /// A write set is stored although its round does not hold all of its slots.
+    case finishesUnheldSlot = "finishes-unheld-slot"
+
     /// Enables the bug, and the faults needed to expose it.
     package func plant(in options: inout SimulationOptions) {
         switch self {
@@ -171,11 +208,35 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .logsCollectionsEarly:
             options.plantWithCollections(.logsCollectionsEarly)
             options.upgrades = true
+        case .decidesInOldGeneration: options.plant(.decidesInOldGeneration, in: .deposedWriter)
+        case .readsWithoutDecision: options.plant(.readsWithoutDecision, in: .deposedReader)
+        case .neverResolves: options.plant(.neverResolves, in: .killedCoordinator)
+        case .forgetsLastRound: options.plant(.forgetsLastRound, in: .repeatedLock)
+        case .abortsWhileDeciding: options.plant(.abortsWhileDeciding, in: .deposedWriter)
+        case .answersFromReleasedShard: options.plant(.answersFromReleasedShard, in: .resolveDuringMove)
+        case .readsLockedSlot: options.plant(.readsLockedSlot, in: .readBetweenFinishes)
+        case .checksLockOnArrival: options.plant(.checksLockOnArrival, in: .expiryUnderLock)
+        case .writesWithoutLock: options.plant(.writesWithoutLock, in: .blindWrite)
+        case .finishesInFullEntry: options.plant(.finishesInFullEntry, in: .fullEntry)
+        case .fetchesWithoutLock: options.plant(.fetchesWithoutLock, in: .fetchAtDeposedLeader)
+        case .expiresByCoordinator: options.plant(.expiresByCoordinator, in: .fastClock)
+        case .keepsFirstTime: options.plant(.keepsFirstTime, in: .expiryBetweenLocks)
+        case .freezesLockedShard: options.plant(.freezesLockedShard, in: .moveUnderLock)
+        case .waitsForOwnRound: options.plant(.waitsForOwnRound, in: .secondLock)
+        case .admitsHalfAnMSET: options.plant(.admitsHalfAnMSET, in: .halfLockedMSET)
+        case .remembersWithoutSlot: options.plant(.remembersWithoutSlot, in: .equalCollectionIDs)
+        case .finishesUnheldSlot: options.plant(.finishesUnheldSlot, in: .lostSecondLock)
         }
     }
 }
 
 extension SimulationOptions {
+    /// If the run uses random transactions, they must find the bug instead of the race.
+    fileprivate mutating func plant(_ bug: PlantedBugs, in race: TransactionRace) {
+        bugs.insert(bug)
+        if !transactions { self.race = race }
+    }
+
     fileprivate mutating func plantWithPlacement(_ bug: PlantedBugs) {
         bugs.insert(bug)
         faults.insert(.placement)

@@ -47,6 +47,8 @@ final class SimulatedCluster: @unchecked Sendable {
     let network: SimulatedNetwork
     let hosts: [Host]
     let options: SimulationOptions
+    /// Follows the rounds of transactions across groups, if the options ask for such transactions.
+    let rounds: RoundLedger?
     /// Called for every entry that a node applies.
     var onApply: (NodeID, GroupID, AppliedEntry) -> Void
     /// Called after a node has opened its data, before it takes part in the cluster.
@@ -70,6 +72,8 @@ final class SimulatedCluster: @unchecked Sendable {
         self.onApply = onApply
         network = SimulatedNetwork(world)
         network.comparesClocks = options.comparesClocks
+        rounds = options.transactions ? RoundLedger(readsRows: options.faults.isDisjoint(with: .disk)) : nil
+        if let rounds { network.onEntries = rounds.sent }
         let randomness = world.randomness.split()
         self.randomness = randomness
         let founders = (1...options.nodes).map { NodeID(UInt64($0)) }
@@ -120,6 +124,9 @@ final class SimulatedCluster: @unchecked Sendable {
         settings.loopWorkMin = 1
         settings.group.asksQuickestForReads = options.usesLoops
         if options.faults.contains(.moves), !options.collections, !options.changes { settings.featureLevel = 2 }
+        if options.transactions {
+            (settings.group.atomicLimits.entryBytesMax, settings.group.atomicLimits.partBytes) = (600, 100)
+        }
         if options.buggyNode.map({ $0 == id }) ?? true { settings.group.plantedBugs = options.bugs }
         if !options.callsRoll { settings.group.plantedBugs.insert(.skipsRollCall) }
         return settings
@@ -294,7 +301,12 @@ final class SimulatedCluster: @unchecked Sendable {
                 log: logger(of: host)
             )
             let apply = onApply
-            node.onApply = { group, entry in apply(host.id, group, entry) }
+            node.onApply = { [rounds] group, entry in
+                apply(host.id, group, entry)
+                if let rounds, let replica = host.node?.hostedReplica(of: group) {
+                    rounds.applied(entry, by: replica, on: host)
+                }
+            }
             host.node = node
             host.refusal = nil
             if node.hasTruncatedTornTail { tornTails += 1 }
@@ -374,6 +386,8 @@ final class SimulatedCluster: @unchecked Sendable {
             host.disk.observer = nil
             network.detach(host.id)
         }
+        network.intercepts = { _, _, _ in false }
+        rounds?.onStep = { _ in }
         world.end()
     }
 

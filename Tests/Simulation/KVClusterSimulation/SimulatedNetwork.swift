@@ -80,6 +80,10 @@ final class SimulatedNetwork: @unchecked Sendable {
     var onSend: (NodeID, GroupID, Message) -> Void = { _, _, _ in }
     /// Called for every chunk of a snapshot, with its sender and its receiver.
     var onChunk: (SnapshotChunk, NodeID, NodeID) -> Void = { _, _, _ in }
+    /// Decides whether to take a message off the network; `resend` puts it back.
+    var intercepts: (PeerMessage, _ from: NodeID, _ to: NodeID) -> Bool = { _, _, _ in false }
+    /// Called with the entries of every append that is sent.
+    var onEntries: (GroupID, [Entry]) -> Void = { _, _ in }
 
     init(_ world: SimulatedWorld) {
         self.world = world
@@ -238,8 +242,13 @@ final class SimulatedNetwork: @unchecked Sendable {
     func send(_ messages: [PeerMessage], from: NodeID, to: NodeID) -> Bool {
         guard let connection = connections[Direction(from: from, to: to)] else { return false }
         guard world.now >= fullUntil[to] ?? 0 else { return false }
-        for message in messages { send(message, from, to, connection) }
+        for message in messages where !intercepts(message, from, to) { send(message, from, to, connection) }
         return true
+    }
+
+    /// Sends an intercepted message; it is lost if the nodes are not connected.
+    func resend(_ message: PeerMessage, from: NodeID, to: NodeID) {
+        if let connection = connections[Direction(from: from, to: to)] { send(message, from, to, connection) }
     }
 
     /// Holds back a message about a blocked client until the link is repaired.
@@ -251,7 +260,10 @@ final class SimulatedNetwork: @unchecked Sendable {
     }
 
     private func send(_ message: PeerMessage, _ from: NodeID, _ to: NodeID, _ connection: Connection) {
-        if case .raft(let group, let raft) = message { onSend(from, group, raft) }
+        if case .raft(let group, let raft) = message {
+            onSend(from, group, raft)
+            if case .append(let append) = raft.payload { onEntries(group, append.entries) }
+        }
         guard !isCut(from, to) else {
             hold(message, on: connection)
             totals.dropped += 1

@@ -14,6 +14,7 @@ package enum Simulation {
     /// - Throws: `SimulationViolation` with the invariant that did not hold.
     package static func run(seed: UInt64, _ options: SimulationOptions = SimulationOptions()) throws -> SimulationTotals
     {
+        if let race = options.race { return try race.run(seed: seed, options) }
         if options.checksAtomicity { return try AtomicityRun(seed: seed, options).run() }
         if options.upgrades { return try CollectionUpgradeRun(seed: seed, options).run() }
         if options.faults.contains(.placement) { return try PlacementRun(seed: seed, options).run() }
@@ -49,6 +50,11 @@ final class SimulationRun: @unchecked Sendable {
         for host in cluster.hosts { cluster.start(host) }
         try advance(cluster, seconds: 5, "a new cluster elects leaders") { cluster in
             cluster.hosts.allSatisfy { !$0.isWanted || $0.node?.isReady == true }
+        }
+        if options.transactions {
+            try cluster.divide { goal, seconds, condition in
+                try advance(cluster, seconds: seconds, goal) { _ in condition() }
+            }
         }
         workload.begin(cluster) { [unowned self] in invariants.report($0, $1) }
         faults.begin()

@@ -58,7 +58,10 @@ package struct SimulationOptions: Sendable {
     package var arguments: String {
         if checksAtomicity { return "--atomicity" + (usesLoops ? " --loops" : "") }
         if upgrades { return "--nodes \(nodes) --upgrade" }
-        return faultArguments + (applications ? " --applications" : collections ? " --collections" : "")
+        if let race { return "--race \(race.rawValue)" }
+        return faultArguments
+            + (transactions
+                ? " --transactions" : applications ? " --applications" : collections ? " --collections" : "")
             + (changes ? " --changes" : "") + (usesLoops ? " --loops" : "")
     }
 
@@ -86,6 +89,12 @@ package struct SimulationOptions: Sendable {
         clients = 3
     }
 
+    /// Runs the applications on several groups from the start, and aims faults at the steps of their rounds.
+    package mutating func useTransactions() {
+        useApplications()
+        (transactions, clients, expiringClients) = (true, 2, 0)
+    }
+
     /// The number of founding nodes; `PlacementRun` chooses its own, up to 12.
     package var nodes = 3
     /// The number of extra hosts that may join if `membership` or `placement` is on.
@@ -104,6 +113,10 @@ package struct SimulationOptions: Sendable {
     package var collections = false
     /// Whether clients also use multi-slot requests, blocking commands, streams and several databases.
     package private(set) var applications = false
+    /// Whether the run concentrates on transactions across groups, and checks their rounds.
+    package private(set) var transactions = false
+    /// If set, the run is this fixed sequence of steps, without random faults.
+    package var race: TransactionRace?
     /// Whether the change stream is on, with consumers that follow it.
     package var changes = false
     /// Whether the run is a `CollectionUpgradeRun`, which has no random faults.

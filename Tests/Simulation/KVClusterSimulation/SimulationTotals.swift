@@ -90,6 +90,7 @@ package struct SimulationTotals: Sendable {
     var placement: [PlacementCount: Int] = [:]
     var collections: [CollectionCount: Int] = [:]
     var applications: [ApplicationCount: Int] = [:]
+    var rounds: [RoundCount: Int] = [:]
     var changes: [ChangeCount: Int] = [:]
 
     package init() {}
@@ -150,6 +151,7 @@ package struct SimulationTotals: Sendable {
         placement.merge(other.placement, uniquingKeysWith: +)
         add(other.collections)
         applications.merge(other.applications, uniquingKeysWith: +)
+        rounds.merge(other.rounds, uniquingKeysWith: +)
         changes.merge(other.changes, uniquingKeysWith: +)
     }
 
@@ -167,10 +169,17 @@ package struct SimulationTotals: Sendable {
 
     /// The expected events that never happened in the `applications` workload.
     ///
-    /// `.apart` is expected only if the faults can create several data groups.
+    /// `.acrossGroups` is expected only if the faults can create several data groups.
     package func missingOfApplications(with faults: SimulationOptions.Faults) -> [String] {
-        ApplicationCount.allCases.filter { $0 != .apart || !faults.isDisjoint(with: [.moves, .placement]) }
+        ApplicationCount.allCases.filter { $0 != .acrossGroups || !faults.isDisjoint(with: [.moves, .placement]) }
             .filter { applications[$0, default: 0] == 0 }.map(\.rawValue)
+    }
+
+    /// The events of transactions across groups that never occurred.
+    package func missingOfRounds(with faults: SimulationOptions.Faults) -> [String] {
+        RoundCount.allCases.filter { $0 != .coordinatorMoved || faults.contains(.moves) }
+            .filter { $0 != .rowsCompared || faults.isDisjoint(with: .disk) }
+            .filter { rounds[$0, default: 0] == 0 }.map(\.rawValue)
     }
 
     /// The faults that were enabled but never occurred, and so were not tested.
@@ -251,7 +260,7 @@ package struct SimulationTotals: Sendable {
             ("writes without room", roomRefusals), ("bits flipped", bitsFlipped),
             ("nodes started anew after they stopped", restarts), ("nodes with a damaged log", refusals),
         ].map { "\($0.0): \($0.1)" }.joined(separator: "\n")
-            + rows(placement) + rows(collections) + rows(applications) + rows(changes)
+            + rows(placement) + rows(collections) + rows(applications) + rows(rounds) + rows(changes)
     }
 
     private func rows<Event: CaseIterable & RawRepresentable<String>>(_ counts: [Event: Int]) -> String {

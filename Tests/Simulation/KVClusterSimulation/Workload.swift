@@ -75,6 +75,7 @@ struct Workload {
         totals.expired = expiringClients.reduce(0) { $0 + $1.expired }
         totals.collections = collections?.counts ?? [:]
         totals.applications = applications?.caller.counts ?? [:]
+        totals.rounds = applications?.caller.cluster.rounds?.counts ?? [:]
         totals.changes = changes?.counts ?? [:]
         return totals
     }

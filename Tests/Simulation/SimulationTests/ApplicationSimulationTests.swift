@@ -32,7 +32,7 @@ struct ApplicationSimulationTests {
         }
         let missing = try placed.stopClients().missingOfApplications(with: .placement)
         #expect(!missing.contains("transactions over several slots"))
-        #expect(!missing.contains("requests refused because their keys were in several groups"))
+        #expect(!missing.contains("programs over several groups"))
         try placed.checkReplicas()
     }
 

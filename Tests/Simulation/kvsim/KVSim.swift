@@ -27,8 +27,8 @@ struct KVSim: ParsableCommand {
     @Option(help: "Simulate this many nodes, from 1 to 7.")
     var nodes = 3
 
-    @Option(help: "Run at least this many client operations for each seed.")
-    var operations = 1_000
+    @Option(help: "Run at least this many client operations for each seed (default: 1000, or 100 with --transactions).")
+    var operations: Int?
 
     @Flag(help: "Inject only the usual faults.")
     var usual = false
@@ -53,6 +53,12 @@ struct KVSim: ParsableCommand {
             "Also use transactions over several slots, blocking commands, streams and databases. Combine it with any scenario."
     )
     var applications = false
+
+    @Flag(help: "Run the applications across groups, and aim faults at their rounds. Combine it with any scenario.")
+    var transactions = false
+
+    @Option(help: "Run one race of a transaction across groups, without random faults.")
+    var race: TransactionRace?
 
     @Flag(help: "Follow the change stream with consumers that reconnect anywhere. Combine it with any scenario.")
     var changes = false
@@ -103,12 +109,20 @@ struct KVSim: ParsableCommand {
         if atomicity, hasOtherScenario || placement || collections || applications || changes || upgrade {
             throw ValidationError("--atomicity makes its own faults; leave out the other scenarios")
         }
+        if race != nil, hasOtherScenario || placement || transactions || upgrade || atomicity {
+            throw ValidationError("--race makes its own faults; leave out the other scenarios")
+        }
+        if transactions, upgrade || atomicity || nodes < 2 {
+            throw ValidationError("--transactions needs at least two nodes, and excludes --upgrade and --atomicity")
+        }
         guard (1...7).contains(nodes) else { throw ValidationError("--nodes must be from 1 to 7, not \(nodes)") }
-        guard operations > 0, seeds > 0 else { throw ValidationError("--operations and --seeds must be at least 1") }
+        guard operations ?? 1 > 0, seeds > 0 else {
+            throw ValidationError("--operations and --seeds must be at least 1")
+        }
     }
 
     /// Whether each seed chooses its own scenario.
-    private var isVaried: Bool { !(hasOtherScenario || placement || upgrade || atomicity || bug != nil) }
+    private var isVaried: Bool { !(hasOtherScenario || placement || upgrade || atomicity || race != nil || bug != nil) }
 
     private var hasOtherScenario: Bool { usual || wipe || membership || moves || stuckDisk || leases || disk || kept }
 
@@ -132,10 +146,12 @@ struct KVSim: ParsableCommand {
     func run() throws {
         var options = SimulationOptions()
         options.nodes = nodes
-        options.operations = operations
+        options.operations = operations ?? (transactions ? 100 : 1_000)
         options.logsEvents = log
         options.collections = collections
         if applications { options.useApplications() }
+        if transactions { options.useTransactions() }
+        options.race = race
         options.changes = changes
         options.usesLoops = loops
         options.upgrades = upgrade
@@ -189,9 +205,10 @@ struct KVSim: ParsableCommand {
         }
         if isVaried { for kind in 0..<UInt64(12) { faults.formUnion(varied(options, by: kind).faults) } }
         let missing =
-            (upgrade || atomicity ? [] : totals.missing(of: faults))
+            (upgrade || atomicity || race != nil ? [] : totals.missing(of: faults))
             + (options.collections ? totals.missingOfCollections : [])
-            + (applications ? totals.missingOfApplications(with: faults) : [])
+            + (transactions ? totals.missingOfRounds(with: isVaried ? .moves : faults) : [])
+            + (options.applications ? totals.missingOfApplications(with: faults) : [])
             + (changes ? totals.missingOfChanges : [])
         if !missing.isEmpty, seeds >= (isVaried || placement ? 240 : 20) {
             print("these events never happened, so they were not tested: \(missing.joined(separator: ", "))")
@@ -200,4 +217,5 @@ struct KVSim: ParsableCommand {
     }
 }
 
+extension TransactionRace: ExpressibleByArgument {}
 extension PlantedBug: ExpressibleByArgument {}

@@ -4,7 +4,7 @@ enum ApplicationCount: String, CaseIterable, Sendable {
     case program = "programs over several slots"
     case watchHeld = "watched keys that were unchanged"
     case watchBroken = "watched keys that had changed"
-    case apart = "requests refused because their keys were in several groups"
+    case acrossGroups = "programs over several groups"
     case command = "other commands over several slots"
     case union = "unions compared with their sources"
     case cleared = "databases cleared"

@@ -25,6 +25,10 @@ final class ApplicationWorkload {
         for _ in 0..<2 { SpanningClient(caller).work() }
         queues.begin()
         listen()
+        if let rounds = cluster.rounds {
+            HotSlotClients(caller, rounds).begin()
+            StepDisorder(caller, rounds).begin()
+        }
         cluster.onProgram = { [weak self] in self?.prolongRound(at: $0) }
     }
 
@@ -32,9 +36,11 @@ final class ApplicationWorkload {
     func audit(on hosts: @escaping () -> [SimulatedCluster.Host], wait: Wait) throws {
         caller.hosts = hosts
         try wait("the requests of applications end", 20) { caller.isIdle }
+        try caller.cluster.requireUnlocked(wait)
         for _ in 0..<2 { try transactions.readAll(wait) }
         try transactions.checkHistory()
         try queues.audit(wait)
+        try caller.cluster.requireUnlocked(wait)
     }
 
     /// Sometimes lets a program run for half a second, during which its node loses the leadership and gets it back.

@@ -57,7 +57,7 @@ final class Caller: ReplySink, @unchecked Sendable {
 
     /// Sends a batch of one request to a random node.
     ///
-    /// An error is a violation unless a fault explains it or the keys are in different groups. `mayBeInvalid` also
+    /// An error is a violation unless a fault explains it. `mayBeInvalid` also
     /// permits `badRequest` and `wrongType`.
     func send(_ request: RequestBatch, mayBeInvalid: Bool = false, then next: @escaping (Outcome) -> Void) {
         let (tag, host) = begin { [self] outcome in
@@ -66,6 +66,10 @@ final class Caller: ReplySink, @unchecked Sendable {
         }
         var tagged = RequestBatch()
         request.bytes.withUnsafeBytes { tagged.append($0, like: request.items[0], tag: tag, joinsPrevious: false) }
+        // The other requests reach the coordinator only if their leader passes them on.
+        if cluster.options.transactions, [.across, .program].contains(request.items[0].operation), random.chance(0.5) {
+            tagged.coordinateLast()
+        }
         host?.node?.submit(tagged, to: self)
     }
 
@@ -86,7 +90,7 @@ final class Caller: ReplySink, @unchecked Sendable {
     }
 
     func judge(_ error: ServiceError, mayBeInvalid: Bool) {
-        if error.isApart { return count(.apart) }
+        if error.isApart { return report("keys of several groups work together", "\(error)") }
         let isInvalid = error.code == .badRequest || error.code == .wrongType
         guard !error.isExplained(by: cluster.options.faults), !(mayBeInvalid && isInvalid) else { return }
         report("valid requests of applications are served", "\(error)")

@@ -109,7 +109,8 @@ final class TransactionWorkload {
         let isCommitted = !isProgram || random.chance(0.9)
         let count = draft.batch.items.count
         if isProgram {
-            draft.batch = draft.batch.asProgram(isCommitted: isCommitted)
+            let declaredCount = caller.cluster.options.transactions ? random.below(count + 1) : 0
+            draft.batch = draft.batch.asProgram(isCommitted: isCommitted, declaring: declaredCount)
         } else if !isPlain {
             draft.batch.joinAcrossSlots(from: 0, tag: 0)
         }
@@ -125,6 +126,7 @@ final class TransactionWorkload {
                 return caller.report("valid requests of applications are served", "\(draft.steps): \(reply.parts)")
             }
             if !isPlain { caller.count(isProgram ? .program : .transaction) }
+            if isProgram, reply.integer == 1 { caller.count(.acrossGroups) }
             recorder.complete(number, draft.watched + draft.reads.map { parts[$0].elements })
         }
     }

@@ -6,6 +6,7 @@ enum KeyCommand {
     case collection(CollectionCommand, [String])
     case get(String)
     case put(String, Condition = .none, Expiry = .none)
+    case set(String, to: String)
     case append(String, String)
     case delete(String)
     case expire(String, milliseconds: UInt64)
@@ -49,12 +50,20 @@ enum KeyCommand {
         case .get(let key): with(key) { key, _ in batch.get(key, tag: tag, consistency: consistency) }
         case .put(let key, let condition, let expiry):
             with(key, key) { batch.put($0, $1, tag: tag, condition: condition, expiry: expiry) }
+        case .set(let key, let value): with(key, value) { batch.put($0, $1, tag: tag) }
         case .append(let key, let suffix): with(key, suffix) { batch.append($0, $1, tag: tag) }
         case .delete(let key): with(key) { key, _ in batch.delete(key, tag: tag) }
         case .expire(let key, let life): with(key) { key, _ in batch.expire(key, .after(milliseconds: life), tag: tag) }
         case .rename(let key, let target): with(key, target) { batch.rename($0, to: $1, tag: tag) }
         case .copy(let key, let target): with(key, target) { batch.rename($0, to: $1, options: .keepsSource, tag: tag) }
         }
+    }
+}
+
+extension RequestBatch {
+    init(_ commands: [KeyCommand]) {
+        self.init()
+        for command in commands { command.append(to: &self) }
     }
 }
 

@@ -51,21 +51,23 @@ struct TestProgram {
 extension RequestBatch {
     /// Wraps these requests in a program that runs them in order and replies like a transaction.
     ///
-    /// The program's first byte is 1 to commit or 0 to abort. This byte also distinguishes the program from a
-    /// `TestProgram`, whose encoding starts with a letter.
-    func asProgram(isCommitted: Bool) -> RequestBatch {
-        var (code, batch) = ([UInt8(isCommitted ? 1 : 0)], RequestBatch())
+    /// The program declares the keys of its first `declaredCount` requests. Its first byte is twice that count, plus 1
+    /// to commit. This byte also distinguishes the program from a `TestProgram`, whose encoding starts with a letter.
+    func asProgram(isCommitted: Bool, declaring declaredCount: Int = 0) -> RequestBatch {
+        var (code, batch) = ([UInt8(2 * declaredCount + (isCommitted ? 1 : 0))], RequestBatch())
+        precondition(code[0] < UInt8(ascii: "a"), "too many declared keys")
         for item in items { code.append(lengthPrefixed: Array(bytes[Int(item.offset)...].prefix(Int(item.length)))) }
         // The program is routed by the first key of its first request.
-        let first = bytes.withUnsafeBytes { bytes -> [UInt8] in
-            guard let request = try? Request(UnsafeRawBufferPointer(rebasing: bytes.prefix(Int(items[0].length))))
-            else { return [] }
-            guard case .across(let inner) = request.body else { return Array(request.key) }
-            return (try? Request(inner, from: .logged)).map { Array($0.key) } ?? []
-        }
+        let first = withRequest(items[0], firstKey(of:))
         first.withUnsafeBytes { batch.program(code, key: $0, tag: 0) }
         return batch
     }
+}
+
+private func firstKey(of bytes: UnsafeRawBufferPointer) -> [UInt8] {
+    guard let request = try? Request(bytes, from: .logged) else { return [] }
+    guard case .across(let inner) = request.body else { return Array(request.key) }
+    return firstKey(of: inner)
 }
 
 /// Runs programs encoded by `TestProgram` or `RequestBatch.asProgram`.
@@ -76,8 +78,8 @@ struct TestProgramRunner: ProgramRunner {
 
     func run(_ program: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome {
         onRun()
-        guard program[0] > 1 else {
-            return ProgramOutcome(answer: serve(program[1...], on: keys), isCommitted: program[0] == 1)
+        guard program[0] >= UInt8(ascii: "a") else {
+            return ProgramOutcome(answer: serve(program[1...], on: keys), isCommitted: program[0] % 2 == 1)
         }
         let words = String(decoding: program, as: UTF8.self).split(separator: " ").map(String.init)
         guard words.count == 5, let kind = TestProgram.Kind(rawValue: words[0]), let amount = Int64(words[3]) else {
@@ -88,6 +90,12 @@ struct TestProgramRunner: ProgramRunner {
         var answer: [UInt8] = []
         answer.append(token: reply)
         return ProgramOutcome(answer: answer, isCommitted: words[4] == "true")
+    }
+
+    func declaredKeys(of program: UnsafeRawBufferPointer) -> [[UInt8]] {
+        var reader = ByteReader(program)
+        guard let first = try? reader.readByte(), first < UInt8(ascii: "a") else { return [] }
+        return (0..<first / 2).compactMap { _ in (try? reader.readLengthPrefixed()).map(firstKey(of:)) }
     }
 
     private func serve(_ requests: ArraySlice<UInt8>, on keys: any ProgramKeys) -> [UInt8] {

@@ -1,0 +1,173 @@
+import KVBase
+import KVRaft
+import KVRequests
+import KVShard
+import KVSimulation
+import KVTransport
+
+/// Races between a round and the plain requests or the expiry of its keys.
+struct LockRaces {
+    private static let hour: UInt64 = 3_600_000
+
+    let stage: RaceCluster
+
+    private var clients: RaceClients { stage.clients }
+
+    /// A client reads a key of a finished shard, and then a key of a shard that has not finished.
+    func readBetweenFinishes() throws {
+        clients.send(clients.appending(to: stage.a, stage.b))
+        try readBeforeFinish(stage.a)
+    }
+
+    /// The same, for an undeclared key that the job sets without reading it.
+    func blindWrite() throws {
+        let commands: [KeyCommand] = [
+            .get(stage.a), .set(stage.b, to: 101.element), .set(stage.nearA, to: 102.element),
+        ]
+        clients.send(
+            .job(commands, declaring: 2),
+            as: [.read(stage.a), .append(stage.b, 101), .append(stage.nearA, 102)]
+        )
+        try readBeforeFinish(stage.nearA)
+    }
+
+    private func readBeforeFinish(_ key: String) throws {
+        stage.holdOutcome()
+        try stage.heldStep()
+        try stage.run(milliseconds: 10)
+        try RoundInvariant.coverage.require(clients.ask([.read(stage.b)]).outcome == .found, "no shard has finished")
+        let read = clients.send([.read(key)])
+        try stage.run(milliseconds: 20)
+        stage.release()
+        try clients.reply(to: read)
+    }
+
+    /// A round needs a second lock in a group where a write already waits for that round.
+    func secondLock() throws {
+        clients.send(clients.appending(to: stage.a, stage.b, stage.nearA), declaring: 2)
+        try stage.stallPass(milliseconds: 10)
+        try requirePrompt([clients.send(clients.appending(to: stage.a))])
+    }
+
+    /// Rounds lock one slot without a pause, while other clients read and write it.
+    func hotSlot() throws {
+        let job = { clients.appending(to: stage.a, stage.b) }
+        try clients.ask(job())
+        let calls = try clients.keepSending([job, job, job, { [.read(stage.a)] }, { clients.appending(to: stage.a) }]) {
+            try stage.run(milliseconds: 20)
+            for _ in 0..<10 {
+                let script = RequestBatch([.get(stage.nearA), .get(stage.a)]).asProgram(isCommitted: true)
+                try requirePrompt([clients.send(script, as: [.read(stage.nearA), .read(stage.a)])])
+            }
+            try stage.run(milliseconds: 100)
+        }
+        try requirePrompt(calls.joined())
+    }
+
+    private func requirePrompt(_ calls: some Sequence<RaceClients.Call>) throws {
+        for call in calls {
+            try clients.reply(to: call)
+            try RoundInvariant.shortWaits.require(call.duration < .milliseconds(30), "it took \(call.duration)")
+        }
+    }
+
+    /// One key of an MSET is locked, and the round goes on to read the other key.
+    func halfLockedMSET() throws {
+        for (number, keys) in [[stage.a, stage.nearA], [stage.nearA, stage.a]].enumerated() {
+            let job = clients.send(.job([.get(stage.b), .get(stage.a), .get(stage.nearA)], declaring: 2))
+            try stage.stallPass(milliseconds: 20)
+            var batch = RequestBatch(keys.map { .set($0, to: number.element) })
+            batch.joinLast(2)
+            try clients.reply(to: clients.send(batch))
+            let values = try clients.reply(to: job).parts.map { try $0.get().elements }
+            try RoundInvariant.wholeMSET.require(values[1] == values[2], "a job reads \(values)")
+        }
+    }
+
+    /// A finish reaches its leader together with writes that use up an entry's limit on staged bytes.
+    func fullEntry() throws {
+        stage.holdOutcome()
+        clients.send(clients.appending(to: stage.a, stage.b))
+        let held = try stage.heldStep()
+        var batch = RequestBatch()
+        stage.nearA.withBytes { batch.setRange($0, at: UInt64(Limits.valueBytesMax - $0.count), $0, tag: 0) }
+        let rest = String(repeating: "x", count: Limits.batchBytesMax - Limits.valueBytesMax)
+        KeyCommand.set(stage.nearA + "rest", to: rest).append(to: &batch)
+        let finish = held.message.steps[0].batch(in: Slot(key: Array(stage.a.utf8)))
+        finish.bytes.withUnsafeBytes { batch.append($0, like: finish.items[0], tag: 0, joinsPrevious: false) }
+        clients.node = held.to
+        try clients.reply(to: clients.send(batch))
+    }
+
+    /// A round and a plain write create collections at the same revision of a shard, so both get the same id.
+    func equalCollectionIDs() throws {
+        let lists = [(key: stage.a, elements: Array(100..<400)), (key: stage.nearA, elements: Array(400..<700))]
+        let pushes = lists.map { KeyCommand.collection(.rpush, [$0.key] + $0.elements.map(\.element)) }
+        let job = clients.send(.job([pushes[0], .get(stage.b)]))
+        try stage.stallPass(milliseconds: 20)
+        try clients.ask(pushes[1])
+        try clients.reply(to: job)
+        for (key, elements) in lists {
+            let found = try clients.ask(.collection(.lrange, [key, "0", "-1"])).elements
+            try RoundInvariant.ownPages.require(found == elements, "\(key) has \(found)")
+        }
+    }
+
+    // MARK: Expiry
+
+    /// A read arrives before a lock, and is served after the key's time is up; the round extends that time.
+    func expiryUnderLock() throws {
+        try putExpiring(stage.a, milliseconds: 40)
+        stage.hold { [group = stage.participant] held in
+            guard case .raft(group, let message) = held.message, case .heartbeat = message.payload else { return false }
+            return true
+        }
+        let read = clients.send(RequestBatch([.get(stage.a)]))
+        try stage.run(milliseconds: 2)
+        let job = clients.send(.job([.expire(stage.a, milliseconds: Self.hour), .get(stage.b)]))
+        try stage.stallPass(milliseconds: 100)
+        try stage.run(milliseconds: 50)
+        // This write advances the shard's logged time.
+        try clients.ask(.put(stage.nearA))
+        try RoundInvariant.coverage.require(read.result == nil, "the read was served early")
+        stage.release()
+        try clients.reply(to: job)
+        try requireNoReturn(of: stage.a, after: clients.reply(to: read))
+    }
+
+    /// A key expires between two locks of its shard, and the round tries to extend its time.
+    func expiryBetweenLocks() throws {
+        try putExpiring(stage.nearA, milliseconds: 10)
+        let job = clients.send(
+            .job([.get(stage.a), .get(stage.b), .expire(stage.nearA, milliseconds: Self.hour)], declaring: 2)
+        )
+        try stage.stallPass(milliseconds: 15)
+        try stage.run(milliseconds: 10)
+        let read = try clients.ask(.get(stage.nearA))
+        try clients.reply(to: job)
+        try requireNoReturn(of: stage.nearA, after: read)
+    }
+
+    /// The coordinator's clock is nine seconds fast, and a job reads a key that has five seconds left.
+    func fastClock() throws {
+        // A running node would ignore the jump.
+        let host = stage.cluster.host(NodeID(1))
+        host.clock.wallOffsetMilliseconds += 9_000
+        stage.cluster.restart(host)
+        try stage.lead(stage.coordinatorGroup, at: host.id)
+        try putExpiring(stage.a, milliseconds: 5_000)
+        let job = try clients.reply(to: clients.send(.job([.get(stage.a), .get(stage.b)])))
+        try requireNoReturn(of: stage.a, after: job.parts[0].get())
+    }
+
+    private func putExpiring(_ key: String, milliseconds: UInt64) throws {
+        // The first job is slow, because it raises the feature level.
+        try clients.ask(clients.appending(to: stage.b, stage.c))
+        try clients.ask(.put(key, .none, .after(milliseconds: milliseconds)))
+    }
+
+    private func requireNoReturn(of key: String, after read: OwnedReply) throws {
+        let later = try clients.ask(.get(key))
+        try RoundInvariant.expiryIsFinal.require(read.outcome == .found || later.outcome == .absent, "\(key) is back")
+    }
+}
