@@ -131,7 +131,8 @@ final class SimulationRun: @unchecked Sendable {
             steps += 1
             if let violation = invariants.violation { throw violation }
             if steps % 16 == 0 {
-                noteLeaders(cluster)
+                // Inspecting is costly, and a run of transactions has many steps between two elections.
+                if !options.transactions || steps % 256 == 16 { noteLeaders(cluster) }
                 if condition(cluster) { return }
             }
         }

@@ -18,7 +18,7 @@ struct TransactionSimulationTests {
         (.fetchesWithoutLock, .serializable),
         (.expiresByCoordinator, .expiryIsFinal),
         (.keepsFirstTime, .expiryIsFinal),
-        (.freezesLockedShard, .locksEnd),
+        (.freezesLockedShard, .writesAvoidLocks),
         (.waitsForOwnRound, .shortWaits),
         (.admitsHalfAnMSET, .wholeMSET),
         (.remembersWithoutSlot, .ownPages),

@@ -104,14 +104,16 @@ struct CoordinatorRaces {
         stage.release { $0.to == NodeID(1) }
     }
 
-    /// A locked shard is ordered to move, and then the coordinator dies.
+    /// A locked shard is ordered to move, a client writes its locked key, and then the coordinator dies.
     func moveUnderLock() throws {
         // Give the target's leader time to stop looking for locks.
         try stage.run(milliseconds: 300)
         clients.send(clients.appending(to: stage.a, stage.c))
         try stage.stallPass(milliseconds: 1_000)
         stage.cluster.move(ShardID(1), to: GroupID(3))
-        try stage.run(milliseconds: 600)
+        try stage.run(milliseconds: 300)
+        clients.send(clients.appending(to: stage.a))
+        try stage.run(milliseconds: 50)
         placed.crash(NodeID(1))
         try placed.wait("the shard moves", seconds: 5) {
             stage.cluster.shardMap?.owner(of: ShardID(1)).group == GroupID(3)

@@ -150,14 +150,29 @@ struct LockRaces {
 
     /// The coordinator's clock is nine seconds fast, and a job reads a key that has five seconds left.
     func fastClock() throws {
+        try setCoordinatorAhead()
+        try putExpiring(stage.a, milliseconds: 5_000)
+        let job = try clients.reply(to: clients.send(.job([.get(stage.a), .get(stage.b)])))
+        try requireNoReturn(of: stage.a, after: job.parts[0].get())
+    }
+
+    /// A hash is copied to a group by whose clock all its fields have expired.
+    func fastDestination() throws {
+        try setCoordinatorAhead()
+        try clients.ask(.collection(.hset, [stage.a, "field", "value"]))
+        try clients.ask(.collection(.hpexpire, [stage.a, "5000", "FIELDS", "1", "field"]))
+        var batch = RequestBatch([.copy(stage.a, to: stage.c)])
+        batch.makeLastSpanSlots()
+        let outcome = try clients.reply(to: clients.send(batch)).outcome
+        try RoundInvariant.clearAnswers.require(outcome == .done, "copying a live hash gives \(outcome)")
+    }
+
+    private func setCoordinatorAhead() throws {
         // A running node would ignore the jump.
         let host = stage.cluster.host(NodeID(1))
         host.clock.wallOffsetMilliseconds += 9_000
         stage.cluster.restart(host)
         try stage.lead(stage.coordinatorGroup, at: host.id)
-        try putExpiring(stage.a, milliseconds: 5_000)
-        let job = try clients.reply(to: clients.send(.job([.get(stage.a), .get(stage.b)])))
-        try requireNoReturn(of: stage.a, after: job.parts[0].get())
     }
 
     private func putExpiring(_ key: String, milliseconds: UInt64) throws {

@@ -127,7 +127,7 @@ final class RaceCluster {
 
     // MARK: Checking
 
-    /// Checks what the clients have seen, and only then the logs, so that a planted bug has to do visible harm.
+    /// Checks what the clients have seen, and only then the logs, so that a failure names the visible harm.
     func audit() throws {
         release()
         try clients.awaitAnswers()

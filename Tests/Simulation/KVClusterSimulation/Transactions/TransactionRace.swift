@@ -18,6 +18,7 @@ package enum TransactionRace: String, CaseIterable, Sendable {
     case expiryUnderLock = "expiry-under-lock"
     case blindWrite = "blind-write"
     case fullEntry = "full-entry"
+    case fastDestination = "fast-destination"
     case fastClock = "fast-clock"
     case expiryBetweenLocks = "expiry-between-locks"
     case secondLock = "second-lock"
@@ -59,6 +60,7 @@ package enum TransactionRace: String, CaseIterable, Sendable {
         case .expiryUnderLock: try LockRaces(stage: stage).expiryUnderLock()
         case .blindWrite: try LockRaces(stage: stage).blindWrite()
         case .fullEntry: try LockRaces(stage: stage).fullEntry()
+        case .fastDestination: try LockRaces(stage: stage).fastDestination()
         case .fastClock: try LockRaces(stage: stage).fastClock()
         case .expiryBetweenLocks: try LockRaces(stage: stage).expiryBetweenLocks()
         case .secondLock: try LockRaces(stage: stage).secondLock()
