@@ -66,7 +66,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.thorough) func `keys of one group work together, and a refusal names those that are apart`() throws {
+        @Test(.thorough) func `keys work together before and after their shard moves to another group`() throws {
             try TestCluster.run(nodes: 1, settings: ["cluster.shards=4", "placement.replicas=all"]) { cluster in
                 // The keys b, c, d and a are in the shards 0 to 3.
                 let client = try RESPConnection(port: cluster.node(1).resp, within: 30)
@@ -93,11 +93,8 @@ extension EndToEnd {
                 try #require(try cluster.kvctl("group", "add").code == 0)
                 try #require(try cluster.kvctl("shard", "move", "3", "--to", "2", "--wait").code == 0)
                 #expect(try transfer(isDisturbed: false) == .list([.number(1), .simple("OK")]))
-                let unlisted = try client.ask("EVAL", "return redis.call('KEYS', '*')", "0").description
-                #expect(unlisted.contains("in several groups"))
-                let refusal = try client.ask("RENAME", "d", "a").description
-                #expect(refusal.contains("CROSSSLOT "))
-                #expect(refusal.contains("'d' is in group 1 and 'a' is in group 2") && refusal.contains("{tag}"))
+                #expect(try client.ask("EVAL", listing, "0") == .list([.text("de"), page]))
+                #expect(try client.ask("RENAME", "d", "a") == .ok)
                 #expect(try client.ask("RPUSH", "{a}list", "moved") == .number(1))
                 #expect(try waiter.answer() == .list([.text("{a}list"), .text("moved")]))
             }
