@@ -81,7 +81,13 @@ package final class Participant {
     /// Notes that a slot must be locked; returns whether that is new.
     func want(_ slot: Slot) -> Bool { wantedSlots.insert(slot).inserted }
 
-    func want(row key: [UInt8]) { if rows[key] == nil, missed.insert(key).inserted { wanted.rowKeys.append(key) } }
+    /// Notes that a row must be fetched; returns whether that is new.
+    @discardableResult
+    func want(row key: [UInt8]) -> Bool {
+        guard rows[key] == nil, missed.insert(key).inserted else { return false }
+        wanted.rowKeys.append(key)
+        return true
+    }
 
     /// Asks for more than a missed page: the pages that `request` reads, and ever more of a collection that keeps missing.
     func want(pagesAround page: PageKey, readBy request: MissedCommand?, bytesMax: Int) {

@@ -8,6 +8,8 @@ import KVStorage
 /// A job *misses* if it uses a slot that is not locked, or a row that was not fetched. A script cannot pause, so the
 /// rest of the pass is then a *dry run*: it guesses what is missing, and only serves to find further misses.
 final class Pass {
+    private static let repeatedMissesMax = 256
+
     let work: RoundWork
     private(set) var isDry = false
     private(set) var usedPages = PageHints()
@@ -20,10 +22,22 @@ final class Pass {
     /// The page that interrupted the running command.
     private var missedPage: (key: PageKey, participant: Participant)?
 
+    /// How often the running job has missed a page again since it last missed a new row.
+    private var repeatedMisses = 0
+
     init(_ work: RoundWork) { self.work = work }
+
+    /// The error that ends a job whose dry run finds nothing new; no client sees it.
+    ///
+    /// A command that misses a page has no effect, so a loop that pops until a list is empty would never end.
+    var standstill: ServiceError? {
+        guard repeatedMisses > Self.repeatedMissesMax else { return nil }
+        return ServiceError(.overloaded, "a page has not been fetched yet")
+    }
 
     func beginJob(seed: UInt64) {
         (programSeed, jobSpansGroups, jobGroup) = (seed, false, nil)
+        repeatedMisses = 0
         jobShards.removeAll(keepingCapacity: true)
     }
 
@@ -58,7 +72,7 @@ final class Pass {
         if let row = participant.row(key) { return row }
         if let page, participant.lacks(page, key) { return .some(nil) }
         isDry = true
-        participant.want(row: key)
+        if participant.want(row: key) { repeatedMisses = 0 } else if page != nil { repeatedMisses += 1 }
         guard let page else { return .some(nil) }
         missedPage = (page, participant)
         return nil

@@ -1,0 +1,43 @@
+import KVBase
+import KVRequests
+import Synchronization
+import Testing
+
+@testable import KVShard
+
+/// Runs `while LLEN list > 0 do pop end`, and stops at an error or after 10,000 steps, as a script would.
+private final class Drainer: ProgramRunner {
+    let pop: RequestBatch
+    let mostSteps = Mutex(0)
+
+    init(pop: RequestBatch) { self.pop = pop }
+
+    func run(_ program: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome {
+        func call(_ request: RequestBatch) -> CollectionResult? {
+            var result: CollectionResult?
+            request.bytes.withUnsafeBytes {
+                keys.serve($0) { if $0.error == nil { result = try? CollectionResult(OwnedReply(copying: $0)) } }
+            }
+            return result
+        }
+        let length = RequestBatch.command(.llen, "{a}l")
+        var steps = 0
+        while steps < 10_000, case .integer(1...) = call(length), call(pop) != nil { steps += 1 }
+        mostSteps.withLock { $0 = max($0, steps) }
+        return ProgramOutcome(answer: Array("\(steps)".utf8), isCommitted: true)
+    }
+}
+
+@Suite struct `a dry run` {
+    @Test(arguments: [false, true]) func `ends a loop that waits for a missed pop`(spansSlots: Bool) throws {
+        let shards = RoundBench()
+        let elements = repeatElement(String(repeating: "x", count: 50), count: 200).joined(separator: " ")
+        try shards.write { $0 = .command(.rpush, "{a}l \(elements)") }
+        let drainer = Drainer(
+            pop: spansSlots ? .command(.lmove, "{a}l {b}l LEFT LEFT", spansSlots: true) : .command(.lpop, "{a}l")
+        )
+        let replies = try shards.coordinate([RequestBatch { $0.program([], key: .empty, tag: 0) }], runner: drainer)
+        #expect(replies[0]?.value == Array("200".utf8))
+        #expect(drainer.mostSteps.withLock { $0 } < 2_000)
+    }
+}
