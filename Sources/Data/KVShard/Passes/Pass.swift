@@ -9,6 +9,8 @@ import KVStorage
 /// rest of the pass is then a *dry run*: it guesses what is missing, and only serves to find further misses.
 final class Pass {
     private static let repeatedMissesMax = 256
+    /// Most rounds end within this many passes, and are spared the cost of guessing replies.
+    private static let plainPassesMax = 4
 
     let work: RoundWork
     private(set) var isDry = false
@@ -24,6 +26,7 @@ final class Pass {
 
     /// How often the running job has missed a page again since it last missed a new row.
     private var repeatedMisses = 0
+    private var guesses: ReplyGuesses?
 
     init(_ work: RoundWork) { self.work = work }
 
@@ -38,6 +41,8 @@ final class Pass {
     func beginJob(seed: UInt64) {
         (programSeed, jobSpansGroups, jobGroup) = (seed, false, nil)
         repeatedMisses = 0
+        // Alternate, because absent keys take some scripts further than guesses do.
+        if work.passCount > Self.plainPassesMax, !work.passCount.isMultiple(of: 2) { guesses = ReplyGuesses() }
         jobShards.removeAll(keepingCapacity: true)
     }
 
@@ -84,6 +89,16 @@ final class Pass {
         if let row = participant.firstListed(from: start) { return row }
         isDry = true
         return nil
+    }
+
+    /// In a dry run, returns a likelier reply to the read of a key that was not fetched; nil if `reply` stands.
+    func guess(insteadOf reply: borrowing Reply, to request: Request, in shard: ShardID) -> OwnedReply? {
+        guard guesses != nil, !request.operation.isWrite else { return nil }
+        guard isDry else {
+            guesses?.note(reply, to: request)
+            return nil
+        }
+        return work.participant(shard).row(TabletRows.key(request.key)) == nil ? guesses?.guess(for: request) : nil
     }
 
     /// If a missing page has interrupted the request, gives it a stand-in reply and returns true.

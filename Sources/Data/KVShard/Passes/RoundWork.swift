@@ -53,6 +53,7 @@ package final class RoundWork: @unchecked Sendable {
     private var byShard: [Participant?] = []
     /// The number of slots that the round has asked for.
     package private(set) var slotCount = 0
+    private(set) var passCount = 0
 
     package init(_ inputs: Inputs) { self.inputs = inputs }
 
@@ -114,6 +115,7 @@ package final class RoundWork: @unchecked Sendable {
         now: () -> UInt64
     ) -> PassResult {
         for participant in participants { participant.forgetMisses() }
+        passCount += 1
         let pass = Pass(self)
         let (trial, start) = (GroupTrial(pass), now())
         var (result, completeWrites, time) = (PassResult(), 0, start)

@@ -251,7 +251,10 @@ package final class GroupTrial<Store: RowStore> {
                 if overlay.allowance.use == .exceeded { fail(limits.tooLarge) }
                 // `overloaded` means that the entry is full. Fail the whole job, so that it is not partly applied.
                 if let error = reply.error, error.code == .overloaded { fail(error) }
-                body(reply)
+                guard let guess = pass?.guess(insteadOf: reply, to: request, in: overlay.shard) else {
+                    return body(reply)
+                }
+                guess.lend(body)
             }
             if pass?.answerIfPageWasMissed(request, carrying: MissedCommand(bytes, on: overlay), body) == true {
                 return false

@@ -28,7 +28,30 @@ private final class Drainer: ProgramRunner {
     }
 }
 
+/// Joins the values of numbered keys, up to the first absent key.
+private struct Joiner: ProgramRunner {
+    func run(_ program: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome {
+        var joined: [UInt8] = []
+        for number in 0... {
+            var (read, value) = (RequestBatch(), [UInt8]?.none)
+            Array("key:\(number)".utf8).withUnsafeBytes { read.get($0, tag: 0) }
+            read.bytes.withUnsafeBytes { keys.serve($0) { value = $0.value.map(Array.init) } }
+            guard let value else { break }
+            joined += value
+        }
+        return ProgramOutcome(answer: joined, isCommitted: true)
+    }
+}
+
 @Suite struct `a dry run` {
+    @Test func `finds many keys of a script that stops at an absent key`() throws {
+        let shards = RoundBench()
+        for number in 0..<200 { try shards.write { $0.put("key:\(number)", "\(number)") } }
+        let replies = try shards.coordinate([RequestBatch { $0.program([], key: .empty, tag: 0) }], runner: Joiner())
+        #expect(replies[0]?.value == (0..<200).flatMap { "\($0)".utf8 })
+        #expect(shards.passCount <= 10)
+    }
+
     @Test(arguments: [false, true]) func `ends a loop that waits for a missed pop`(spansSlots: Bool) throws {
         let shards = RoundBench()
         let elements = repeatElement(String(repeating: "x", count: 50), count: 200).joined(separator: " ")
