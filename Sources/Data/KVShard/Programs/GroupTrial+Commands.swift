@@ -76,7 +76,10 @@ extension GroupTrial: CollectionRows {
     }
 
     private func rename(_ source: Bytes, to destination: Bytes, _ options: RenameOptions) throws -> Reply.Outcome {
-        let context = try context(for: [source, destination])
+        var context = try context(for: [source, destination])
+        // The source's own time decides which of its fields have expired.
+        context.time = try overlay(for: source).staged.loggedTime
+        context.wallTime = context.time
         let isNew = try self.row(of: destination) == nil
         guard var row = try row(of: source) else { return .absent }
         guard isNew || !options.contains(.onlyIfAbsent) else { return .conditionFailed }
