@@ -8,7 +8,7 @@ import KVStorage
 /// A job *misses* if it uses a slot that is not locked, or a row that was not fetched. A script cannot pause, so the
 /// rest of the pass is then a *dry run*: it guesses what is missing, and only serves to find further misses.
 final class Pass {
-    private static let repeatedMissesMax = 256
+    private static let futileCountMax = 512
     /// Most rounds end within this many passes, and are spared the cost of guessing replies.
     private static let plainPassesMax = 4
 
@@ -24,23 +24,23 @@ final class Pass {
     /// The page that interrupted the running command.
     private var missedPage: (key: PageKey, participant: Participant)?
 
-    /// How often the running job has missed a page again since it last missed a new row.
-    private var repeatedMisses = 0
+    /// How many commands the running script has sent in a dry run since its last new miss.
+    private var futileCount = 0
     private var guesses: ReplyGuesses?
 
     init(_ work: RoundWork) { self.work = work }
 
-    /// The error that ends a job whose dry run finds nothing new; no client sees it.
+    /// Counts a script's command, and returns false if a dry run has stopped finding misses.
     ///
-    /// A command that misses a page has no effect, so a loop that pops until a list is empty would never end.
-    var standstill: ServiceError? {
-        guard repeatedMisses > Self.repeatedMissesMax else { return nil }
-        return ServiceError(.overloaded, "a page has not been fetched yet")
+    /// A guess can make a correct script loop for ever, such as one that pops until a list is empty.
+    func admitsCommand() -> Bool {
+        if isDry { futileCount += 1 }
+        return futileCount <= Self.futileCountMax
     }
 
     func beginJob(seed: UInt64) {
         (programSeed, jobSpansGroups, jobGroup) = (seed, false, nil)
-        repeatedMisses = 0
+        futileCount = 0
         // Alternate, because absent keys take some scripts further than guesses do.
         if work.passCount > Self.plainPassesMax, !work.passCount.isMultiple(of: 2) { guesses = ReplyGuesses() }
         jobShards.removeAll(keepingCapacity: true)
@@ -55,7 +55,7 @@ final class Pass {
         }
         let participant = work.participant(shard)
         guard !participant.holds(slot) else { return }
-        work.want(slot, of: participant)
+        if work.want(slot, of: participant) { futileCount = 0 }
         if participant.stamp == nil || !work.inputs.plantedBugs.contains(.writesWithoutLock) { isDry = true }
     }
 
@@ -77,7 +77,7 @@ final class Pass {
         if let row = participant.row(key) { return row }
         if let page, participant.lacks(page, key) { return .some(nil) }
         isDry = true
-        if participant.want(row: key) { repeatedMisses = 0 } else if page != nil { repeatedMisses += 1 }
+        if participant.want(row: key) { futileCount = 0 }
         guard let page else { return .some(nil) }
         missedPage = (page, participant)
         return nil

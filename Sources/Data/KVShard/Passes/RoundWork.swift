@@ -76,10 +76,13 @@ package final class RoundWork: @unchecked Sendable {
         }
     }
 
-    func want(_ slot: Slot, of participant: Participant) {
-        guard participant.want(slot) else { return }
+    /// Notes that a slot must be locked; returns whether that is new.
+    @discardableResult
+    func want(_ slot: Slot, of participant: Participant) -> Bool {
+        guard !participant.holds(slot), participant.want(slot) else { return false }
         slotCount += 1
         for page in inputs.hints[slot] { participant.want(row: page.rowKey) }
+        return true
     }
 
     // MARK: Memory

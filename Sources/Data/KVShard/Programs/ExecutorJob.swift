@@ -44,6 +44,8 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         guard let request = try? Request(bytes),
             request.operation.mayBeInTransaction || request.operation == .transaction || request.operation == .across
         else { return body(.failed(Self.undecodable)) }
+        // No client sees this error, because a dry run is discarded.
+        if trial.pass?.admitsCommand() == false { trial.fail(ServiceError(.overloaded, "the dry run is over")) }
         perform(request, bytes, body)
     }
 

@@ -189,7 +189,6 @@ package final class GroupTrial<Store: RowStore> {
         if first?.slot != slot { spansSlots = true }
         let (shard, owner, epoch) = locate(slot)
         guard owner == group else { throw failing(at: .otherGroup, with: apart(key, owner)) }
-        if let error = pass?.standstill { throw failing(with: error) }
         pass?.use(slot, in: shard)
         let overlay = try overlay(of: shard, epoch)
         guard !overlay.isLocked(slot) else { throw failing(at: .lock(shard, slot), with: .locked(shard)) }
