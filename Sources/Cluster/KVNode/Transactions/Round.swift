@@ -150,7 +150,9 @@ final class Round: @unchecked Sendable {
             let text =
                 "the request still needed further keys or elements after \(passCount) passes over several groups,"
                 + " so nothing was done: declare its keys, give them a common {tag}, or work on less at a time"
-            return end(passCount > 2 || job.runsAlone ? .failed(ServiceError(.tooLarge, text), nil) : .givenUp(silent: []))
+            return end(
+                passCount > 2 || job.runsAlone ? .failed(ServiceError(.tooLarge, text), nil) : .givenUp(silent: [])
+            )
         }
         let blocked = jobs.filter { !canRun($0) }
         guard !blocked.isEmpty else { return fetch() }
