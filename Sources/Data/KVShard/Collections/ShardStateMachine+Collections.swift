@@ -97,6 +97,7 @@ extension ShardStateMachine: CollectionRows {
 
     /// Returns a key's row, even if the row has expired, with the changes of the current entry applied.
     @_specialize(where Store == Tablet)
+    @_specialize(where Store == BorrowedRows)
     func storedRow(of key: Bytes) throws -> KeyRow? {
         try key.withUnsafeBytes { key in
             if let row = known[BorrowedKey(key)], row.state == .present || row.state == .absent {
@@ -110,6 +111,7 @@ extension ShardStateMachine: CollectionRows {
     }
 
     @_specialize(where Store == Tablet)
+    @_specialize(where Store == BorrowedRows)
     package func page(_ key: PageKey) throws -> [UInt8]? {
         if let page = collections.pages[key] { return page }
         return collections.arePagesCleared ? nil : try reader.page(key, memoryOnly: !isOnWorker)

@@ -1,28 +1,49 @@
 import KVBase
 import KVCollections
 
-/// The tree pages that recent rounds have used in each slot.
+/// The tree pages that the next round is likely to need in each slot.
 ///
 /// Queues work at the ends of their lists and streams, so fetching these pages with the lock usually saves a pass.
 package struct PageHints: Sendable {
     private static let slotsMax = 1_024
     private static let pagesPerSlotMax = 16
 
-    private var pages: [Slot: [PageKey]] = [:]
+    /// The pages that the slot's last round used.
+    private var used: [Slot: [PageKey]] = [:]
+    /// The pages around the slot's last removals, because a queue consumes its pages in the order of their numbers.
+    private var fronts: [Slot: [PageKey]] = [:]
 
     package init() {}
 
-    subscript(slot: Slot) -> [PageKey] { pages[slot] ?? [] }
+    subscript(slot: Slot) -> [PageKey] { (used[slot] ?? []) + (fronts[slot] ?? []) }
 
     mutating func note(_ page: PageKey) {
-        guard page.part == .node, !self[page.slot].contains(page) else { return }
-        if self[page.slot].count == Self.pagesPerSlotMax { pages[page.slot]?.removeFirst() }
-        pages[page.slot, default: []].append(page)
+        guard page.part == .node, used[page.slot]?.contains(page) != true else { return }
+        if used[page.slot]?.count == Self.pagesPerSlotMax { used[page.slot]?.removeFirst() }
+        used[page.slot, default: []].append(page)
+    }
+
+    /// Notes a round's changes to one shard, after its reads.
+    mutating func note(_ changes: PageChanges) {
+        let removed = Dictionary(
+            grouping: changes.filter { $0.page == nil && $0.key.part == .node }.map(\.key),
+            by: \.slot
+        )
+        for slot in removed.keys { used[slot]?.removeAll { changes[$0] == .some(nil) } }
+        for change in changes where change.page != nil { note(change.key) }
+        for (slot, pages) in removed {
+            guard let last = pages.max() else { continue }
+            let next = (1...min(Self.pagesPerSlotMax, 2 * pages.count + 2)).map {
+                PageKey(slot: slot, id: last.id, part: .node, number: last.number + UInt64($0))
+            }
+            fronts[slot] = (used[slot] ?? []) + next
+        }
     }
 
     /// Replaces the hints for the slots that a newer round has used.
     package mutating func update(with newer: PageHints) {
-        if pages.count > Self.slotsMax { pages = [:] }
-        pages.merge(newer.pages) { $1 }
+        if max(used.count, fronts.count) > Self.slotsMax { self = PageHints() }
+        used.merge(newer.used) { $1 }
+        fronts.merge(newer.fronts) { $1 }
     }
 }

@@ -141,7 +141,7 @@ package final class RoundWork: @unchecked Sendable {
         }
         guard result.completeCount > 0 else { return result }
         result.usedPages = pass.usedPages
-        trial.forEachWrittenPage { result.usedPages.note($0) }
+        for changes in trial.pageChanges { result.usedPages.note(changes) }
         result.shares = withExtendedLifetime(trial) { shares(of: trial.writes[..<completeWrites]) }
         return result
     }

@@ -40,6 +40,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     }
 
     @_specialize(where Store == Tablet)
+    @_specialize(where Store == BorrowedRows)
     package func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
         guard let request = try? Request(bytes),
             request.operation.mayBeInTransaction || request.operation == .transaction || request.operation == .across

@@ -8,9 +8,11 @@ import KVStorage
 
 extension GroupTrial: CollectionRows {
     @_specialize(where Store == Tablet)
+    @_specialize(where Store == BorrowedRows)
     func row(of key: Bytes) throws -> KeyRow? { try overlay(for: key).row(of: key) }
 
     @_specialize(where Store == Tablet)
+    @_specialize(where Store == BorrowedRows)
     func page(_ key: PageKey) throws -> [UInt8]? { try overlay(for: key.slot, key: .empty).page(key) }
 
     private func overlay(for key: Bytes) throws -> ShardStateMachine<Store> {

@@ -128,11 +128,8 @@ package final class GroupTrial<Store: RowStore> {
         return parted
     }
 
-    func forEachWrittenPage(_ body: (PageKey) -> Void) {
-        for overlay in overlays.values {
-            for change in overlay.collections.pages where change.page != nil { body(change.key) }
-        }
-    }
+    /// The changed pages of each shard.
+    var pageChanges: [PageChanges] { overlays.values.map(\.collections.pages) }
 
     // MARK: Jobs
 

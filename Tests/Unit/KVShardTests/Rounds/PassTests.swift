@@ -126,6 +126,19 @@ extension ProgramKeys {
         }
     }
 
+    @Test func `trimming a stream rarely costs a pass`() throws {
+        let jobs = Array(
+            repeating: RequestBatch.command(.xadd, "{a}x MAXLEN ~ 1000 * event completed id 123456"),
+            count: 32
+        )
+        var passes: [Int] = []
+        for _ in 0..<90 {
+            try shards.coordinate(jobs)
+            passes.append(shards.passCount)
+        }
+        #expect(passes.suffix(40).reduce(0, +) <= 44, "\(passes)")
+    }
+
     @Test func `a listing stays fixed while other clients add keys`() throws {
         for number in 0..<400 { try shards.write { $0.put("key:\(number)", "1") } }
         var added = 0
