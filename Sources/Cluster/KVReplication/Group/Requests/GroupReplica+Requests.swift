@@ -54,8 +54,10 @@ extension GroupReplica {
         proposals.add(request, origin: origin)
     }
 
+    @inline(__always)
     private func delegates(_ request: RoutedRequest, origin: Origin) -> Bool {
         switch request.item.operation {
+        case .collectionWrite: return false
         case .coordinated: observer?.coordinate(request, origin: origin)
         case .round: lockKeeper.map(RoundServer.init)?.serve(request, origin: origin)
         case let operation where Request.isForExecutor(request.bytes, operation):
