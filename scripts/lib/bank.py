@@ -74,11 +74,13 @@ class Teller:
         if self.uses_scripts:
             commands = [[b"EVAL", TRANSFER_SCRIPT, b"1", self.ledger, entry]]
         else:
-            read = client.ask([[b"UNWATCH"], [b"WATCH", source, target], [b"GET", source], [b"GET", target]])
+            read = client.ask([[b"WATCH", source, target], [b"GET", source], [b"GET", target]])
             if outcome_of(read) is not Outcome.ACKNOWLEDGED:
+                # A failed WATCH would abort the next EXEC, which may be an audit.
+                client.ask([[b"UNWATCH"]])
                 return
-            commands = [[b"MULTI"], [b"SET", source, b"%d" % (int(read[2]) - amount)],
-                        [b"SET", target, b"%d" % (int(read[3]) + amount)], [b"RPUSH", self.ledger, entry], [b"EXEC"]]
+            commands = [[b"MULTI"], [b"SET", source, b"%d" % (int(read[1]) - amount)],
+                        [b"SET", target, b"%d" % (int(read[2]) + amount)], [b"RPUSH", self.ledger, entry], [b"EXEC"]]
         # If the connection breaks, the outcome stays unknown.
         self.outcomes.append(Outcome.UNKNOWN)
         self.outcomes[-1] = outcome_of(client.ask(commands))
