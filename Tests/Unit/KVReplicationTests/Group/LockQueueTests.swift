@@ -5,9 +5,11 @@ import Testing
 @testable import KVReplication
 
 @Suite struct `the lock queue` {
-    private let (hot, cold) = (Self.place(1), Self.place(2))
+    private let hot = Self.place(1)
+    private let cold = Self.place(2)
     private let whole = LockQueue.Place(shard: ShardID(0), slot: nil)
-    private let (round, next) = (RoundID(generation: 1, counter: 1), RoundID(generation: 1, counter: 2))
+    private let round = RoundID(generation: 1, counter: 1)
+    private let next = RoundID(generation: 1, counter: 2)
     private let free = LockQueue.Applied { _ in
         false
     } isHeld: { _ in
