@@ -198,5 +198,5 @@ WORKLOADS = {
 FAULTS = {"killed": signal.SIGKILL, "frozen": signal.SIGSTOP}
 MEASUREMENTS = [
     Measurement("groups", "Transactions with four groups, next to one group on the same nodes", across_groups,
-                "kvnode kvctl kvbench redis-benchmark", rounds=5, seconds=3, workloads=[*WORKLOADS, *FAULTS]),
+                "kvnode kvctl kvbench redis-benchmark", rounds=5, seconds=2, workloads=[*WORKLOADS, *FAULTS]),
 ]
