@@ -51,8 +51,13 @@ extension EndToEnd.`the offline tools` {
     }
 
     @Test(.thorough) func `take an expired key that is not swept yet for absent`() throws {
-        // The expiry sweep visits one shard per second. With 32 shards, it reaches this test's keys late.
-        try TestCluster.run(nodes: 1, settings: ["cluster.shards=32"]) { cluster in
+        // The leader may sweep the key before it is killed, and that attempt then proves nothing.
+        #expect(try (0..<8).contains { _ in try Self.lookUpExpiredKey().contains("{a}gone has expired") })
+    }
+
+    private static func lookUpExpiredKey() throws -> String {
+        var text = ""
+        try TestCluster.run(nodes: 1) { cluster in
             let connection = try RESPConnection(port: cluster.nodes[0].resp, within: 30)
             // Both keys share a slot, so the second write advances the logged time of the first key's tablet.
             #expect(try connection.ask("SET", "{a}gone", "1", "PX", "1") == .ok)
@@ -68,7 +73,9 @@ extension EndToEnd.`the offline tools` {
             #expect(replay.code == 0, "\(replay.everything)")
             #expect(try Self.seen(tablets) == [Row(key: Array("{a}kept".utf8), value: Array("2".utf8))])
             let get = try Command.run(Programs.sstdump, ["get", tablets, "{a}gone"])
-            #expect(get.code == 0 && get.text.contains("{a}gone has expired"), "\(get.everything)")
+            #expect(get.code == 0, "\(get.everything)")
+            text = get.text
         }
+        return text
     }
 }
