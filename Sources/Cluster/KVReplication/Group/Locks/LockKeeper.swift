@@ -16,6 +16,8 @@ struct LockKeeper {
         var hasNews = false
         /// The queries whose locks have just been applied.
         var fetches: [RoundServer.Fetch] = []
+        /// Set if a lock has timed out in the log, and may still take effect at an index up to this one.
+        var uncertainThrough: LogIndex?
         /// What became of the last checked write, whose fate a joined write shares.
         var lastWrite = Fate.admitted
 
@@ -29,9 +31,10 @@ struct LockKeeper {
 
     private var now: UInt64 { group.host.clock.monotonicNanoseconds }
 
-    /// Whether a new leader has unapplied entries, which may hold locks.
+    /// Whether unapplied entries may hold locks that the queue does not know, as those of an earlier leader do.
     private var mayLackLocks: Bool {
-        group.isLeader && !group.hasAppliedItsTerm && group.observer?.mayHaveRounds == true
+        group.locks.uncertainThrough != nil
+            || (group.isLeader && !group.hasAppliedItsTerm && group.observer?.mayHaveRounds == true)
     }
 
     func mustWait(_ kind: LockQueue.Waiter.Kind, at places: some Sequence<LockQueue.Place>) -> Bool {
@@ -147,13 +150,20 @@ struct LockKeeper {
     var waitNanosecondsMax: UInt64 { group.settings.requestTimeoutNanoseconds / 5 * 4 }
 
     func tick() {
+        if let index = group.locks.uncertainThrough, group.appliedIndex >= index {
+            group.locks.uncertainThrough = nil
+            serveWaiters()
+        }
         if let since = group.locks.queue.oldestSince, now - since >= waitNanosecondsMax { serveWaiters() }
-        if group.hasAppliedItsTerm, group.locks.queue.isIdle, !shards.hasLocks { group.locks.isActive = false }
+        if group.hasAppliedItsTerm, !mayLackLocks, group.locks.queue.isIdle, !shards.hasLocks {
+            group.locks.isActive = false
+        }
     }
 
     /// Returns the waiting requests to the router, after leadership was lost.
     func giveBack() {
         group.locks.isActive = true
+        group.locks.uncertainThrough = nil
         group.locks.queue.forgetUnapplied()
         for request in group.locks.queue.takeWaiters().flatMap(\.requests) { group.reroute(request) }
     }

@@ -41,6 +41,9 @@ struct RoundServer {
         group.locks.isActive = true
         let sink = CallbackSink { [weak group] reply in
             group?.locks.queue.lockAnswered(ticket)
+            if let group, reply.error?.code == .unknownOutcome, group.isLeader {
+                group.locks.uncertainThrough = group.core.lastIndex
+            }
             group?.locks.noteChange()
             group?.host.turnEnd.ask()
             // If the router has taken the lock to another leader, the reply is that leader's grant without any rows.
