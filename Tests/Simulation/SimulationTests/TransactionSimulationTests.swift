@@ -48,6 +48,12 @@ struct TransactionSimulationTests {
         #expect(violation?.invariant == invariant.rawValue)
     }
 
+    @Test func `no write meets a lock that has timed out on a stalled disk`() throws {
+        var options = Self.options
+        (options.operations, options.faults) = (40, [.stuckDisk])
+        _ = try Seeds.run([11_911], options)
+    }
+
     @Test(.thorough) func `rounds survive faults and moves of shard 0`() throws {
         var options = Self.options
         options.faults.insert(.moves)
