@@ -9,7 +9,7 @@ import KVService
 import KVShard
 import Testing
 
-/// What operators see of transactions across groups, and how a cluster enables them.
+/// Checks how a cluster enables transactions across groups, and how operators see them.
 @Suite struct RoundOperationsTests {
     /// Locks the key `foo` for a round that has no coordinator, and returns the key's leader.
     private func lock(_ cluster: PlacedCluster) throws -> NodeID {

@@ -1,6 +1,6 @@
 import KVShard
 
-/// What a round does after a pass.
+/// The next step of a round after a pass.
 enum PassVerdict: Equatable {
     /// Commit this many jobs, and return the rest to the queue.
     case commit(Int)

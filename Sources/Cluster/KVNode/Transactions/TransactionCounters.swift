@@ -1,4 +1,4 @@
-/// What a node has done as the coordinator since it started.
+/// Counts the work of a node as the coordinator since the node started.
 package struct TransactionCounters: Sendable, Equatable {
     /// The requests in committed rounds.
     package var jobs: UInt64 = 0

@@ -18,7 +18,7 @@ struct LockKeeper {
         var fetches: [RoundServer.Fetch] = []
         /// Set if a lock has timed out in the log, and may still take effect at an index up to this one.
         var uncertainThrough: LogIndex?
-        /// What became of the last checked write, whose fate a joined write shares.
+        /// The fate of the last checked write, which a joined write shares.
         var lastWrite = Fate.admitted
 
         mutating func noteChange() { (isActive, hasNews) = (true, true) }
