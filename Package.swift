@@ -10,6 +10,7 @@ import PackageDescription
 //   KV_TARGETS=A,B        only these targets and what they need; other packages are not even fetched
 //   KV_PROGRAMS=a,b       adds the target Programs, which depends on these programs (scripts/build-release)
 //   KV_INDEX_STORE=path   indexes the test targets, and only those (scripts/lib/swift-build)
+//   KV_UNOPTIMIZED=1      optimizes no module of a debug build, which compiles sooner and simulates more slowly
 //   KV_SANITIZE=thread    tells ThreadSanitizer about Swift's Mutex (scripts/sanitize)
 //   KV_FUZZ=1             builds the fuzzer, and instruments our modules for it (scripts/fuzz)
 
@@ -560,7 +561,7 @@ func swiftSettings(of module: Module) -> [SwiftSetting] {
     let inlining = inlined.contains(module.name) ? "-enable-cmo-everything" : "-cross-module-optimization"
     settings.append(.unsafeFlags([inlining], .when(configuration: .release)))
     if fuzzes { settings.append(.unsafeFlags(["-sanitize=fuzzer,address"])) }
-    if computing.contains(module.name) {
+    if computing.contains(module.name), Context.environment["KV_UNOPTIMIZED"] == nil {
         settings.append(.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug)))
     }
     if module.kind == .test, let path = Context.environment["KV_INDEX_STORE"] {
