@@ -11,4 +11,6 @@ package enum FeatureLevel {
     package static let largeWrites: UInt8 = 7
     /// The feature level that introduces transactions across groups.
     package static let transactions: UInt8 = 8
+    /// The feature level that introduces eviction, the rules of Redis's ACLs, and the commands of Redis 8 and Valkey 9.
+    package static let installations: UInt8 = 9
 }

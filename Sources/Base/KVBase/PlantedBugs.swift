@@ -4,8 +4,8 @@
 /// `plantedBugs.contains(…)`, and `scripts/mutate` skips lines with that guard.
 package struct PlantedBugs: OptionSet, Sendable {
     /// One bit for each bug.
-    package let rawValue: UInt64
-    package init(rawValue: UInt64) { self.rawValue = rawValue }
+    package let rawValue: UInt128
+    package init(rawValue: UInt128) { self.rawValue = rawValue }
 
     // MARK: Consensus
 
@@ -169,4 +169,11 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let backsUpAcrossRound = PlantedBugs(rawValue: 1 << 62)
     /// A restore cuts each group's log by time, and ignores the coordinator's decisions.
     package static let restoresByTimeAlone = PlantedBugs(rawValue: 1 << 63)
+
+    // MARK: Eviction
+
+    /// A limit for one database also evicts the keys of other databases.
+    package static let evictsProtectedDatabase = PlantedBugs(rawValue: 1 << 64)
+    /// An eviction removes its key even if the key was written after the leader chose it.
+    package static let evictsRewrittenKey = PlantedBugs(rawValue: 1 << 65)
 }

@@ -515,6 +515,7 @@ final class Router: @unchecked Sendable {
     // MARK: Feature levels
 
     private static func features(ofLevel level: UInt8) -> String {
+        guard level < FeatureLevel.installations else { return "the commands of Redis 8 and Valkey 9" }
         guard level < FeatureLevel.transactions else { return "transactions and scripts across groups" }
         guard level < FeatureLevel.largeWrites else { return "atomic writes of this size" }
         return level <= FeatureLevel.collections
