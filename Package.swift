@@ -438,7 +438,7 @@ let tree: [[Module]] = [
             [
                 "KVAdminModel", "KVBackup", "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment",
                 "KVInspection", "KVNode", "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation",
-                "KVTestSupport", "KVTransport",
+                "KVStorage", "KVTestSupport", "KVTransport",
             ]
         ),
         Module("kvsim", .executable, ["KVBase", "KVClusterSimulation", "KVNode", "KVRaft", "ArgumentParser"])

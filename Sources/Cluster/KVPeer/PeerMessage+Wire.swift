@@ -142,6 +142,7 @@ extension SnapshotChunk {
         wire.checksum = checksum
         wire.payloadBytes = UInt32(clamping: bytes.count)
         wire.tableUids = tableUIDs
+        wire.loggedTime = loggedTime
         return wire
     }
 
@@ -157,7 +158,8 @@ extension SnapshotChunk {
             endsSnapshot: wire.endsSnapshot,
             checksum: wire.checksum,
             bytes: try payload.takePayload(wire.payloadBytes),
-            tableUIDs: wire.tableUids
+            tableUIDs: wire.tableUids,
+            loggedTime: wire.loggedTime
         )
     }
 }

@@ -69,6 +69,10 @@ package struct SnapshotChunk: Sendable, Equatable {
     ///
     /// Older nodes leave this empty.
     package var tableUIDs: [UInt64]
+    /// Sent with the manifest: the group's logged time at `index`, in milliseconds since 1970.
+    ///
+    /// Older nodes leave this 0.
+    package var loggedTime: UInt64
 
     package init(
         group: GroupID,
@@ -81,7 +85,8 @@ package struct SnapshotChunk: Sendable, Equatable {
         endsSnapshot: Bool,
         checksum: UInt32,
         bytes: [UInt8],
-        tableUIDs: [UInt64] = []
+        tableUIDs: [UInt64] = [],
+        loggedTime: UInt64 = 0
     ) {
         self.group = group
         self.transfer = transfer
@@ -94,6 +99,7 @@ package struct SnapshotChunk: Sendable, Equatable {
         self.checksum = checksum
         self.bytes = bytes
         self.tableUIDs = tableUIDs
+        self.loggedTime = loggedTime
     }
 }
 

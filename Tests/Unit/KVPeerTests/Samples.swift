@@ -89,7 +89,7 @@ enum Samples {
             .requests(ProxiedRequests(id: 0, group: GroupID(0), payload: [])),
             .replies(ProxiedReplies(id: .max, payload: [4, 5])),
             .snapshotChunk(chunk(2, bytes: [6, 6, 6])),
-            .snapshotChunk(chunk(2, bytes: [6], tableUIDs: [0, .max, 3])),
+            .snapshotChunk(chunk(2, bytes: [6], tableUIDs: [0, .max, 3], loggedTime: 1_700_000_000_000)),
             .call(PeerCall(.question, id: .max, topic: 2, payload: [1, 2, 3])),
             .call(PeerCall(.notice, id: 0, topic: 0, payload: [])),
             .snapshotProgress(SnapshotProgress(group: GroupID(1), transfer: 4, state: .receiving, chunks: 10)),
@@ -102,7 +102,12 @@ enum Samples {
         ]
     }()
 
-    static func chunk(_ transfer: UInt64, bytes: [UInt8], tableUIDs: [UInt64] = []) -> SnapshotChunk {
+    static func chunk(
+        _ transfer: UInt64,
+        bytes: [UInt8],
+        tableUIDs: [UInt64] = [],
+        loggedTime: UInt64 = 0
+    ) -> SnapshotChunk {
         SnapshotChunk(
             group: GroupID(1),
             transfer: transfer,
@@ -114,7 +119,8 @@ enum Samples {
             endsSnapshot: false,
             checksum: 77,
             bytes: bytes,
-            tableUIDs: tableUIDs
+            tableUIDs: tableUIDs,
+            loggedTime: loggedTime
         )
     }
 }

@@ -78,6 +78,9 @@ final class ControllerStateMachine: GroupStateMachine {
 
     var loggedTime: UInt64 { hosted.tablet.mark.loggedTime }
 
+    /// Does nothing, because the one tablet of group 0 stores the time of every command.
+    func advanceTime(to time: UInt64) {}
+
     func check(_ command: [UInt8]) throws {
         try command.withUnsafeBytes { bytes in
             if command.first == AccessFormat.commandNumber {

@@ -465,6 +465,9 @@ nonisolated struct WireSnapshotChunk: Sendable {
   /// of the tables says so in its answer.
   var tableUids: [UInt64] = []
 
+  /// With the manifest: the group's logged time at `index`, in milliseconds since 1970.
+  var loggedTime: UInt64 = 0
+
   var unknownFields = SwiftProtobuf.UnknownStorage()
 
   init() {}
@@ -1268,7 +1271,7 @@ nonisolated extension WireReplies: SwiftProtobuf.Message, SwiftProtobuf._Message
 
 nonisolated extension WireSnapshotChunk: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = _protobuf_package + ".SnapshotChunk"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}transfer\0\u{1}index\0\u{1}term\0\u{1}file\0\u{1}offset\0\u{3}ends_file\0\u{3}ends_snapshot\0\u{1}checksum\0\u{3}payload_bytes\0\u{3}table_uids\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}transfer\0\u{1}index\0\u{1}term\0\u{1}file\0\u{1}offset\0\u{3}ends_file\0\u{3}ends_snapshot\0\u{1}checksum\0\u{3}payload_bytes\0\u{3}table_uids\0\u{3}logged_time\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1287,6 +1290,7 @@ nonisolated extension WireSnapshotChunk: SwiftProtobuf.Message, SwiftProtobuf._M
       case 9: try { try decoder.decodeSingularFixed32Field(value: &self.checksum) }()
       case 10: try { try decoder.decodeSingularUInt32Field(value: &self.payloadBytes) }()
       case 11: try { try decoder.decodeRepeatedFixed64Field(value: &self.tableUids) }()
+      case 12: try { try decoder.decodeSingularUInt64Field(value: &self.loggedTime) }()
       default: break
       }
     }
@@ -1326,6 +1330,9 @@ nonisolated extension WireSnapshotChunk: SwiftProtobuf.Message, SwiftProtobuf._M
     if !self.tableUids.isEmpty {
       try visitor.visitPackedFixed64Field(value: self.tableUids, fieldNumber: 11)
     }
+    if self.loggedTime != 0 {
+      try visitor.visitSingularUInt64Field(value: self.loggedTime, fieldNumber: 12)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1341,6 +1348,7 @@ nonisolated extension WireSnapshotChunk: SwiftProtobuf.Message, SwiftProtobuf._M
     if lhs.checksum != rhs.checksum {return false}
     if lhs.payloadBytes != rhs.payloadBytes {return false}
     if lhs.tableUids != rhs.tableUids {return false}
+    if lhs.loggedTime != rhs.loggedTime {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -104,6 +104,7 @@ package final class GroupReplica: @unchecked Sendable {
         proposals = Proposals(entryBytesMax: settings.entryBytesMax, plantedBugs: settings.plantedBugs)
         locks = LockKeeper.State(queue: LockQueue(plantedBugs: settings.plantedBugs))
         standings = ReplicaStandings(silenceNanoseconds: settings.silenceNanoseconds)
+        machine.advanceTime(to: store.state.loggedTime)
     }
 
     /// Advances time by `count` ticks of `tickNanoseconds` each; `host.pace` determines `count`.

@@ -15,6 +15,7 @@ package import KVBase
 ///     16  own replica, if not 0                 varint replica
 ///     17  the file is padded                    nothing
 ///     19  versions continue, once recovered      varint index · varint microseconds since 1970
+///     21  logged time, if not 0                 varint milliseconds since 1970
 ///     30  recovered with placement on           varint lowest new replica · varint term
 package struct GroupManifestState: Equatable, Sendable {
     /// A tablet's directory.
@@ -51,6 +52,10 @@ package struct GroupManifestState: Equatable, Sendable {
     package var truncatedIndex: LogIndex = 0
     /// The term of the entry at `truncatedIndex`.
     package var truncatedTerm: Term = 0
+    /// The group's logged time when the truncation point last moved, in milliseconds since 1970.
+    ///
+    /// The tablets' marks may be earlier: they lack the times of entries for frozen or absent shards.
+    package var loggedTime: UInt64 = 0
     /// The index of the last installed snapshot.
     ///
     /// If the log ends before this index, the snapshot has superseded the log, and no entries were lost.
@@ -98,6 +103,7 @@ package struct GroupManifestState: Equatable, Sendable {
         static let replica: UInt64 = 16
         static let filePadded: UInt64 = 17
         static let versions: UInt64 = 19
+        static let loggedTime: UInt64 = 21
         static let recovery: UInt64 = 30
     }
 
@@ -125,6 +131,7 @@ package struct GroupManifestState: Equatable, Sendable {
         if replica != 0 { field(Tag.replica, [replica]) }
         if isFilePadded { field(Tag.filePadded, []) }
         if versionsIndex != 0 { field(Tag.versions, [versionsIndex, versionsFrom]) }
+        if loggedTime != 0 { field(Tag.loggedTime, [loggedTime]) }
         if recoveryTerm != 0 { field(Tag.recovery, [peerReplicaMin, recoveryTerm]) }
         return bytes
     }
@@ -164,6 +171,7 @@ package struct GroupManifestState: Equatable, Sendable {
             case Tag.versions:
                 versionsIndex = try field.readVarint()
                 versionsFrom = try field.readVarint()
+            case Tag.loggedTime: loggedTime = try field.readVarint()
             case Tag.recovery:
                 peerReplicaMin = try field.readVarint()
                 recoveryTerm = try field.readVarint()

@@ -39,6 +39,10 @@ struct SnapshotManifest: Equatable, Sendable {
     let term: Term
     let membership: [UInt8]
     let parts: [Part]
+    /// The group's logged time at `index`; 0 if the sender is too old to give it.
+    ///
+    /// The encoded manifest omits it, because older nodes refuse further bytes. The snapshot's first chunk carries it.
+    var loggedTime: UInt64 = 0
 
     /// All files in the order in which they are sent.
     var files: [SentFile] {

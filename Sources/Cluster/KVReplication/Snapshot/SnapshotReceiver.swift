@@ -246,7 +246,8 @@ final class SnapshotReceiver: @unchecked Sendable {
         guard chunk.file == SnapshotManifest.fileName else {
             throw Refusal(reason: "the transfer does not begin with its manifest")
         }
-        let manifest = try SnapshotManifest(decoding: chunk.bytes)
+        var manifest = try SnapshotManifest(decoding: chunk.bytes)
+        manifest.loggedTime = chunk.loggedTime
         guard manifest.index == chunk.index, manifest.term == chunk.term else {
             throw Refusal(reason: "the manifest's index differs from the snapshot's")
         }

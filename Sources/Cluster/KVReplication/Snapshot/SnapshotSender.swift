@@ -130,6 +130,7 @@ final class SnapshotSender: @unchecked Sendable {
             endsSnapshot: isAll
         )
         first.tableUIDs = manifest.files.map(\.tableUID)
+        first.loggedTime = manifest.loggedTime
         leave(first)
         if isAll { total = 1 }
     }

@@ -90,8 +90,11 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         for machine in touched { machine.commands.removeAll(keepingCapacity: true) }
         touched.removeAll()
         machines[number] = machine
-        loggedTime = max(loggedTime, machine.mark.loggedTime)
+        advanceTime(to: machine.mark.loggedTime)
     }
+
+    /// Raises `loggedTime` to `time`, unless it is already later.
+    package func advanceTime(to time: UInt64) { loggedTime = max(loggedTime, time) }
 
     /// Applies the next entry, or resumes one that was blocked or stalled.
     ///
@@ -134,7 +137,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             writtenCount += 1
         }
         writtenCount = -1
-        loggedTime = max(loggedTime, entry.time)
+        advanceTime(to: entry.time)
         return .applied
     }
 

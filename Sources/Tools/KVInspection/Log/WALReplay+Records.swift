@@ -134,6 +134,7 @@ extension WALReplay {
                 location + [
                     ("cut", .number(state.truncatedIndex)), ("cutTerm", .number(state.truncatedTerm)),
                     ("membershipIndex", .number(state.membershipIndex)), ("installed", .number(state.installedIndex)),
+                    ("loggedTime", .number(state.loggedTime)),
                     ("tablets", .list(state.tablets.map { .text($0.directory) })),
                 ],
                 "\(head): cut \(state.truncatedIndex) (term \(state.truncatedTerm)), membership of index \(state.membershipIndex), tablets "

@@ -203,6 +203,7 @@ struct GroupStoreTests {
         state.membershipIndex = number * 10
         state.truncatedIndex = number * 100
         state.truncatedTerm = number
+        state.loggedTime = number * 1_000
         state.tablets = (0..<number).map {
             .init(shard: ShardID(UInt32($0)), epoch: Epoch(1), number: $0 + 1)
         }

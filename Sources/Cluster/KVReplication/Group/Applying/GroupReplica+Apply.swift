@@ -69,6 +69,7 @@ extension GroupReplica {
             if let order {
                 if case .adopt = order.order {
                     guard adopt(order, entry) else { return false }
+                    machine.advanceTime(to: entry.time)
                     _ = proposals.takeWaiter(at: entry.index, term: entry.term)
                     return true
                 }

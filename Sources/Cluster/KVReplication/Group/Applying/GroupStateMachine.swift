@@ -54,6 +54,8 @@ package protocol GroupStateMachine: AnyObject {
     func read(_ request: RoutedRequest, now: UInt64?, reply: (borrowing Reply) -> Void) throws -> ReadOutcome
     /// The newest timestamp among the applied entries, in milliseconds since 1970.
     var loggedTime: UInt64 { get }
+    /// Raises `loggedTime` to the time of committed entries that `apply` does not see, such as truncated ones.
+    func advanceTime(to time: UInt64)
 }
 
 extension GroupStateMachine {

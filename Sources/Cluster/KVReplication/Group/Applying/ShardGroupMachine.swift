@@ -136,6 +136,8 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     package var loggedTime: UInt64 { applier.loggedTime }
 
+    package func advanceTime(to time: UInt64) { applier.advanceTime(to: time) }
+
     /// Raises the version counters of all shards after a recovery.
     ///
     /// The new value, `moment`, is a time in microseconds since 1970. `entry` is the empty log entry at which the

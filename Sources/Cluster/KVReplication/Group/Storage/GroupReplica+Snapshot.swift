@@ -36,7 +36,7 @@ extension GroupReplica {
                 .failure(SnapshotReceiver.Refusal(reason: "the group's state cannot be copied right now"))
             )
         }
-        let names = machine.tablets.map(\.name)
+        let (names, loggedTime) = (machine.tablets.map(\.name), machine.loggedTime)
         // Count one extra step, so that the collector also completes for a group without tablets.
         let collector = CheckpointCollector(count: machine.tablets.count + 1) { [host, membership] failure in
             workers.submit {
@@ -46,17 +46,16 @@ extension GroupReplica {
                         try? host.fileSystem.removeTree(folder)
                         throw failure
                     }
-                    return GroupCheckpoint(
-                        folder: folder,
-                        manifest: try Self.manifest(
-                            of: folder,
-                            index,
-                            term,
-                            membership.encoded,
-                            host.fileSystem,
-                            names: names
-                        )
+                    var made = try Self.manifest(
+                        of: folder,
+                        index,
+                        term,
+                        membership.encoded,
+                        host.fileSystem,
+                        names: names
                     )
+                    made.loggedTime = loggedTime
+                    return GroupCheckpoint(folder: folder, manifest: made)
                 }
                 host.home.execute { completion(result) }
             }
@@ -209,11 +208,14 @@ extension GroupReplica {
             return completion(false)
         }
         let keepsLog = self.keepsLog(manifest)
+        // An older sender gives no time, but this replica's own time still holds.
+        let loggedTime = max(manifest.loggedTime, machine.loggedTime)
         store.change { state in
             state.tablets = tablets.map(\.name)
             state.nextNumber = max(state.nextNumber, (tablets.map(\.name.number).max() ?? 0) + 1)
             state.truncatedIndex = manifest.index
             state.truncatedTerm = manifest.term
+            state.loggedTime = loggedTime
             state.installedIndex = manifest.index
             state.membership = manifest.membership
             state.membershipIndex = manifest.index
@@ -245,6 +247,7 @@ extension GroupReplica {
         } catch {
             return stop("the installed snapshot cannot be read: \(error)")
         }
+        machine.advanceTime(to: store.state.loggedTime)
         membership = received
         pipeline.discardEntries()
         failApplying("this node installed a snapshot and cannot tell the result")

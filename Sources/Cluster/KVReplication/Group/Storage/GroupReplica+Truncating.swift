@@ -25,9 +25,11 @@ extension GroupReplica {
             return
         }
         retention.beginTruncating()
+        let loggedTime = machine.loggedTime
         store.change { state in
             state.truncatedIndex = index
             state.truncatedTerm = term
+            state.loggedTime = loggedTime
         } completion: { [weak self] error in
             guard let self else { return }
             self.retention.endTruncating()
