@@ -39,7 +39,7 @@ package struct ByteReader {
         self.position = offset
     }
 
-    @inlinable package var remaining: Int { bytes.count - offset }
+    @inlinable package var remaining: Int { bytes.count &- offset }
 
     @inlinable package var isAtEnd: Bool { offset == bytes.count }
 
@@ -66,16 +66,24 @@ package struct ByteReader {
     /// - Throws: `truncated` or `badVarint`.
     @inlinable
     package mutating func readVarint() throws(DecodingError) -> UInt64 {
+        // Most numbers take one byte.
+        guard offset < bytes.count, bytes[offset] < 0x80 else { return try readLongVarint() }
+        defer { position &+= 1 }
+        return UInt64(bytes[offset])
+    }
+
+    @usableFromInline @inline(never)
+    mutating func readLongVarint() throws(DecodingError) -> UInt64 {
         let start = offset
         var result: UInt64 = 0
         var shift: UInt64 = 0
         while offset < bytes.count {
             let byte = bytes[offset]
-            position += 1
+            position &+= 1
             if shift == 63 && byte > 1 { throw .badVarint(offset: start) }
-            result |= UInt64(byte & 0x7f) << shift
+            result |= UInt64(byte & 0x7f) &<< shift
             if byte < 0x80 { return result }
-            shift += 7
+            shift &+= 7
             if shift > 63 { throw .badVarint(offset: start) }
         }
         throw .truncated(offset: start)
@@ -86,8 +94,7 @@ package struct ByteReader {
     @inlinable
     package mutating func readBytes(_ count: Int) throws(DecodingError) -> UnsafeRawBufferPointer {
         guard count >= 0, count <= remaining else { throw .truncated(offset: offset) }
-        defer { position += count }
-        return UnsafeRawBufferPointer(rebasing: bytes[offset..<(offset + count)])
+        return take(count)
     }
 
     /// A varint length and that many bytes, as a view into the same memory.
@@ -97,6 +104,13 @@ package struct ByteReader {
         let start = offset
         let length = try readVarint()
         guard length <= UInt64(remaining) else { throw .truncated(offset: start) }
-        return try readBytes(Int(length))
+        return take(Int(truncatingIfNeeded: length))
+    }
+
+    /// SAFETY: the caller has checked that `0 <= count <= remaining`.
+    @inlinable @inline(__always)
+    mutating func take(_ count: Int) -> UnsafeRawBufferPointer {
+        defer { position &+= count }
+        return UnsafeRawBufferPointer(start: bytes.baseAddress?.advanced(by: position), count: count)
     }
 }

@@ -44,13 +44,17 @@ package struct Slot: Hashable, Comparable, Sendable, RawRepresentable, CustomStr
     private static func mayHoldTag(_ key: UnsafeRawBufferPointer) -> Bool {
         guard key.count >= 8 else { return true }
         let ones: UInt64 = 0x0101_0101_0101_0101
-        var zeros: UInt64 = 0
-        for offset in stride(from: 0, to: key.count, by: 8) {
-            let word = key.loadUnaligned(fromByteOffset: min(offset, key.count - 8), as: UInt64.self)
-            let others = word ^ (ones &* UInt64(UInt8(ascii: "{")))
-            zeros |= (others &- ones) & ~others
+        func hasBrace(at offset: Int) -> Bool {
+            let others =
+                key.loadUnaligned(fromByteOffset: offset, as: UInt64.self) ^ (ones &* UInt64(UInt8(ascii: "{")))
+            return (others &- ones) & ~others & (ones << 7) != 0
         }
-        return zeros & (ones << 7) != 0
+        var offset = key.count &- 8
+        while offset > 0 {
+            if hasBrace(at: offset) { return true }
+            offset &-= 8
+        }
+        return hasBrace(at: 0)
     }
 }
 
