@@ -11,8 +11,14 @@ struct BorrowedKey: Hashable {
 
     static func == (a: Self, b: Self) -> Bool {
         guard a.bytes.count == b.bytes.count else { return false }
-        return a.bytes.baseAddress == b.bytes.baseAddress
-            || stride(from: 0, to: a.bytes.count, by: 8).allSatisfy { a.word(at: $0) == b.word(at: $0) }
+        guard a.bytes.baseAddress != b.bytes.baseAddress else { return true }
+        // Compare from the end, because keys often share a prefix.
+        var offset = a.bytes.count &- 8
+        while offset > 0 {
+            guard a.word(at: offset) == b.word(at: offset) else { return false }
+            offset &-= 8
+        }
+        return a.word(at: 0) == b.word(at: 0)
     }
 
     func hash(into hasher: inout Hasher) { hasher.combine(bytes: bytes) }
@@ -30,7 +36,11 @@ struct BorrowedKey: Hashable {
             let product = (state ^ first).multipliedFullWidth(by: secrets.1 ^ second)
             state = product.high ^ product.low
         }
-        for offset in stride(from: 0, to: bytes.count, by: 16) { mix(word(at: offset), word(at: offset + 8)) }
+        var offset = 0
+        while offset < bytes.count {
+            mix(word(at: offset), word(at: offset &+ 8))
+            offset &+= 16
+        }
         mix(secrets.0, UInt64(bytes.count))
         return Int(truncatingIfNeeded: state)
     }
@@ -41,6 +51,6 @@ struct BorrowedKey: Hashable {
     @inline(__always)
     private func word(at offset: Int) -> UInt64 {
         guard bytes.count >= 8 else { return bytes.reduce(0) { $0 << 8 | UInt64($1) } }
-        return bytes.loadUnaligned(fromByteOffset: min(offset, bytes.count - 8), as: UInt64.self)
+        return bytes.loadUnaligned(fromByteOffset: min(offset, bytes.count &- 8), as: UInt64.self)
     }
 }

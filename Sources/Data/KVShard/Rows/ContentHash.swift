@@ -17,21 +17,21 @@ package struct ContentHash: Sendable, Equatable {
     ///
     /// This takes about two nanoseconds per 16 bytes.
     package mutating func add(_ bytes: UnsafeRawBufferPointer) {
-        var offset = 0
-        while bytes.count - offset >= 16 {
-            value = Self.mix(value ^ Self.word(bytes, offset), Self.word(bytes, offset + 8) ^ 0xd6e8_feb8_6659_fd93)
-            offset += 16
+        // Unlike `value`, a local copy can stay in a register.
+        var (hash, offset) = (value, 0)
+        while offset <= bytes.count &- 16 {
+            hash = Self.mix(hash ^ Self.word(bytes, offset), Self.word(bytes, offset &+ 8) ^ 0xd6e8_feb8_6659_fd93)
+            offset &+= 16
         }
-        if bytes.count - offset >= 8 {
+        value = hash
+        if offset <= bytes.count &- 8 {
             add(Self.word(bytes, offset))
-            offset += 8
+            offset &+= 8
         }
-        var tail: UInt64 = 0
-        var shift: UInt64 = 0
-        while offset < bytes.count {
-            tail |= UInt64(bytes[offset]) << shift
-            shift += 8
-            offset += 1
+        var (tail, end): (UInt64, Int) = (0, bytes.count)
+        while end > offset {
+            end &-= 1
+            tail = tail << 8 | UInt64(bytes[end])
         }
         add(tail)
         add(UInt64(bytes.count))

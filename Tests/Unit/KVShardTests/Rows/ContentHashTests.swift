@@ -20,3 +20,10 @@ import Testing
         #expect(seen.insert(hash([other])).inserted)
     }
 }
+
+// Replicas of different releases compare their hashes, so this value must never change.
+@Test func `the content hash of every length up to 40 keeps its released value`() {
+    var hash = ContentHash()
+    for count in UInt8(0)...40 { (0..<count).map { $0 + 1 }.withUnsafeBytes { hash.add($0) } }
+    #expect(hash.value == 0xff1d_bb3d_e99f_340a)
+}
