@@ -6,7 +6,8 @@ import KVRequests
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class HostedGroups: @unchecked Sendable {
-    private var replicas: [GroupID: GroupReplica] = [:]
+    /// The ids of the replicas in `sorted`.
+    private var ids: [GroupID] = []
     private var shardMachines: [GroupID: ShardGroupMachine] = [:]
     /// The groups whose directories are being created on a worker thread.
     private var opening: Set<GroupID> = []
@@ -21,7 +22,22 @@ final class HostedGroups: @unchecked Sendable {
     /// While this is false, ticks and requests do not check for moving shards.
     var mayHaveMovingShards = true
 
-    subscript(id: GroupID) -> GroupReplica? { replicas[id] }
+    subscript(id: GroupID) -> GroupReplica? {
+        let position = position(of: id)
+        return position < ids.count && ids[position] == id ? sorted[position] : nil
+    }
+
+    /// The position of the first replica whose id is at least `id`.
+    ///
+    /// Every request and message looks up its group, and a binary search costs less than hashing the id.
+    private func position(of id: GroupID) -> Int {
+        var (low, high) = (0, ids.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if ids[middle] < id { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
 
     var count: Int { sorted.count }
 
@@ -33,19 +49,20 @@ final class HostedGroups: @unchecked Sendable {
     func isOpening(_ id: GroupID) -> Bool { opening.contains(id) }
 
     /// Marks a group as being opened; returns false if it is already open or being opened.
-    func beginOpening(_ id: GroupID) -> Bool { replicas[id] == nil && opening.insert(id).inserted }
+    func beginOpening(_ id: GroupID) -> Bool { self[id] == nil && opening.insert(id).inserted }
 
     func endOpening(_ id: GroupID) { opening.remove(id) }
 
     func add(_ replica: GroupReplica, machine: any GroupStateMachine) {
-        replicas[replica.id] = replica
         shardMachines[replica.id] = machine as? ShardGroupMachine
-        sorted.insert(replica, at: sorted.firstIndex { $0.id > replica.id } ?? sorted.endIndex)
+        let position = position(of: replica.id)
+        ids.insert(replica.id, at: position)
+        sorted.insert(replica, at: position)
     }
 
     func remove(_ id: GroupID) {
-        replicas[id] = nil
         shardMachines[id] = nil
+        ids.removeAll { $0 == id }
         sorted.removeAll { $0.id == id }
     }
 

@@ -5,7 +5,10 @@ package import KVTransport
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class Outbox: @unchecked Sendable {
-    private var queued: [NodeID: [PeerMessage]] = [:]
+    /// The messages for each peer, ascending by node.
+    ///
+    /// A turn addresses few peers, so searching them costs less than hashing.
+    private var queued: [(node: NodeID, messages: [PeerMessage])] = []
     /// The transport that sends the messages; nil until the node starts.
     package private(set) var transport: (any PeerTransport)?
 
@@ -19,7 +22,12 @@ package final class Outbox: @unchecked Sendable {
 
     /// Queues a message for the end of the turn.
     package func add(_ message: PeerMessage, to node: NodeID) {
-        queued[node, default: []].append(message)
+        let position = queued.indices.first { queued[$0].node >= node } ?? queued.count
+        if position < queued.count, queued[position].node == node {
+            queued[position].messages.append(message)
+        } else {
+            queued.insert((node, [message]), at: position)
+        }
     }
 
     /// Sends one message immediately, for bulk data that needs backpressure; returns whether the transport accepted it.
@@ -34,8 +42,7 @@ package final class Outbox: @unchecked Sendable {
         guard !queued.isEmpty else { return }
         let leaving = queued
         queued.removeAll(keepingCapacity: true)
-        for node in leaving.keys.sorted() {
-            guard let messages = leaving[node], !(transport?.send(messages, to: node) ?? false) else { continue }
+        for (node, messages) in leaving where transport?.send(messages, to: node) != true {
             for message in messages { undelivered(node, message) }
         }
     }

@@ -39,6 +39,16 @@ struct Proposals {
             if Request.isTransaction(request.bytes) { transactions += 1 }
         }
 
+        /// Adds the request and returns true if the entry has room, or if the request joins the previous one.
+        ///
+        /// Calling `isFull` from outside would copy the entry, and retain each of its arrays.
+        @inline(__always)
+        mutating func add(_ request: RoutedRequest, origin: Origin, unlessFullAt bytesMax: Int) -> Bool {
+            guard request.item.joinsPrevious || !isFull(at: bytesMax) else { return false }
+            add(request, origin: origin)
+            return true
+        }
+
         /// Splits this batch into several entries.
         ///
         /// Requests that are joined to each other must stay in one entry. If they might not all fit into the current
@@ -128,11 +138,10 @@ struct Proposals {
     /// A write with `joinsPrevious` always shares the previous write's entry.
     mutating func add(_ request: RoutedRequest, origin: Origin) {
         // Limit the size of an entry, because the replies to all of its requests are held in memory at the same time.
-        if filling.isEmpty || (filling[filling.count - 1].isFull(at: entryBytesMax) && !request.item.joinsPrevious) {
+        if filling.isEmpty || !filling[filling.count - 1].add(request, origin: origin, unlessFullAt: entryBytesMax) {
             beginEntry()
+            filling[filling.count - 1].add(request, origin: origin)
         }
-        // Mutate in a single access, since each access costs a copy-on-write check.
-        filling[filling.count - 1].add(request, origin: origin)
         if request.item.joinsPrevious, request.item.operation != .put { filling[filling.count - 1].mayOverflow = true }
         bytes += request.bytes.count
     }
