@@ -122,16 +122,14 @@ final class CommandTable: Sendable {
     /// Returns nil unless the name has 1 to 16 characters, each a letter, `.`, `_` or `-`.
     private static func fold(_ name: UnsafeRawBufferPointer) -> (low: UInt64, high: UInt64)? {
         guard name.count > 0, name.count <= shortNameBytesMax else { return nil }
-        var low: UInt64 = 0
-        var high: UInt64 = 0
-        for index in 0..<name.count {
-            let byte = name[index]
+        var (low, high): (UInt64, UInt64) = (0, 0)
+        for byte in name {
             let folded = byte & 0xdf
             guard
                 folded >= UInt8(ascii: "A") && folded <= UInt8(ascii: "Z") || byte == UInt8(ascii: ".")
                     || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-")
             else { return nil }
-            if index < 8 { low = low << 8 | UInt64(folded) } else { high = high << 8 | UInt64(folded) }
+            (low, high) = (low << 8 | UInt64(folded), high << 8 | low >> 56)
         }
         return (low, high)
     }
