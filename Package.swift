@@ -106,6 +106,7 @@ let tree: [[Module]] = [
         Module("CDigest", .c),
         Module("CEpoll", .c),
         Module("CLibCrypt", .system(pkgConfig: "libxcrypt", apt: "libcrypt-dev")),
+        Module("CLibXXHash", .system(pkgConfig: "libxxhash", apt: "libxxhash-dev")),
         Module("CLibYAML", .system(pkgConfig: "yaml-0.1", apt: "libyaml-dev")),
         Module("CLibZstd", .system(pkgConfig: "libzstd", apt: "libzstd-dev")),
         Module("CLua", .c),
@@ -133,7 +134,7 @@ let tree: [[Module]] = [
         "Sources/Data",
         Module("KVAdminModel", .library, ["KVBase"]),
         Module("KVRequests", .library, ["KVBase"]),
-        Module("KVCollections", .library, ["KVBase", "KVRequests"]),
+        Module("KVCollections", .library, ["CLibXXHash", "KVBase", "KVRequests"]),
         Module("KVService", .library, ["KVAdminModel", "KVBase", "KVRequests"]),
         Module(
             "KVShard",

@@ -181,6 +181,8 @@ private func makeRESPServices(
     }
     let plain = makeServer(settings)
     node.setProgramRunner(plain.makeScriptRunner(loop))
+    // Scripts answer INFO from the latest status, even if this node has no Redis listener.
+    plain.followStatus(on: loop)
     var services = [RESPService(configuration.resp.listen, plain)]
     if let listener = configuration.respCluster.listener {
         settings.isRedirecting = true

@@ -35,9 +35,10 @@ SCRIPTS = [
 class CollectionCommands(Draws):
     """`tables` maps each type to its commands. Only options that the Redis `version` knows are drawn."""
 
-    def __init__(self, random, version):
+    def __init__(self, random, version, is_valkey=False):
         super().__init__(random)
         self.version = version
+        self.is_valkey = is_valkey
         # Numeric members let SORT succeed.
         self.members = self.pick([WORDS, WORDS, NUMERALS])
         self.is_grown = False
@@ -118,6 +119,16 @@ class CollectionCommands(Draws):
             table |= {"HEXPIRE": lambda: key() + after(1) + rule() + fields(), "HPEXPIRE": lambda: key() + after(1_000) + rule() + fields(),
                       "HEXPIREAT": lambda: key() + at(b"") + rule() + fields(), "HPEXPIREAT": lambda: key() + at(b"000") + rule() + fields()}
             table |= {name: lambda: key() + fields() for name in ("HTTL", "HPTTL", "HEXPIRETIME", "HPEXPIRETIME", "HPERSIST")}
+        if self.version >= (8, 8):
+            times = [lambda: [b"EX"] + after(1), lambda: [b"PX"] + after(1_000), lambda: [b"EXAT"] + at(b""), lambda: [b"PXAT"] + at(b"000")]
+
+            def filled():
+                words = several(lambda: member() + value(), 3)
+                return word([b"FIELDS"]) + word([b"%d" % (len(words) // 2)], [b"0", b"1", b"100", b"abc"]) + words
+
+            def around(part, choices): return key() + self.options(times + choices, 0.7) + part() + self.options(times + choices, 0.1)
+            table |= {"HGETDEL": lambda: key() + fields(), "HGETEX": lambda: around(fields, [b"PERSIST"] * 2),
+                      "HSETEX": lambda: around(filled, [b"KEEPTTL", b"FNX", b"FXX"])}
         return table
 
     def lists(self):
@@ -208,7 +219,7 @@ class CollectionCommands(Draws):
             "ZREMRANGEBYLEX": lambda: lex_key() + lexes(),
             "ZPOPMIN": lambda: key() + maybe(count), "ZPOPMAX": lambda: key() + maybe(count),
             "ZMPOP": lambda: self.counted(key) + word([b"MIN", b"MAX"]) + maybe(lambda: word([b"COUNT"]) + count()),
-            "ZRANDMEMBER": lambda: key() + maybe(lambda: self.signed_count() + with_scores(), 0.8), "ZSCAN": lambda: self.scan("zset"),
+            "ZRANDMEMBER": lambda: key() + maybe(lambda: self.signed_count() + with_scores(), 0.8), "ZSCAN": lambda: self.scan("zset", [b"NOSCORES"] * self.is_valkey),
             "ZINTER": lambda: combined() + with_scores(), "ZUNION": lambda: combined() + with_scores(),
             "ZDIFF": lambda: combined(0.03) + with_scores(), "ZDIFFSTORE": lambda: key() + combined(0.03),
             "ZINTERSTORE": lambda: key() + combined(), "ZUNIONSTORE": lambda: key() + combined(),

@@ -257,7 +257,7 @@ class Comparison:
     def is_same_scan(self, words, ours, theirs):
         """Follows both cursors to the end. Only Redis may return an element twice."""
         name = words[0].upper()
-        width = 1 if name == b"SSCAN" or b"NOVALUES" in words else 2
+        width = 1 if name == b"SSCAN" or b"NOVALUES" in words or b"NOSCORES" in words else 2
         found = []
         for client, reply in ((self.node, ours), (self.reference, theirs)):
             values = reply[2][1:]

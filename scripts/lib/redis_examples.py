@@ -4,6 +4,8 @@ Usage: redis_examples.py PORT FILE
 
 Each block starts with `## COMMAND` and runs on an empty server. Commands use shell quoting. The reply is indented below
 its command: `+OK`, `:1`, `nil`, `"bytes"`, `-ERR …`, or an array in brackets.
+
+After a line `# requires COMMAND`, the rest of the block is printed unchanged if the server lacks that command.
 """
 
 import shlex
@@ -48,16 +50,20 @@ def main(port, path):
         connection.sendall(b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%s\r\n" % (len(part), part) for part in parts))
         return read(stream)
 
+    is_skipped = False
     for line in open(path, encoding="utf-8"):
         line = line.rstrip("\n")
-        if line.startswith("    "):
+        if line.startswith("    ") and not is_skipped:
             continue
         print(line)
-        if line.startswith("## "):
+        if line.startswith("# requires "):
+            is_skipped = ask(["COMMAND", "INFO", line.split()[2]]) == "[nil]"
+        elif line.startswith("## "):
+            is_skipped = False
             answer = ask(["FLUSHALL"])
             if answer != "+OK":
                 raise SystemExit(f"FLUSHALL: {answer}")
-        elif line and not line.startswith("#"):
+        elif line and not line.startswith("#") and not is_skipped:
             print("    " + ask(shlex.split(line)))
 
 

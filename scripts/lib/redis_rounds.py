@@ -22,15 +22,15 @@ CHANGED_SINCE_7_0 = {"BITCOUNT", "BITPOS", "ZRANK", "ZREVRANK"}
 class Round:
     """Draws one round, which concentrates on strings or on one or two types so that its commands meet each other's data."""
 
-    def __init__(self, random, version, without=()):
+    def __init__(self, random, version, without=(), is_valkey=False):
         self.random = random
         self.version = version
         kinds = [kind for kind in KEYS_BY_TYPE if kind not in without]
         self.kinds = [] if random.random() < 0.2 else random.sample(kinds, min(len(kinds), random.choice([1, 1, 2])))
         self.spans_slots = random.random() < 0.5 and "slots" not in without
         self.uses_databases = random.random() < 0.3 and "databases" not in without
-        self.strings = StringCommands(random, version, [key for kind in self.kinds for key in KEYS_BY_TYPE[kind]])
-        self.collections = CollectionCommands(random, version)
+        self.strings = StringCommands(random, version, [key for kind in self.kinds for key in KEYS_BY_TYPE[kind]], is_valkey)
+        self.collections = CollectionCommands(random, version, is_valkey)
         self.hyperloglogs = redis_hyperloglog_commands.HyperLogLogCommands(random)
         self.tables = self.collections.tables | {
             "hyperloglog": self.hyperloglogs.table, "geo": redis_geo_commands.GeoCommands(random).table,

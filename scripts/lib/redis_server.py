@@ -68,6 +68,10 @@ class Client:
         if not isinstance(hello, list):
             raise ClusterError(f"the server on port {port} refused HELLO: {hello}")
         self.version = tuple(int(part) for part in hello[hello.index(b"version") + 1].split(b".")[:2])
+        self.is_valkey = hello[hello.index(b"server") + 1] == b"valkey"
+        if self.is_valkey:
+            # Valkey has the commands of Redis 7.2, and words the errors of later ones differently.
+            self.version = (7, 2)
 
     def close(self):
         self.stream.close()

@@ -30,9 +30,15 @@ class StreamCommands(Draws):
         def idle(): return word([b"0"] * 5 + [b"100000000"], [b"-1", b"abc"])
         def read_count(): return maybe(lambda: [b"ENTRIESREAD"] + number(), 0.2)
 
+        def policy(): return options([b"KEEPREF", b"DELREF", b"ACKED", b"acked"], 0.6) if version >= (8, 8) else []
+
+        def ids():
+            words = several(old_id, 4)
+            return word([b"IDS"]) + word([b"%d" % len(words)], [b"0", b"1", b"100", b"abc"]) + words
+
         def trim():
             name, threshold = pick([(b"MAXLEN", number), (b"MINID", old_id)])
-            return [name] + maybe(lambda: [b"="]) + threshold() + maybe(lambda: [b"LIMIT", b"1"], 0.03)
+            return [name] + maybe(lambda: [b"="]) + threshold() + maybe(lambda: [b"LIMIT", b"1"], 0.03) + policy()
 
         def streams(position):
             keys = several(key, 2)
@@ -59,6 +65,9 @@ class StreamCommands(Draws):
                 [b"JUSTID", b"FORCE", lambda: [b"RETRYCOUNT"] + number(), lambda: [b"LASTID"] + old_id()]),
             "XAUTOCLAIM": lambda: key() + group() + consumer() + idle() + bound(b"-") + count() + maybe(lambda: [b"JUSTID"]),
         }
+        if version >= (8, 8):
+            self.table |= {"XDELEX": lambda: key() + policy() + ids() + maybe(policy, 0.1),
+                           "XACKDEL": lambda: key() + group() + policy() + ids() + maybe(policy, 0.1)}
         if is_current:
             self.table |= {
                 "XSETID": lambda: key() + self.new_id() + options(

@@ -30,6 +30,8 @@ SCRIPTS = [
     b"return math.floor(#ARGV[1] / 3) % 5 * 2 ^ 2", b"local a = ARGV return a.x.y", b"return {KEYS[1], {ARGV[1], {ARGV[2]}}, false, 5.7}",
     b"return 1 +", b"if x then", b"return redis.call('SET', KEYS[1], #ARGV[1] / 4)",
 ]
+# The digests of the values "v" and "", and two that match nothing. With GET, Redis answers a malformed digest twice.
+DIGESTS = [b"f7042be43fb80714", b"F7042BE43FB80714", b"2d06800538d394c2", b"0" * 16, b"z" * 16]
 BIT_RANGES = [b"0", b"1", b"2", b"7", b"8", b"9", b"30", b"1000", b"-1", b"-2", b"-9", b"-1000"]
 BIT_TYPES = [b"u1", b"u4", b"u8", b"u63", b"i1", b"i5", b"i8", b"i16", b"i64"]
 
@@ -66,7 +68,7 @@ class Draws:
 class StringCommands(Draws):
     """The tables map a command's name to a function that draws its arguments. `more_keys` must have the tag {k}."""
 
-    def __init__(self, random, version, more_keys):
+    def __init__(self, random, version, more_keys, is_valkey=False):
         super().__init__(random)
         pick, word, several, maybe, options = self.pick, self.word, self.several, self.maybe, self.options
         keys, same_slot = KEYS + list(more_keys), SAME_SLOT + list(more_keys)
@@ -117,6 +119,23 @@ class StringCommands(Draws):
             "SETRANGE": lambda: key() + [pick([b"0", b"1", b"5", b"1000", b"-1", b"abc", b""])] + value(),
             "ECHO": value, "PING": lambda: options([b"x"]), "OBJECT": lambda: [b"FOO"] + key(), "UNWATCH": lambda: [],
         }
+
+        def common(): return [pick(VALUES[:3])]
+        def comparison(digests): return pick([word([b"IFEQ", b"IFNE"]) + common(), [pick([b"IFDEQ", b"ifdne"]), pick(digests)]])
+        def counted(words): return word([b"%d" % (len(words) // 2)], [b"0", b"-1", b"100", b"abc"]) + words
+        plain = self.strings["SET"]
+        if version >= (8, 8):
+            self.strings |= {
+                "DIGEST": key, "DELEX": lambda: key() + maybe(lambda: comparison(DIGESTS + [b"f7"]), 0.9),
+                "SET": lambda: pick([plain(), key() + common() + options(
+                    times + [b"NX", b"XX", b"GET", b"KEEPTTL"] + [lambda: comparison(DIGESTS)] * 9, 1)]),
+                "MSETEX": lambda: counted(several(lambda: key() + common(), 3)) + options(times + [b"NX", b"XX", b"KEEPTTL", b"GET"], 0.8),
+            }
+        if is_valkey:
+            self.strings |= {
+                "DELIFEQ": lambda: key() + common(),
+                "SET": lambda: key() + common() + maybe(lambda: [b"IFEQ"] + common()) + options(times + [b"GET", b"KEEPTTL"]),
+            }
         self.generic = {
             "TYPE": key, "PERSIST": key, "TTL": key, "PTTL": key, "EXPIRETIME": key, "PEXPIRETIME": key,
             "DEL": lambda: several(key, 3), "UNLINK": lambda: several(key, 3),

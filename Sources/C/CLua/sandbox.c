@@ -32,6 +32,13 @@ static void add_library(lua_State *L, const char *name, void (*complete)(lua_Sta
     lua_setfield(L, -2, name);
 }
 
+/// Adds the library `redis`, also under Valkey's name `server`.
+static void add_server_library(lua_State *L, void (*complete)(lua_State *)) {
+    add_library(L, "redis", complete);
+    lua_getfield(L, -1, "redis");
+    lua_setfield(L, -2, "server");
+}
+
 /// Hides the metatable of strings behind a read-only copy; the globals are on top of the stack.
 static void protect_strings(lua_State *L) {
     lua_pushliteral(L, "");
@@ -53,7 +60,7 @@ int script_open_sandbox(lua_State *L) {
     lua_rawseti(L, LUA_REGISTRYINDEX, script_chunks);
 
     lua_newtable(L);
-    add_library(L, "redis", script_open_library_redis);
+    add_server_library(L, script_open_library_redis);
     script_make_strict(L);
     lua_rawseti(L, LUA_REGISTRYINDEX, script_library_globals);
 
@@ -70,7 +77,7 @@ int script_open_sandbox(lua_State *L) {
     add_library(L, "coroutine", script_guard_coroutine);
     add_library(L, "math", script_guard_math);
     add_library(L, "os", open_os);
-    add_library(L, "redis", script_open_redis);
+    add_server_library(L, script_open_redis);
     add_library(L, "string", script_guard_string);
     add_library(L, "struct", script_open_struct);
     add_library(L, "table", script_guard_table);

@@ -238,16 +238,17 @@ package final class ClientSession: KeyValueService {
         }
     }
 
+    package static var countingDeniedError: ServiceError {
+        ServiceError(.permissionDenied, "counting keys requires permission to read all keys")
+    }
+
     package func census(
         _ consistency: Consistency,
         of database: Database?,
         in slots: SlotSet?,
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {
-        guard mayCount else {
-            let denied = ServiceError(.permissionDenied, "counting keys requires permission to read all keys")
-            return completion(.failure(isLocked ? Self.lockedError : denied))
-        }
+        guard mayCount else { return completion(.failure(isLocked ? Self.lockedError : Self.countingDeniedError)) }
         service.census(consistency, of: database, in: slots, completion: completion)
     }
 

@@ -78,15 +78,17 @@ package final class RESPServer: Sendable {
                 if shared.isStopping { task.cancel() } else { limits.enforce(on: shared) }
             }
         }
-        if shared.settings.isRedirecting {
-            // The task ends when the server or its event loop stops.
-            channel.eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { [shared] task in
-                if shared.isStopping { task.cancel() } else { shared.refreshClusterMap() }
-            }
-        }
+        if shared.settings.isRedirecting { followStatus(on: channel.eventLoop) }
         guard let address = channel.localAddress else { throw ChannelError.unknownLocalAddress }
         shared.logger.info("serving the Redis protocol", metadata: .keys([.address: "\(address)"]))
         return address
+    }
+
+    /// Refreshes the node's status and the cluster map every second, until the server or the event loop stops.
+    package func followStatus(on eventLoop: any EventLoop) {
+        eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { [shared] task in
+            if shared.isStopping { task.cancel() } else { shared.refreshClusterMap() }
+        }
     }
 
     /// Stops accepting connections and commands, answers the accepted commands, and waits until all connections are

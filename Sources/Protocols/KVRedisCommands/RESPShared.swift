@@ -55,7 +55,8 @@ package final class RESPShared: Sendable {
         var whenEmpty: [@Sendable () -> Void] = []
         /// The last known address of each node for Redis Cluster clients.
         var addresses: [NodeID: ClientAddress] = [:]
-        /// The latest map; the cluster listener refreshes it every second.
+        /// The latest status, and the map that follows from it.
+        var status: NodeStatus?
         var map: ClusterMap?
     }
 
@@ -281,10 +282,13 @@ package final class RESPShared: Sendable {
         let map = ClusterMap(status)
         state.withLock { state in
             for node in map.nodes { state.addresses[node.id] = node.address }
-            state.map = map
+            (state.status, state.map) = (status, map)
         }
         return map
     }
+
+    /// The node's status as of the last second, for callers that cannot wait; nil before the first refresh.
+    var latestStatus: NodeStatus? { state.withLock { $0.status } }
 
     /// Where Cluster clients reach a node.
     func address(of node: NodeID) -> ClientAddress? { state.withLock { $0.addresses[node] } }

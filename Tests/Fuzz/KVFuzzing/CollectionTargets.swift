@@ -22,7 +22,8 @@ enum CollectionTargets {
         LIMIT REV BYSCORE BYLEX WEIGHTS AGGREGATE SUM MATCH * NOVALUES ALPHA DESC BY GET STORE {k}* {k}*->m # SET \
         FROMMEMBER FROMLONLAT BYRADIUS BYBOX km ANY STOREDIST WITHCOORD WITHDIST WITHHASH 180 85.05112878 \
         INCRBY OVERFLOW SAT FAIL i8 u63 i64 #1 BIT BYTE AND NOT LEN IDX hash list set zset string replace extend none in \
-        stream STREAMS GROUP MKSTREAM ENTRIESREAD MINID NOACK IDLE FORCE JUSTID FULL ~ $ > 1-* state 1:1,1:0,1:5, 1:f,1:v,
+        stream STREAMS GROUP MKSTREAM ENTRIESREAD MINID NOACK IDLE FORCE JUSTID FULL ~ $ > 1-* state 1:1,1:0,1:5, 1:f,1:v, \
+        EX PXAT PERSIST KEEPTTL FNX FXX IFEQ IFNE IFDEQ IFDNE keep at IDS KEEPREF DELREF ACKED NOSCORES
         """.split(separator: " ").map { Array($0.utf8) }
 
     private static let commandSeed: [UInt8] = CollectionCommand.allCases.indices.flatMap { index in

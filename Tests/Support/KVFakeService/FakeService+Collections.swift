@@ -69,6 +69,7 @@ extension FakeService.State: CollectionRows {
         guard let runner else { return failure(.unavailable, "no runner") }
         let keys = FakeProgramKeys(self)
         let outcome = runner.run(program, on: keys)
+        if let error = keys.failure { return FakeReply(outcome: .failed, error: error) }
         if outcome.isCommitted {
             self = keys.state
             for action in outcome.afterCommit { action() }
@@ -79,10 +80,22 @@ extension FakeService.State: CollectionRows {
 
 private final class FakeProgramKeys: ProgramKeys {
     var state: FakeService.State
+    private(set) var failure: ServiceError?
 
     init(_ state: FakeService.State) { self.state = state }
 
     var time: UInt64 { state.now }
+
+    func failRequest(with error: ServiceError) { failure = error }
+
+    func countKeys(of _: Database?) -> KeyCensus {
+        var census = KeyCensus()
+        for key in state.rows.keys {
+            guard let row = state.row(of: key[...]) else { continue }
+            census.add(KeyCensus.Count(expiresAt: row.expiresAt), toDatabase: Database(of: key).number)
+        }
+        return census
+    }
 
     func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) {
         for key in state.rows.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) where range.contains(key) {

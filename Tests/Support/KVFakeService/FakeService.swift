@@ -58,6 +58,8 @@ package final class FakeService: KeyValueService {
     package let hub = MessageHub()
     package var messageHub: MessageHub? { hub }
     let state = Mutex(State())
+    /// Kept outside `state`, because scripts read it while that is locked.
+    private let level = Atomic(FeatureLevel.installations)
     private let scanPositions: ScanPositions
     /// Simulates another node's scan cursors.
     ///
@@ -128,6 +130,12 @@ package final class FakeService: KeyValueService {
         state.withLock { $0.address = address }
     }
 
+    /// The cluster's feature level; a write that needs a higher level raises it.
+    package var featureLevel: UInt8 {
+        get { level.load(ordering: .relaxed) }
+        set { level.store(newValue, ordering: .relaxed) }
+    }
+
     /// Sets whether `status` reports the node as ready.
     package func setReady(_ isReady: Bool) {
         state.withLock { $0.isReady = isReady }
@@ -166,6 +174,7 @@ package final class FakeService: KeyValueService {
     package func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
         let bytes = batch.bytes
         let items = batch.items
+        for item in items where item.isWrite { featureLevel = max(featureLevel, item.featureLevel) }
         let replies = state.withLock { state -> [Held] in
             state.batches += 1
             state.lastItems = items

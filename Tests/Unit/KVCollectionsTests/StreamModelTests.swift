@@ -68,7 +68,9 @@ private struct Model {
             )
             #expect(try read(group, consumer, 4, "\(id)") == own)
             for id in own where entries.contains(id) { deliver(id, index, to: consumer) }
-        case 67..<80:
+        case 67..<71: try deleteByPolicy(id, acknowledgingIn: random.below(2) == 0 ? index : nil)
+        case 71: try trimByPolicy()
+        case 72..<80:
             #expect(
                 try run(.xack, "s", group, id).number == (groups[index].pending.removeValue(forKey: id) == nil ? 0 : 1)
             )
@@ -97,6 +99,36 @@ private struct Model {
             try run(.xgroupCreate, "s", group, "$")
             groups[index] = Group(last: last)
         }
+    }
+
+    private func isReferenced(_ id: Int) -> Bool { groups.contains { $0.last < id || $0.pending[id] != nil } }
+
+    private mutating func remove(_ id: Int, policy: String) {
+        entries.removeAll { $0 == id }
+        for index in groups.indices where policy == "DELREF" { groups[index].pending[id] = nil }
+    }
+
+    /// XACKDEL in the given group, or XDELEX.
+    private mutating func deleteByPolicy(_ id: Int, acknowledgingIn index: Int?) throws {
+        let policy = ["KEEPREF", "DELREF", "ACKED"][random.below(3)]
+        var expected = entries.contains(id) ? 1 : -1
+        if let index { expected = groups[index].pending.removeValue(forKey: id) == nil ? -1 : 1 }
+        if index == nil || expected == 1 {
+            if policy == "ACKED", isReferenced(id) { expected = 2 } else { remove(id, policy: policy) }
+        }
+        let words = ["s"] + (index.map { [Self.groupNames[$0]] } ?? []) + [policy, "IDS", "1", "\(id)"]
+        #expect(try run.run(index == nil ? .xdelex : .xackdel, words: words).shown == "[\(expected)]")
+    }
+
+    private mutating func trimByPolicy() throws {
+        let (policy, byLength) = (["DELREF", "ACKED", "ACKED"][random.below(3)], random.below(2) == 0)
+        let threshold = byLength ? max(0, entries.count - random.below(12)) : (entries.first ?? 0) + random.below(20)
+        let free = entries.filter { policy == "DELREF" || !isReferenced($0) }
+        let removed = byLength ? Array(free.prefix(entries.count - threshold)) : free.filter { $0 < threshold }
+        #expect(
+            try run(.xtrimWithPolicy, "s", byLength ? "MAXLEN" : "MINID", threshold, policy).number == removed.count
+        )
+        for id in removed { remove(id, policy: policy) }
     }
 
     func compare() throws {

@@ -33,7 +33,7 @@ struct CompatibilityRow: Sendable, CustomTestStringConvertible {
 private let expected: Set<String> = [
     "APPEND", "DECR", "DECRBY", "DELEX", "DIGEST", "GET", "GETDEL", "GETEX", "GETRANGE", "GETSET", "INCR", "INCRBY",
     "INCRBYFLOAT", "LCS", "MGET", "MSET", "MSETEX", "MSETNX", "PSETEX", "SET", "SETEX", "SETNX", "SETRANGE", "STRLEN",
-    "SUBSTR",
+    "SUBSTR", "DELIFEQ",
     "COPY", "DEL", "DUMP", "EXISTS", "EXPIRE", "EXPIREAT", "EXPIRETIME", "KEYS", "MIGRATE", "MOVE", "OBJECT", "PERSIST",
     "PEXPIRE", "PEXPIREAT", "PEXPIRETIME", "PTTL", "RANDOMKEY", "RENAME", "RENAMENX", "RESTORE", "SCAN", "SORT",
     "SORT_RO", "TOUCH", "TTL", "TYPE", "UNLINK", "WAIT", "WAITAOF",
@@ -81,8 +81,7 @@ private let expected: Set<String> = [
     /// Covers commands that the compatibility tables omit, such as transactions and commands used by tools.
     @Test(arguments: [
         "CLUSTER", "COMMAND", "CONFIG", "FLUSHALL", "MEMORY", "MULTI", "SLOWLOG", "HASH", "LIST", "SETS", "ZSET",
-        "BITS",
-        "TYPES",
+        "BITS", "TYPES", "SET IFEQ", "HASH 8", "STREAM 8", "VALKEY",
     ])
     func `commands beside the tables answer as Redis does`(block: String) throws {
         let harness = try RESPHarness()

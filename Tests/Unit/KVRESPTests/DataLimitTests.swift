@@ -43,6 +43,11 @@ final class DataLimitTests {
         #expect(info.contains(" data_bytes:11 maxmemory:10 "))
     }
 
+    @Test func `the removals of Redis 8 and Valkey 9 go on`() throws {
+        let removals = "DELEX big IFEQ x; DELIFEQ big x; HGETDEL h FIELDS 1 f; XDELEX s IDS 1 1; XACKDEL s g IDS 1 1"
+        #expect(try !client.ask(removals).contains("OOM"))
+    }
+
     @Test func `a new limit applies to the next command of a pipeline`() throws {
         #expect(
             try client.ask("CONFIG SET maxmemory 1KB; SET k v; CONFIG GET maxmemory") == "+OK +OK *2 maxmemory 1024"

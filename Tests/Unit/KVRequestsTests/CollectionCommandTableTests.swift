@@ -22,5 +22,29 @@ struct CollectionCommandTableTests {
         #expect(numbers(at: FeatureLevel.collections) == Set(collections.joined()))
         #expect(numbers(at: FeatureLevel.applications) == Set(applications.joined()))
         #expect(numbers(at: FeatureLevel.changes).isEmpty && numbers(at: FeatureLevel.largeWrites).isEmpty)
+        #expect(numbers(at: FeatureLevel.transactions).isEmpty)
+    }
+
+    @Test(
+        arguments: [
+            (.xadd, "s * acked delref", .xadd), (.xadd, "acked MAXLEN acked * f v", .xadd),
+            (.xadd, "s NOMKSTREAM MAXLEN ~ 5 LIMIT 9 acked * f v", .xaddWithPolicy),
+            (.xtrim, "s MINID = 5", .xtrim), (.xtrim, "s KEEPREF MINID 5", .xtrimWithPolicy),
+            (.zscan, "noscores 0 MATCH noscores", .zscan), (.zscan, "z 0 COUNT 5 noscores", .zscanMembers),
+        ] as [(CollectionCommand, String, CollectionCommand)]
+    )
+    func `only a newer option selects a newer variant`(
+        command: CollectionCommand,
+        line: String,
+        expected: CollectionCommand
+    ) {
+        let words = line.utf8.split(separator: UInt8(ascii: " ")).map(\.count)
+        let starts = words.reduce(into: [0]) { $0.append($0[$0.count - 1] + $1 + 1) }
+        Array(line.utf8).withUnsafeBytes { bytes in
+            let variant = command.variant(count: words.count) {
+                UnsafeRawBufferPointer(rebasing: bytes[starts[$0]..<starts[$0] + words[$0]])
+            }
+            #expect(variant == expected)
+        }
     }
 }

@@ -20,6 +20,11 @@ struct WriteScaleTests {
         #expect(weights((.bitfield, "a GET u8 9999999 set u16 #50000 1")) == [100_000])
     }
 
+    @Test func `a comparison weighs as much as the stored string`() {
+        #expect(weights((.setIf, "large IFEQ a b none 0"), (.delifeq, "large a")) == [500_000, 500_000])
+        #expect(weights((.deleteIf, "large IFNE a"), (.deleteIf, "a IFNE a")) == [500_000, 0])
+    }
+
     /// Adds the same read to a `WriteScale` twice, as a transaction might, and returns both weights.
     private func weights(ofRead command: CollectionCommand, _ words: [String], on stored: WriteScale.Stored) -> [Int] {
         var (scale, batch) = (WriteScale(), RequestBatch())

@@ -25,6 +25,9 @@ extension Call {
         case .hpexpireat: try expireFields(millisecondsPerUnit: 1, isAbsolute: true)
         case .hpersist: try persistFields()
         case .hpexpiretime: try getFieldExpiries()
+        case .hgetdel: try getAndRemoveFields()
+        case .hgetex: try getAndExpireFields()
+        case .hsetex: try setAndExpireFields()
 
         case .lpush, .lpushx: try push(toFront: true, creates: command == .lpush)
         case .rpush, .rpushx: try push(toFront: false, creates: command == .rpush)
@@ -74,7 +77,7 @@ extension Call {
         case .zpopmin, .zpopmax: try popScores(isLowest: command == .zpopmin)
         case .zmpop: try popFromFirstSortedSet()
         case .zrandmember: try drawMembers(.sortedSet, option: "WITHSCORES")
-        case .zscan: try scan(.sortedSet)
+        case .zscan, .zscanMembers: try scan(.sortedSet)
         case .zinter, .zinterstore, .zintercard: try combineScores(.intersection)
         case .zunion, .zunionstore: try combineScores(.union)
         case .zdiff, .zdiffstore: try combineScores(.difference)
@@ -86,6 +89,10 @@ extension Call {
         case .bitop: try combineBits()
         case .bitfield, .bitfieldRO: try useBitFields()
         case .lcs: try longestCommonSubsequence()
+        case .digest: try reply(string(arguments[0]).map { ValueDigest.text(of: $0.bytes) })
+        case .setIf: try setStringIf()
+        case .deleteIf: try deleteStringIf()
+        case .delifeq: try deleteString(if: string(arguments[0])?.bytes[...].equals(arguments[1]) == true)
 
         case .pfadd: try addToHyperLogLog()
         case .pfcount: try countHyperLogLogs()
@@ -97,9 +104,11 @@ extension Call {
         case .geosearch, .geosearchstore, .georadius, .georadiusRO, .georadiusbymember, .georadiusbymemberRO:
             try searchArea()
 
-        case .xadd: try addEntry()
-        case .xtrim: try trimStream()
+        case .xadd, .xaddWithPolicy: try addEntry()
+        case .xtrim, .xtrimWithPolicy: try trimStream()
         case .xdel: try deleteEntries()
+        case .xdelex: try deleteEntriesByPolicy()
+        case .xackdel: try acknowledgeAndDeleteEntries()
         case .xsetid: try setLastID()
         case .xlen: reply(try stream(arguments[0])?.entries().count ?? 0)
         case .xrange, .xrevrange: try listEntries(isReversed: command == .xrevrange)

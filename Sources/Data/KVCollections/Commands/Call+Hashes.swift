@@ -5,6 +5,7 @@ extension Call {
     static let fieldExpiryMax = (1 << 46) - 1
     /// The maximum number of expired fields that one call of `purge` removes.
     private static let purgedFieldsMax = 1_024
+    static let fieldCountError = "Number of fields must be a positive integer"
 
     /// Runs HSET or HMSET.
     func setFields() throws {
@@ -65,13 +66,7 @@ extension Call {
     /// HEXPIRE and its variants; each field gets −2 (absent), 0 (condition not met), 1 (set) or 2 (removed).
     func expireFields(millisecondsPerUnit: Int, isAbsolute: Bool) throws {
         let hash = try edit(arguments[0], .hash)
-        let time = try integer(1)
-        guard time >= 0 else { throw ServiceError.refused("invalid expire time, must be >= 0") }
-        let base = isAbsolute ? 0 : Int(clamping: workspace.context.time)
-        guard time <= (Self.fieldExpiryMax - base) / millisecondsPerUnit else {
-            throw ServiceError.refused("invalid expire time in '\(command.name)' command")
-        }
-        let moment = UInt64(base + time * millisecondsPerUnit) + (isAbsolute ? millisecondsAhead : 0)
+        let moment = try fieldExpiry(at: 1, millisecondsPerUnit: millisecondsPerUnit, isAbsolute: isAbsolute)
         let rules: [(word: StaticString, holds: (UInt64) -> Bool)] = [
             ("NX", { $0 == 0 }), ("XX", { $0 != 0 }), ("GT", { $0 != 0 && moment > $0 }),
             ("LT", { $0 == 0 || moment < $0 }),
@@ -87,6 +82,17 @@ extension Call {
             try setExpiry(moment, name, field, in: hash)
             return .integer(1)
         }
+    }
+
+    /// Parses the argument at `index` as a field's expiry, and returns it in logged time.
+    func fieldExpiry(at index: Int, millisecondsPerUnit: Int, isAbsolute: Bool) throws -> UInt64 {
+        let time = try integer(index)
+        guard time >= 0 else { throw ServiceError.refused("invalid expire time, must be >= 0") }
+        let base = isAbsolute ? 0 : Int(clamping: workspace.context.time)
+        guard time <= (Self.fieldExpiryMax - base) / millisecondsPerUnit else {
+            throw ServiceError.refused("invalid expire time in '\(command.name)' command")
+        }
+        return UInt64(base + time * millisecondsPerUnit) + (isAbsolute ? millisecondsAhead : 0)
     }
 
     func persistFields() throws {
@@ -110,7 +116,7 @@ extension Call {
         reply(hash?.expiredCount ?? 0)
     }
 
-    private func setExpiry(_ moment: UInt64, _ name: Bytes, _ field: Field, in hash: StoredCollection) throws {
+    func setExpiry(_ moment: UInt64, _ name: Bytes, _ field: Field, in hash: StoredCollection) throws {
         var field = field
         field.expiresAt = moment
         try hash.store(name, field: field)
@@ -121,9 +127,18 @@ extension Call {
     private func forEachField(
         of hash: StoredCollection?,
         from index: Int = 1,
-        _ countError: String = "Number of fields must be a positive integer",
+        _ countError: String = Call.fieldCountError,
         _ body: (StoredCollection, Bytes, Field) throws -> ResultToken
     ) throws {
+        let names = try fieldNames(from: index, countError)
+        reply(.array(names.count))
+        for name in names {
+            if let hash, let field = try hash.field(name) { reply(try body(hash, name, field)) } else { reply(-2) }
+        }
+    }
+
+    /// Parses `FIELDS count field…`, which must be the last arguments.
+    func fieldNames(from index: Int = 1, _ countError: String = Call.fieldCountError) throws -> ArraySlice<Bytes> {
         guard arguments[index].matches("FIELDS") else {
             throw ServiceError.refused("Mandatory argument FIELDS is missing or not at the right position")
         }
@@ -131,9 +146,6 @@ extension Call {
         guard try integer(index + 1, atLeast: 1, countError) == names.count else {
             throw ServiceError.refused("The `numfields` parameter must match the number of arguments")
         }
-        reply(.array(names.count))
-        for name in names {
-            if let hash, let field = try hash.field(name) { reply(try body(hash, name, field)) } else { reply(-2) }
-        }
+        return names
     }
 }

@@ -11,7 +11,7 @@ extension Call {
             values.count.isMultiple(of: type.valuesPerElement), type != .string || values.count == 1
         else { throw ServiceError.syntax }
         let row = try workspace.row(of: key)
-        let expiresAt = try loadedExpiry(keeping: row?.expiresAt ?? 0)
+        let expiresAt = try expiry(at: 3, keeping: row?.expiresAt ?? 0)
         guard mode != .create || row == nil else { return reply(.null) }
         if expiresAt != 0, expiresAt <= workspace.context.time {
             if row != nil { workspace.set(key, to: nil) }
@@ -40,10 +40,11 @@ extension Call {
         reply(collection.count)
     }
 
-    private func loadedExpiry(keeping present: UInt64) throws -> UInt64 {
-        let milliseconds = try integer(4, atLeast: 0, "the expiry must be between 0 and 2^63 milliseconds")
+    /// Parses the two arguments of `Expiry.words`, and returns the key's expiry time; 0 means never.
+    func expiry(at index: Int, keeping present: UInt64) throws -> UInt64 {
+        let milliseconds = try integer(index + 1, atLeast: 0, "the expiry must be between 0 and 2^63 milliseconds")
         let moment: UInt64
-        switch arguments[3].text {
+        switch arguments[index].text {
         case "none": return 0
         case "keep": return present
         case "in": moment = workspace.context.time + UInt64(milliseconds)

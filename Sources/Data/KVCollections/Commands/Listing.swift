@@ -144,6 +144,8 @@ extension Call {
             } else if isOption(index, "NOVALUES") {
                 guard type == .hash else { throw ServiceError.refused("NOVALUES option can only be used in HSCAN") }
                 options.withValues = false
+            } else if command == .zscanMembers, isOption(index, "NOSCORES") {
+                options.withValues = false
             } else {
                 throw ServiceError.syntax
             }

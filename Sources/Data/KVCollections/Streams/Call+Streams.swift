@@ -15,6 +15,7 @@ private struct TrimOptions {
     /// The maximum number of entries to remove; 0 means no limit.
     var limit: Int?
     var createsStream = true
+    var policy: ReferencePolicy?
     /// The index of the first argument after the options; for XADD, that is the entry's id.
     var end = 1
 }
@@ -33,7 +34,7 @@ extension Call {
         let wanted = options.end < arguments.count ? try newID(arguments[options.end]) : .automatic
         try validate(options)
         let fields = arguments.dropFirst(options.end + 1)
-        guard !fields.isEmpty, fields.count.isMultiple(of: 2) else { throw ServiceError.wrongArity(command) }
+        guard !fields.isEmpty, fields.count.isMultiple(of: 2) else { throw ServiceError.wrongArity(.xadd) }
         if case .exactly(.zero) = wanted {
             throw ServiceError.refused("The ID specified in XADD must be greater than 0-0")
         }
@@ -78,6 +79,9 @@ extension Call {
         reply(try stream(arguments[0]).map { try trim($0, options) } ?? 0)
     }
 
+    private var isTrimOnly: Bool { command == .xtrim || command == .xtrimWithPolicy }
+    private var takesPolicy: Bool { command == .xaddWithPolicy || command == .xtrimWithPolicy }
+
     private func trimOptions() throws -> TrimOptions {
         var (options, index) = (TrimOptions(), 1)
         func count(_ name: String) throws -> Int {
@@ -97,7 +101,9 @@ extension Call {
             } else if isOption(index, "LIMIT", values: 1) {
                 index += 1
                 options.limit = try count("LIMIT")
-            } else if command == .xtrim {
+            } else if takesPolicy, options.policy == nil, let policy = referencePolicy(at: index) {
+                options.policy = policy
+            } else if isTrimOnly {
                 throw ServiceError.syntax
             } else if isOption(index, "NOMKSTREAM") {
                 options.createsStream = false
@@ -114,7 +120,7 @@ extension Call {
         if options.bound == nil, options.limit ?? 0 > 0 {
             throw Self.badOptions("LIMIT cannot be used without specifying a trimming strategy")
         }
-        if options.bound == nil, command == .xtrim {
+        if options.bound == nil, isTrimOnly {
             throw Self.badOptions("XTRIM must be called with a trimming strategy")
         }
         if options.limit != nil, !options.isApproximate {
@@ -134,32 +140,37 @@ extension Call {
             case .length(let length): max(0, entries.count - length)
             case .firstID(let id): try entries.count - stream.ranks(StreamEntry.prefix, from: id).count
             }
-        if options.isApproximate, count > 0 {
-            count = try wholeBlocks(within: count, of: entries, stream, limit: options.limit)
-        }
         guard count > 0 else { return 0 }
-        try stream.records.remove(entries.prefix(count))
-        notice(.xtrim, arguments[0])
+        // An entry that a group still needs stays, so MAXLEN may remove later entries in its place.
+        let candidates = if case .length = bound { entries.count } else { count }
+        if options.isApproximate { count = min(count, trimLimit(options)) }
+        if let policy = options.policy, policy != .keepReferences {
+            count = try stream.removeEntries(upTo: count, amongOldest: candidates, policy)
+        } else {
+            if options.isApproximate { count = try wholeBlocks(within: count, of: entries, stream) }
+            try stream.records.remove(entries.prefix(count))
+        }
+        if count > 0 { notice(.xtrim, arguments[0]) }
         return count
+    }
+
+    private var blockEntriesMax: Int {
+        workspace.packedElementsMax > 0 ? workspace.packedElementsMax : StreamFormat.blockEntriesDefault
+    }
+
+    /// The maximum number of entries that approximate trimming removes.
+    private func trimLimit(_ options: TrimOptions) -> Int {
+        options.limit == 0 ? .max : options.limit ?? StreamFormat.blocksMax * blockEntriesMax
     }
 
     /// Rounds `count` down so that trimming stops at a block boundary.
     ///
     /// Block boundaries are counted from the first entry ever added to the stream.
-    private func wholeBlocks(
-        within count: Int,
-        of entries: Range<Int>,
-        _ stream: StoredStream,
-        limit: Int?
-    ) throws -> Int {
+    private func wholeBlocks(within count: Int, of entries: Range<Int>, _ stream: StoredStream) throws -> Int {
         let length = entries.count
-        let entriesMax =
-            workspace.packedElementsMax > 0 ? workspace.packedElementsMax : StreamFormat.blockEntriesDefault
-        let limit = limit ?? StreamFormat.blocksMax * entriesMax
-        let count = limit > 0 ? min(count, limit) : count
         guard count < length else { return count }
         let entryBytes = max(1, try stream.entry(at: entries.lowerBound).encodedFields.count)
-        let size = min(entriesMax, max(1, StreamFormat.blockBytesMax / entryBytes))
+        let size = min(blockEntriesMax, max(1, StreamFormat.blockBytesMax / entryBytes))
         let removedBefore = max(0, Int(stream.state.addedCount) - length)
         return max(0, count - (removedBefore % size + count) % size)
     }

@@ -86,9 +86,7 @@ extension StoredStream {
             var (runs, rank) = ([Range<Int>](), pendingRanks.lowerBound)
             try visit(pendingRanks) { (pending: PendingEntry) in
                 defer { rank += 1 }
-                guard pending.consumer == consumer.number else { return true }
-                let start = runs.last?.upperBound == rank ? runs.removeLast().lowerBound : rank
-                runs.append(start..<rank + 1)
+                if pending.consumer == consumer.number { runs.append(rank: rank) }
                 return true
             }
             for run in runs.reversed() { try records.remove(run) }
@@ -102,6 +100,14 @@ extension StoredStream {
 
     /// Whether scanning all of the group's pending entries is cheaper than one lookup per entry that the consumer owns.
     static func isScanCheaper(_ owned: Range<Int>, _ pending: Range<Int>) -> Bool { owned.count * 32 > pending.count }
+}
+
+extension [Range<Int>] {
+    /// Adds a rank above all earlier ranks, and extends the last run if the two touch.
+    mutating func append(rank: Int) {
+        let start = last?.upperBound == rank ? removeLast().lowerBound : rank
+        append(start..<rank + 1)
+    }
 }
 
 /// Computes a consumer group's lag and read count, using the same rules as Redis 7.4.7.

@@ -19,12 +19,44 @@ extension CollectionCommand {
         }
     }
 
-    /// Returns the `_RO` variant for a GEORADIUS command without STORE, and `self` otherwise.
+    /// The command that runs a client's call with these arguments, which is usually `self`.
     ///
-    /// The `_RO` variant does not go through the log.
-    package func readOnlyForm(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> CollectionCommand {
-        guard keyLayout == .radius, radiusDestination(count: count, argument) == nil else { return self }
-        return self == .georadius ? .georadiusRO : .georadiusbymemberRO
+    /// GEORADIUS without STORE becomes its `_RO` variant, which does not go through the log. An option that is newer
+    /// than its command selects a variant with a higher feature level, because older replicas would refuse the option.
+    package func variant(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> CollectionCommand {
+        switch self {
+        case .georadius where radiusDestination(count: count, argument) == nil: .georadiusRO
+        case .georadiusbymember where radiusDestination(count: count, argument) == nil: .georadiusbymemberRO
+        case .xadd where Self.hasReferencePolicy(count: count, argument): .xaddWithPolicy
+        case .xtrim where Self.hasReferencePolicy(count: count, argument): .xtrimWithPolicy
+        case .zscan where Self.omitsScores(count: count, argument): .zscanMembers
+        default: self
+        }
+    }
+
+    /// Whether the options of XADD or XTRIM include a `ReferencePolicy`; an entry's fields are not options.
+    private static func hasReferencePolicy(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> Bool {
+        var index = 1
+        while index < count {
+            let word = argument(index)
+            if isWord(word, "MAXLEN") || isWord(word, "MINID") {
+                let hasSign =
+                    index + 2 < count && (isWord(argument(index + 1), "~") || isWord(argument(index + 1), "="))
+                index += hasSign ? 3 : 2
+            } else if isWord(word, "LIMIT") {
+                index += 2
+            } else if isWord(word, "NOMKSTREAM") {
+                index += 1
+            } else {
+                return ReferencePolicy(word) != nil
+            }
+        }
+        return false
+    }
+
+    /// Whether the options of ZSCAN include NOSCORES; every other option has one value.
+    private static func omitsScores(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> Bool {
+        stride(from: 2, to: count, by: 2).contains { isWord(argument($0), "NOSCORES") }
     }
 
     /// Returns the index of the destination key in the arguments of GEORADIUS or GEORADIUSBYMEMBER.
@@ -51,7 +83,7 @@ extension CollectionCommand {
         let last = arguments.count - 1
         switch reach {
         case .nothing: return 0
-        case .one: return 1
+        case .one, .string: return 1
         case .named: return last
         case .countAfterKey: return last > 0 ? count(at: 1) ?? 0 : 1
         case .countOption(let usual):

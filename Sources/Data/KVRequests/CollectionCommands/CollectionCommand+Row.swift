@@ -130,6 +130,8 @@ extension CollectionCommand {
         case range
         /// The options of XREAD give the maximum number of entries.
         case streams
+        /// The command loads the whole string of its first key.
+        case string
         case all
     }
 }

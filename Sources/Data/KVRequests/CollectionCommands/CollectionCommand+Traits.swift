@@ -55,7 +55,7 @@ extension CollectionCommand {
     /// Whether the reply is known to be short, whatever the stored values are.
     var hasShortReply: Bool { traits.flags.contains(.shortReply) }
 
-    /// Whether this is a write that returns stored elements, values or scores, and so also needs read permission.
+    /// Whether this is a write that returns or compares stored content, and so also needs read permission.
     package var revealsContent: Bool { traits.flags.contains(.revealsContent) }
 
     /// Whether an argument can be a Unix time.

@@ -30,6 +30,9 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     ///
     /// These commands differ only in how they format the expiry times.
     case hpexpiretime = 22
+    case hgetdel = 23
+    case hgetex = 24
+    case hsetex = 25
 
     // Lists.
     case lpush = 32
@@ -102,6 +105,8 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case zunion = 125
     case zdiff = 126
     case zintercard = 127
+    /// ZSCAN with the option NOSCORES.
+    case zscanMembers = 128
 
     // Strings.
     case setbit = 144
@@ -112,6 +117,14 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case bitpos = 149
     case bitfieldRO = 150
     case lcs = 151
+    /// SET with IFEQ, IFNE, IFDEQ or IFDNE.
+    ///
+    /// The arguments are `key comparison operand value expiry-kind milliseconds [NX | XX] [GET]`.
+    case setIf = 152
+    /// DELEX with a condition; the arguments are `key comparison operand`.
+    case deleteIf = 153
+    case delifeq = 154
+    case digest = 155
 
     // Commands that are not specific to one collection type.
     case sort = 160
@@ -166,6 +179,12 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case xgroupDelConsumer = 212
     /// The variant of `load` for streams; it is separate because streams need a higher feature level.
     case xload = 213
+    case xackdel = 214
+    case xdelex = 215
+    /// XADD with KEEPREF, DELREF or ACKED.
+    case xaddWithPolicy = 216
+    /// XTRIM with KEEPREF, DELREF or ACKED.
+    case xtrimWithPolicy = 217
     case xlen = 220
     case xrange = 221
     case xrevrange = 222

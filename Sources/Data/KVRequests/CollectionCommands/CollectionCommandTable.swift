@@ -11,6 +11,7 @@ import KVBase
 // 3. Implement it in KVCollections, starting at `Call.dispatch()`.
 
 private typealias Row = CollectionCommand.Row
+private let level9 = FeatureLevel.installations
 
 // swift-format-ignore
 extension CollectionCommand.Group {
@@ -44,6 +45,12 @@ extension CollectionCommand.Group {
             "Sets the expiry of fields as Unix time in milliseconds."),
         Row(.hpersist, -5, .write, .quick, event: .hpersist, "Removes the expiry of fields."),
         Row(.hpexpiretime, -5, .read, .quick, "Returns when fields expire in milliseconds since 1970."),
+        Row(.hgetdel, -5, .remove, [.quick, .revealsContent], reach: .named, event: .hdel, level: level9,
+            "Removes fields and returns their values."),
+        Row(.hgetex, -5, .write, [.quick, .revealsContent, .namesMoments], reach: .named, level: level9,
+            "Reads fields and changes their expiry."),
+        Row(.hsetex, -6, .write, [.quick, .shortReply, .namesMoments], level: level9,
+            "Sets fields together with their expiry."),
     ])
 
     package static let list = Self(type: .list, level: FeatureLevel.collections, [
@@ -129,6 +136,7 @@ extension CollectionCommand.Group {
             "Pops members from the first of several sorted sets that exists."),
         Row(.zrandmember, -2, .read, .needsSeed, reach: .countAfterKey, "Returns random members."),
         Row(.zscan, -3, .read, [], reach: .countOption(default: 100), "Goes through the members page by page."),
+        Row(.zscanMembers, -4, .read, [], reach: .countOption(default: 100), level: level9, nil),
         Row(.zinter, -3, .read, [], keys: .counted, reach: .all, "Intersects sorted sets in one slot."),
         Row(.zintercard, -3, .read, [], keys: .counted, "Counts the intersection of sorted sets in one slot."),
         Row(.zinterstore, -4, .store, [], keys: .firstAndCounted, reach: .all, event: .zinterstore,
@@ -167,6 +175,9 @@ extension CollectionCommand.Group {
             "Reads a range of entries, the newest first."),
         Row(.xtrim, -4, .remove, .shortReply, event: .xtrim, "Removes the oldest entries."),
         Row(.xdel, -3, .remove, [.quick, .shortReply], event: .xdel, "Removes entries by their ids."),
+        Row(.xdelex, -5, .remove, .quick, level: level9,
+            "Removes entries, and says what happens to those that groups still need."),
+        Row(.xackdel, -6, .remove, .quick, level: level9, "Acknowledges entries and removes them."),
         Row(.xsetid, -3, .write, .quick, event: .xsetid, "Sets the stream's last id and its counters."),
         Row(.xack, -4, .remove, [.quick, .shortReply], "Acknowledges entries that a group has delivered."),
         Row(.xpending, -3, .read, [], "Lists the entries that are delivered but not acknowledged."),
@@ -194,6 +205,8 @@ extension CollectionCommand.Group {
         Row(.xinfoConsumers, 3, .read, [], name: "xinfo|consumers",
             usage: "key group", "Lists the consumers of a group."),
         Row(.xload, -6, .write, .namesMoments, event: .restore, nil),
+        Row(.xaddWithPolicy, -5, .write, .shortReply, level: level9, nil),
+        Row(.xtrimWithPolicy, -4, .remove, .shortReply, level: level9, nil),
         Row(.xready, -3, .read, .quick, nil),
         Row(.xlast, 2, .read, .quick, nil),
     ])
@@ -219,7 +232,14 @@ extension CollectionCommand.Group {
     ])
 
     package static let string = Self(level: FeatureLevel.collections, [
-        Row(.lcs, -3, .read, [], keys: .firstTwo, "Finds the longest common subsequence of two strings in one slot."),
+        Row(.lcs, -3, .read, [], keys: .firstTwo, reach: .string,
+            "Finds the longest common subsequence of two strings in one slot."),
+        Row(.digest, 2, .read, [.quick, .shortReply], reach: .string, level: level9,
+            "Returns the XXH3 hash of a value."),
+        Row(.delifeq, 3, .remove, [.quick, .shortReply, .revealsContent], reach: .string, level: level9,
+            "Removes a key if it has the given value."),
+        Row(.deleteIf, 4, .remove, [.quick, .shortReply, .revealsContent], reach: .string, level: level9, nil),
+        Row(.setIf, -7, .write, [.quick, .revealsContent, .namesMoments], reach: .string, level: level9, nil),
     ])
 
     package static let generic = Self(level: FeatureLevel.collections, [

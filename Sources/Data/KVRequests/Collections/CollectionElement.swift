@@ -94,14 +94,7 @@ package struct CollectionLoad: Sendable {
     package var command: CollectionCommand { type == .stream ? .xload : .load }
 
     package func arguments(key: [UInt8]) -> [[UInt8]] {
-        let (kind, milliseconds): (String, UInt64) =
-            switch expiry {
-            case .none: ("none", 0)
-            case .keep: ("keep", 0)
-            case .after(let milliseconds): ("in", milliseconds)
-            case .at(let milliseconds): ("at", milliseconds)
-            }
-        var arguments = [key] + [type.name, mode.rawValue, kind, String(milliseconds)].map { Array($0.utf8) }
+        var arguments = [key] + ([type.name, mode.rawValue] + expiry.words).map { Array($0.utf8) }
         for element in elements {
             arguments.append(element.member)
             if type == .sortedSet { arguments.append(Array(ScoreText.write(element.score).utf8)) }
@@ -109,6 +102,18 @@ package struct CollectionLoad: Sendable {
             if type == .hash { arguments.append(Array(String(element.expiresAt).utf8)) }
         }
         return arguments
+    }
+}
+
+extension Expiry {
+    /// The arguments `expiry-kind milliseconds` of an internal command.
+    package var words: [String] {
+        switch self {
+        case .none: ["none", "0"]
+        case .keep: ["keep", "0"]
+        case .after(let milliseconds): ["in", String(milliseconds)]
+        case .at(let milliseconds): ["at", String(milliseconds)]
+        }
     }
 }
 

@@ -1,3 +1,5 @@
+package import KVBase
+
 /// A program's view of the keys, at a group's leader or at the coordinator.
 ///
 /// Its writes are invisible to others until the program ends.
@@ -15,6 +17,12 @@ package protocol ProgramKeys: AnyObject {
     ///
     /// If a request cannot run here or exceeds a limit, the program fails, as do all its later requests.
     func serve(_ request: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void)
+
+    /// Fails the whole request that contains the program, so that none of that request takes effect.
+    func failRequest(with error: ServiceError)
+
+    /// Counts the keys of a database, or of all databases, with the program's own changes.
+    func countKeys(of database: Database?) throws(ServiceError) -> KeyCensus
 
     /// Visits the stored keys in a range in ascending order, until `body` returns false.
     ///

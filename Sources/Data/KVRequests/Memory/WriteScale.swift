@@ -86,7 +86,7 @@ package struct WriteScale {
             return addBitmap(collection, request.key, stored)
         case .collection(let collection) where collection.command == .bitcount || collection.command == .bitpos:
             return addBitmap(collection, request.key, stored)
-        case .collection(let collection) where collection.command == .lcs: return weigh(stored(request.key))
+        case .collection(let collection) where collection.command.reach == .string: return weigh(stored(request.key))
         case .collection(let collection) where collection.command.reach != .nothing:
             return Self.weighElements(of: collection, stored)
         default: return 0

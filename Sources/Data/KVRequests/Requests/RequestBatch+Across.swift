@@ -146,14 +146,17 @@ extension Request {
     }
 
     /// The lowest feature level at which every node can decode the request; 0 if all releases can.
-    var featureLevel: UInt8 {
+    package var featureLevel: UInt8 { max(bodyFeatureLevel, key.hasDatabasePrefix ? FeatureLevel.applications : 0) }
+
+    private var bodyFeatureLevel: UInt8 {
         func level(_ bytes: UnsafeRawBufferPointer) -> UInt8 { (try? Request(bytes, from: .logged))?.featureLevel ?? 0 }
-        guard !key.hasDatabasePrefix else { return FeatureLevel.applications }
         return switch body {
         case .collection(let collection): collection.command.featureLevel
         case .expire(_, let rule): rule.featureLevel
-        case .program, .across, .claim, .settle, .clearDatabases: FeatureLevel.applications
-        case .coordinated, .round: FeatureLevel.transactions
+        case .program, .claim, .settle, .clearDatabases: FeatureLevel.applications
+        case .across(let inner): max(FeatureLevel.applications, level(inner))
+        case .coordinated(let inner): max(FeatureLevel.transactions, level(inner))
+        case .round: FeatureLevel.transactions
         case .rename(let destination, _): destination.hasDatabasePrefix ? FeatureLevel.applications : 0
         case .transaction(let inner): (try? Self.requests(ofTransaction: inner))?.map(\.featureLevel).max() ?? 0
         case .inSession(_, let inner), .once(_, _, let inner): level(inner)

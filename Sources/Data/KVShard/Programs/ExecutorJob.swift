@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 package import KVRequests
 import KVStorage
 
@@ -48,6 +48,12 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         // No client sees this error, because a dry run is discarded.
         if trial.pass?.admitsCommand() == false { trial.fail(ServiceError(.overloaded, "the dry run is over")) }
         perform(request, bytes, body)
+    }
+
+    package func failRequest(with error: ServiceError) { trial.fail(error) }
+
+    package func countKeys(of database: Database?) throws(ServiceError) -> KeyCensus {
+        try trial.countKeys(of: database)
     }
 
     package func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError) {

@@ -2,7 +2,7 @@ import KVBase
 import KVCollections
 import KVRequests
 
-// KEYS and SCAN inside a script.
+// KEYS, SCAN and DBSIZE inside a script.
 
 extension GroupTrial {
     /// The number of bytes that each row visited by a key listing counts against the job's read limit.
@@ -10,14 +10,33 @@ extension GroupTrial {
 
     /// Visits the keys in a range in ascending order, including this round's changes, until `body` returns false.
     func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError) {
+        try visitLiveKeys(in: range) { body($0, $1.type) }
+    }
+
+    /// Counts the keys of a database, or of all databases, including this round's changes.
+    func countKeys(of database: Database?) throws(ServiceError) -> KeyCensus {
+        var census = KeyCensus()
+        for range in database?.ranges(ofNames: []) ?? [KeyRange(start: [], end: nil)] {
+            try visitLiveKeys(in: range) { key, live in
+                census.add(KeyCensus.Count(expiresAt: live.expiresAt), toDatabase: Database(of: key).number)
+                return true
+            }
+        }
+        return census
+    }
+
+    private func visitLiveKeys(
+        in range: KeyRange,
+        _ body: (_ key: [UInt8], KeyMerge<Store>.Live) -> Bool
+    ) throws(ServiceError) {
         do {
             // Resume the paused listing if this is its next page, so that a script's SCAN loop opens the cursors only
             // once.
             var merge = try pausedListing.take().flatMap { $0.rest == range ? $0.merge : nil } ?? merge(of: range)
             var last: [UInt8]?
-            while failure == nil, let (key, type) = merge.first {
-                if let type {
-                    guard body(key, type) else {
+            while failure == nil, let (key, live) = merge.first {
+                if let live {
+                    guard body(key, live) else {
                         pausedListing = last.map { (KeyRange(start: $0 + [0], end: range.end), merge) }
                         return
                     }

@@ -12,10 +12,13 @@ struct KeyMerge<Store: RowStore> {
         var staged: [[UInt8]]
     }
 
+    /// The properties of a key that has not expired.
+    typealias Live = (type: ValueType, expiresAt: UInt64)
+
     private struct Head {
         let key: [UInt8]
-        /// The type of the key's stored value; nil if the store has no live row for the key.
-        let storedType: ValueType?
+        /// Nil if the store has no live row for the key.
+        let stored: Live?
         let source: Int
     }
 
@@ -34,13 +37,13 @@ struct KeyMerge<Store: RowStore> {
         }
     }
 
-    /// The smallest remaining key; `type` is nil if the key was deleted or has expired.
-    var first: (key: [UInt8], type: ValueType?)? {
+    /// The smallest remaining key; `live` is nil if the key was deleted or has expired.
+    var first: (key: [UInt8], live: Live?)? {
         guard let head = heads.last else { return nil }
         let overlay = sources[head.source].overlay
         let row = head.key.withUnsafeBytes { overlay.known[BorrowedKey($0)] }
-        guard let row, row.state == .present || row.state == .absent else { return (head.key, head.storedType) }
-        return (head.key, overlay.isLive(row) ? row.kind.type : nil)
+        guard let row, row.state == .present || row.state == .absent else { return (head.key, head.stored) }
+        return (head.key, overlay.isLive(row) ? (row.kind.type, row.expiresAt) : nil)
     }
 
     mutating func removeFirst() throws(ApplyError) { try advance(heads.removeLast().source) }
@@ -50,11 +53,11 @@ struct KeyMerge<Store: RowStore> {
         if let stored, sources[index].staged.last?.lexicographicallyPrecedes(stored) != true {
             let row = try sources[index].walk.row()
             let isExpired = row.isExpired(at: sources[index].overlay.staged.loggedTime)
-            insert(Head(key: stored, storedType: isExpired ? nil : row.kind.type, source: index))
+            insert(Head(key: stored, stored: isExpired ? nil : (row.kind.type, row.expiresAt), source: index))
             if sources[index].staged.last == stored { sources[index].staged.removeLast() }
             try sources[index].walk.step()
         } else if let key = sources[index].staged.popLast() {
-            insert(Head(key: key, storedType: nil, source: index))
+            insert(Head(key: key, stored: nil, source: index))
         }
     }
 

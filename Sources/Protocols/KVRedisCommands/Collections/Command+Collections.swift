@@ -14,7 +14,7 @@ extension Command {
         self.init(name ?? command.name, command.arity, flags, keys: CommandKeys(of: command), summary) {
             (session, arguments) throws(RESPError) in
             try CollectionCommands(session: session).send(
-                command.readOnlyForm(count: arguments.count - 1) { arguments[$0 + 1] },
+                command.variant(count: arguments.count - 1) { arguments[$0 + 1] },
                 arguments,
                 shape
             )
@@ -43,7 +43,7 @@ extension CommandKeys {
 struct CollectionCommands: CommandHandlers {
     let session: RedisSession
 
-    fileprivate func send(_ command: CollectionCommand, _ arguments: Arguments, _ shape: ReplyShape) throws(RESPError) {
+    func send(_ command: CollectionCommand, _ arguments: Arguments, _ shape: ReplyShape) throws(RESPError) {
         let spannedSlots = try checkKeys(of: command, arguments)
         let tag = expect(shape, command.isWrite ? .write : .read)
         batch.collection(
@@ -67,7 +67,7 @@ struct CollectionCommands: CommandHandlers {
     /// Throws if an argument or a key is too long; returns the keys' slots if the command may use more than one.
     private func checkKeys(of command: CollectionCommand, _ arguments: Arguments) throws(RESPError) -> [Slot]? {
         let sizes = arguments.ranges.dropFirst().lazy.map(\.count)
-        if command == .xadd {
+        if command == .xadd || command == .xaddWithPolicy {
             // All fields of a stream's entry are stored as one value.
             try requireFit(sizes)
         } else if Self.encodedSize(sizes) > shared.settings.argumentBytesMax {

@@ -99,7 +99,7 @@ struct Command: Sendable {
         command.group = group
         if categories.isEmpty, let category { command.categories = [category] }
         let worksOnNamedKeys =
-            (keys.first > 0 || keys.movable != nil) && flags.isDisjoint(with: [.transaction, .container])
+            (keys.first > 0 || keys.areMovable) && flags.isDisjoint(with: [.transaction, .container])
         if worksOnNamedKeys || flags.contains(.allowedInScripts) { return command }
         let worksOnAllKeys = keys.first == 0 && command.categories.contains(.keyspace)
         command.reasonAgainstScripts =
@@ -135,7 +135,7 @@ struct Command: Sendable {
         if categories.contains(.pubsub) { names.append("pubsub") }
         if flags.contains(.loading) { names.append("loading") }
         if flags.contains(.alone) { names.append("no_multi") }
-        if flags.contains(.script) || keys.movable != nil { names.append("movablekeys") }
+        if flags.contains(.script) || keys.areMovable { names.append("movablekeys") }
         return names
     }
 }

@@ -31,6 +31,11 @@ struct CommandKeys: Sendable {
     var movable: CollectionCommand?
     /// The number of leading arguments to skip before locating the keys, such as 1 for the timeout of BLMPOP.
     var movableOffset = 0
+    /// If the first argument is the number of keys that follow it, the distance between two of those keys.
+    var countedStep: Int?
+
+    /// Whether the positions of the keys depend on the arguments.
+    var areMovable: Bool { movable != nil || countedStep != nil }
 
     static let none = CommandKeys(first: 0, last: 0, step: 0, uses: [])
 
@@ -48,6 +53,10 @@ struct CommandKeys: Sendable {
 
     static func all(_ use: Use, step: Int = 1) -> CommandKeys {
         CommandKeys(first: 1, last: -1, step: step, uses: [use])
+    }
+
+    static func counted(_ use: Use, step: Int) -> CommandKeys {
+        CommandKeys(first: 0, last: 0, step: 0, uses: [use], countedStep: step)
     }
 
     /// How one call uses its keys, which can depend on its options.
@@ -77,8 +86,16 @@ extension Command {
             guard accepts(argumentCount: arguments.count) else { throw .badCount }
             let first = 1 + keys.movableOffset
             let indices = movable.keyIndices(count: arguments.count - first) { arguments[$0 + first] }
-            guard !indices.isEmpty else { throw .line("ERR Invalid arguments specified for command") }
+            guard !indices.isEmpty else { throw .badArguments }
             return indices.map { $0 + first }
+        }
+        if let step = keys.countedStep {
+            guard accepts(argumentCount: arguments.count) else { throw .badCount }
+            let possible = Array(stride(from: 2, to: arguments.count, by: step))
+            guard let count = decimal(arguments[1]), count > 0, count <= possible.count else {
+                throw .badArguments
+            }
+            return Array(possible.prefix(Int(count)))
         }
         guard keys.first > 0 else { throw .keyless }
         guard accepts(argumentCount: arguments.count) else { throw .badCount }
@@ -101,5 +118,6 @@ extension Arguments {
 
 extension RESPError {
     fileprivate static let badCount = RESPError.line("ERR Invalid number of arguments specified for command")
+    fileprivate static let badArguments = RESPError.line("ERR Invalid arguments specified for command")
     fileprivate static let keyless = RESPError.line("ERR The command has no key arguments")
 }

@@ -106,6 +106,9 @@ enum DescribedCommand {
             )
             return (keys.first > 0 ? [KeySpecification(flags: keys.uses[0].flags, index: 1)] : []) + [counted]
         }
+        if let step = keys.countedStep {
+            return [KeySpecification(flags: keys.uses[0].flags, index: 1, step: step, isCounted: true)]
+        }
         guard keys.first > 0 else { return [] }
         let flags =
             keys.readingOption == nil
@@ -164,7 +167,7 @@ enum DescribedCommand {
             write("begin_search", "index", [("index", keys.index)])
         }
         if keys.isCounted {
-            write("find_keys", "keynum", [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)])
+            write("find_keys", "keynum", [("keynumidx", 0), ("firstkey", 1), ("keystep", keys.step)])
         } else {
             let limit = keys.followsStreams ? 2 : 0
             write("find_keys", "range", [("lastkey", keys.last), ("keystep", keys.step), ("limit", limit)])

@@ -74,6 +74,9 @@ struct ClientCommands: CommandHandlers {
             }
         } else if arguments.matches(1, "SETINFO") {
             try setClientInfo(arguments)
+        } else if arguments.matches(1, "CAPA") {
+            // Valkey's only capability lets a replica redirect writes. Here, a node forwards them instead.
+            replyOK()
         } else if arguments.matches(1, "INFO") {
             tell(of: [info])
         } else if arguments.matches(1, "LIST") || arguments.matches(1, "KILL") {

@@ -3,12 +3,7 @@ import KVRequests
 // These groups are derived from CollectionCommandTable.swift in KVRequests. Add new commands there.
 
 extension CommandGroup {
-    static let hash = CommandGroup(
-        "hash",
-        category: .hash,
-        commands: Command.all(in: .hash) + fieldExpiryVariants,
-        refused: hashRefusals
-    )
+    static let hash = CommandGroup("hash", category: .hash, commands: Command.all(in: .hash) + fieldExpiryVariants)
     static let list = CommandGroup("list", category: .list, commands: Command.all(in: .list))
     static let set = CommandGroup("set", category: .set, commands: Command.all(in: .set))
     static let sortedSet = CommandGroup("sorted-set", category: .sortedset, commands: Command.all(in: .sortedSet))
@@ -42,8 +37,4 @@ private let fieldExpiryVariants: [Command] = [
     ),
     Command(.hpexpiretime, named: "httl", shape: .secondsToLive, "Returns the seconds until fields expire."),
     Command(.hpexpiretime, named: "hpttl", shape: .millisecondsToLive, "Returns the milliseconds until fields expire."),
-]
-
-private let hashRefusals: [RefusedCommands] = [
-    RefusedCommands("hgetdel hgetex hsetex", "it is newer than Redis 7.4: use MULTI with HMGET, HSET, HDEL or HEXPIRE")
 ]

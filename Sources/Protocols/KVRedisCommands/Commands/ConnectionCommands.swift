@@ -55,6 +55,7 @@ private let entries: [Command] = [
 
 private let clientSubcommands: [Subcommand] = [
     Subcommand("caching", 3, "CACHING YES|NO", "Tracks or skips the keys of the next command, with OPTIN or OPTOUT."),
+    Subcommand("capa", -3, "CAPA capability …", "Accepts the client's capabilities; none of them changes a reply."),
     Subcommand("getname", 2, "GETNAME", "Returns the name of this connection."),
     Subcommand(
         "getredir",

@@ -199,7 +199,7 @@ struct ServerCommands: CommandHandlers {
     }
 
     fileprivate func showInfo(_ arguments: Arguments) throws(RESPError) {
-        let sections = Set((1..<max(1, arguments.count)).map { arguments.text($0).lowercased() })
+        let sections = InfoWriter.sections(in: arguments)
         let sequence = expectCustom()
         let shared = shared
         shared.service.status { status in
@@ -220,10 +220,7 @@ struct ServerCommands: CommandHandlers {
             if sections.contains("keyspace") {
                 service.census(.stale, of: nil, in: slots) { answer(try? $0.get()) }
             } else if InfoWriter.showsKeyspace(sections), service.mayCount {
-                var moment = KeyCounting.Moment(status.groups, slots)
-                if slots == nil, status.locations.contains(where: { !$0.nodes.contains(status.node) }) {
-                    moment.askedAt = NIODeadline.now().uptimeNanoseconds
-                }
+                let moment = KeyCounting.Moment(of: status, slots)
                 shared.keyCount.ask(shared.service, at: moment, on: loop.eventLoop, answer)
             } else {
                 answer(nil)

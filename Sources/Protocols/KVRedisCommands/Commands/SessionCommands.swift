@@ -122,7 +122,8 @@ struct SessionCommands: CommandHandlers {
         guard command.flags.isDisjoint(with: [.blocking, .script]) else {
             throw .line("ERR a session cannot hold '\(command.name)': send it without a session")
         }
-        guard command.flags.contains(.write), command.keys.first > 0, !command.flags.contains(.transaction) else {
+        let namesKeys = command.keys.first > 0 || command.keys.countedStep != nil
+        guard command.flags.contains(.write), namesKeys, !command.flags.contains(.transaction) else {
             throw .line("ERR '\(command.name)' does not write a key: send it without a session")
         }
         if session.admission.isOverDataLimit { try session.admission.refuseIfGrowing(index, inner) }

@@ -4,7 +4,7 @@ import KVRequests
 
 extension CommandGroup {
     /// Commands that read and write string values.
-    static let string = CommandGroup("string", category: .string, commands: entries, refused: refusals)
+    static let string = CommandGroup("string", category: .string, commands: entries)
 }
 
 private let entries: [Command] = [
@@ -67,7 +67,21 @@ private let entries: [Command] = [
         routing: .multiShard(.min),
         "Writes several values if none of the keys exists."
     ) { (session, arguments) throws(RESPError) in
-        try StringCommands(session: session).setManyIfAbsent(arguments)
+        try ConditionalWrites(session: session).setManyIfAbsent(arguments)
+    },
+    Command(
+        "msetex",
+        -4,
+        [.write],
+        keys: .counted(.overwrite, step: 2),
+        routing: .multiShard(.allSucceeded),
+        "Writes several values with one expiry, atomically."
+    ) { (session, arguments) throws(RESPError) in
+        try ConditionalWrites(session: session).setManyExpiring(arguments)
+    },
+    Command("delex", -2, [.write, .fast], keys: .first(.readAndDelete), "Removes a key, depending on its value.") {
+        (session, arguments) throws(RESPError) in
+        try ConditionalWrites(session: session).delete(arguments)
     },
     Command("append", 3, [.write, .fast], keys: .first(.insert), "Adds bytes at the end of a value.") {
         (session, arguments) throws(RESPError) in
@@ -115,12 +129,8 @@ private let entries: [Command] = [
         try StringCommands(session: session).incrementByDecimal(arguments)
     },
     Command(.lcs),
-]
-
-private let refusals: [RefusedCommands] = [
-    RefusedCommands("delex", "it is not supported: use WATCH, or HTTP's If-Match"),
-    RefusedCommands("digest", "it is not supported: use GET, or the ETag over HTTP"),
-    RefusedCommands("msetex", "it is not supported: use MULTI with SET … EX"),
+    Command(.digest),
+    Command(.delifeq),
 ]
 
 // MARK: Handlers
@@ -138,8 +148,16 @@ struct StringCommands: CommandHandlers {
         guard arguments.count > 3 else {
             return batch.put(key, arguments[2], tag: expect(.ok, .write))
         }
-        let options = try WriteOptions(arguments, from: 3, isSet: true)
+        let options = try WriteOptions(arguments, from: 3, of: .set)
         let expiry = try options.expiry(arguments, "set", now: shared.settings.now())
+        if let comparison = options.comparison {
+            return try ConditionalWrites(session: session).set(
+                arguments,
+                comparingAt: comparison.index,
+                options,
+                expiry
+            )
+        }
         let shape: ReplyShape = options.returnsPrevious ? .value : .ok
         batch.put(
             key,
@@ -186,7 +204,7 @@ struct StringCommands: CommandHandlers {
         guard arguments.count > 2 else {
             return batch.get(key, tag: expect(.value, .read), consistency: consistency)
         }
-        let options = try WriteOptions(arguments, from: 2, isSet: false)
+        let options = try WriteOptions(arguments, from: 2, of: .getex)
         let expiry: Expiry
         do throws(RESPError) {
             expiry = try options.expiry(arguments, "getex", now: shared.settings.now())
@@ -233,27 +251,6 @@ struct StringCommands: CommandHandlers {
                 )
             }
         }
-    }
-
-    /// MSETNX, which runs as one transaction.
-    fileprivate func setManyIfAbsent(_ arguments: Arguments) throws(RESPError) {
-        guard arguments.count % 2 == 1 else { throw .wrongArity("msetnx") }
-        let parts = (arguments.count - 1) / 2
-        for part in 0..<parts { _ = try key(arguments, 2 * part + 1) }
-        try requireOneSlotIfRedirecting(arguments, step: 2)
-        guard parts <= SessionLimits.transactionRequestsMax / 2 else {
-            throw .line("ERR MSETNX may have at most \(SessionLimits.transactionRequestsMax / 2) keys")
-        }
-        let first = batch.items.count
-        for part in 0..<parts { batch.check(arguments[2 * part + 1], .absent, tag: 0) }
-        for part in 0..<parts { batch.put(arguments[2 * part + 1], arguments[2 * part + 2], tag: 0) }
-        let tag = expect(.flag, .write)
-        if batch.joinAsTransaction(from: first, tag: tag) {
-            session.destination.sendLastIfLong()
-            return
-        }
-        batch.joinAcrossSlots(from: first, tag: tag)
-        session.destination.isolateLast(using: (0..<parts).lazy.map { Slot(key: arguments[2 * $0 + 1]) })
     }
 
     fileprivate func append(_ arguments: Arguments) throws(RESPError) {

@@ -1,8 +1,15 @@
 import KVBase
 import KVRequests
 
-/// The options of SET and GETEX; as in Redis, their syntax is checked before the expiry time is validated.
+/// The options of SET, GETEX and MSETEX; as in Redis, their syntax is checked before the expiry time is validated.
 struct WriteOptions {
+    /// The command whose options are parsed.
+    enum Syntax {
+        case set
+        case getex
+        case msetex
+    }
+
     /// The unit of an expiry time, and whether the time is relative or absolute.
     enum Unit: Equatable {
         case seconds
@@ -12,6 +19,8 @@ struct WriteOptions {
     }
 
     var condition = Condition.none
+    /// IFEQ or one of its kin, and the position of that option; if it is repeated, the last one wins.
+    var comparison: (kind: ValueComparison, index: Int)?
     var returnsPrevious = false
     var keepsExpiry = false
     var removesExpiry = false
@@ -19,14 +28,15 @@ struct WriteOptions {
     var time: (unit: Unit, index: Int)?
 
     /// Parses the options, starting with the argument at `index`.
-    init(_ arguments: Arguments, from index: Int, isSet: Bool) throws(RESPError) {
+    init(_ arguments: Arguments, from index: Int, of syntax: Syntax) throws(RESPError) {
+        let isSet = syntax != .getex
         var index = index
         while index < arguments.count {
             if isSet, arguments.matches(index, "NX"), condition != .present {
                 condition = .absent
             } else if isSet, arguments.matches(index, "XX"), condition != .absent {
                 condition = .present
-            } else if isSet, arguments.matches(index, "GET") {
+            } else if syntax == .set, arguments.matches(index, "GET") {
                 returnsPrevious = true
             } else if isSet, arguments.matches(index, "KEEPTTL"), time == nil {
                 keepsExpiry = true
@@ -37,6 +47,12 @@ struct WriteOptions {
             {
                 index += 1
                 time = (unit, index)
+            } else if syntax == .set, let kind = ValueComparison(arguments[index]), index + 1 < arguments.count,
+                condition == .none, comparison.map({ $0.kind == kind }) ?? true
+            {
+                // As in Redis, NX or XX may follow a comparison, but may not precede it.
+                comparison = (kind, index)
+                index += 1
             } else {
                 throw .syntax
             }

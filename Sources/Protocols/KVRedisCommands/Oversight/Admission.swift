@@ -17,6 +17,7 @@ struct Admission: SessionPart {
         blmpop blpop brpop bzmpop bzpopmax bzpopmin del expire expireat flushall flushdb getdel getex hdel hpersist
         lmpop lpop lrem ltrim move persist pexpire pexpireat rename renamenx rpop smove spop srem unlink xack xautoclaim
         xclaim xdel xreadgroup xtrim zmpop zpopmax zpopmin zrem zremrangebylex zremrangebyrank zremrangebyscore
+        delex delifeq hgetdel hgetex xackdel xdelex
         """.split(whereSeparator: \.isWhitespace).map(String.init)
     )
 

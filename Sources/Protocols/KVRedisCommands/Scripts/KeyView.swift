@@ -28,6 +28,10 @@ protocol ScriptKeys {
     ///
     /// - Throws: a `ScriptInterruption` or a `RESPError`.
     mutating func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws
+    /// Counts the keys of a database, or of all databases.
+    ///
+    /// - Throws: a `ScriptInterruption` or a `RESPError`.
+    func countKeys(of database: Database?) throws -> KeyCensus
 }
 
 /// A script's private copy of its keys: the values that were read, plus the script's own changes.
@@ -118,6 +122,8 @@ struct KeyView: ScriptKeys {
     func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws {
         throw ScriptInterruption.needsLeader(range.start)
     }
+
+    func countKeys(of database: Database?) throws -> KeyCensus { throw ScriptInterruption.needsLeader([]) }
 
     mutating func serve(_ bytes: UnsafeRawBufferPointer, tag: UInt64, _ replies: inout [UInt8]) throws {
         let request = try Request(bytes, from: .logged)
@@ -211,11 +217,11 @@ struct KeyView: ScriptKeys {
         return .done
     }
 
-    /// Runs the transaction of MSETNX: checks its conditions, and then applies its writes.
+    /// Runs the transaction of MSETNX or MSETEX: checks its conditions, and then applies its writes.
     private mutating func transact(_ requests: [Request]) throws(ScriptInterruption) -> Reply.Outcome {
         for request in requests {
-            guard case .check(.absent) = request.body else { continue }
-            if try read(request) != nil { return .conditionFailed }
+            guard case .check(let condition) = request.body else { continue }
+            guard try (read(request) != nil) == (condition == .present) else { return .conditionFailed }
         }
         var replies: [UInt8] = []
         for request in requests where request.operation != .check { try write(request, 0, &replies) }

@@ -310,6 +310,7 @@ final class ScriptCall: @unchecked Sendable {
         } catch {
             return fail(error.text)
         }
+        batch.requireForLast(placement.featureLevel)
         if session.scripts.needsCoordinator(order, keys, routedBy: key) { batch.coordinateLast() }
         if watch == nil { _ = beginWatch() }
         submit(batch, isRouted: !keys.isEmpty || !key.isEmpty) { [self] replies in

@@ -191,7 +191,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         }
         attempt = (index, false)
         let listsKeys = arguments.matches(0, "KEYS") || arguments.matches(0, "SCAN")
-        if let reason = table.commands[index].reasonAgainstScripts, !listsKeys {
+        let asksServer = table.entries[index].flags.contains(.alone) && ScriptInfo.answers(arguments)
+        if let reason = table.commands[index].reasonAgainstScripts, !listsKeys, !asksServer {
             throw RESPError.line("ERR This Redis command is not allowed from script: \(reason)")
         }
         guard table.entries[index].accepts(argumentCount: arguments.count) else {
@@ -213,6 +214,9 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         attempt = (index, true)
         if reads != nil { for key in session.tracking.keysRead(by: index, arguments) { reads?.add(key) } }
         if let line = session.monitoring.line(fromScript: index, arguments) { trace { $0.add(monitorLine: line) } }
+        if asksServer {
+            return try ScriptInfo(session: session).answer(arguments, from: keys, order, isRESP3: isRESP3, to: &output)
+        }
         if listsKeys {
             return try listing.answer(
                 arguments,

@@ -11,6 +11,8 @@ struct ScriptPlacement {
     static let triesMax = 1_000
     /// The maximum number of keys for a script that runs on the client's node; a script with more runs on the leader.
     static let keysMax = 1_024
+    /// How often a script is sent again while its leader has not yet learned of a higher feature level.
+    static let upgradeTriesMax = 100
 
     /// Why earlier calls of the same script moved to the leader.
     struct History {
@@ -61,6 +63,11 @@ struct ScriptPlacement {
     private var conflicts = 0
     private var hasHadThread = false
     private var isAtLeader = false
+    private var lastMove: Move?
+    private var upgradeTries = 0
+
+    /// The feature level that the script has turned out to need; 0 if any level will do.
+    var featureLevel: UInt8 { upgradeTries > 0 ? ScriptUpgrade.level : 0 }
 
     init(keys: [[UInt8]]) { self.keys = keys }
 
@@ -102,6 +109,10 @@ struct ScriptPlacement {
     /// Decides whether a failed request moves the script to the leader; nil if the script should fail instead.
     mutating func move(after error: ServiceError) -> Move? {
         if error == GatheringSink.overflow { return moveForLength() }
+        if error == ScriptUpgrade.refusal, upgradeTries < Self.upgradeTriesMax {
+            upgradeTries += 1
+            return lastMove ?? move(to: keys.first ?? [], isLong: false)
+        }
         // A script that uses collections can run only on the leader.
         guard error.code == .wrongType, !isAtLeader, let first = keys.first else { return nil }
         return move(to: first, isLong: false)
@@ -125,6 +136,8 @@ struct ScriptPlacement {
 
     private mutating func move(to key: [UInt8], isLong: Bool) -> Move {
         isAtLeader = true
-        return Move(key: key, isLong: isLong)
+        let move = Move(key: key, isLong: isLong)
+        lastMove = move
+        return move
     }
 }

@@ -58,7 +58,14 @@ final class ScriptRunner: ProgramRunner {
         switch outcome {
         // These runs will be repeated, so they leave no traces.
         case .answer(let answer, _) where answer.count > program.answerBytesMax ?? .max: return outcome
-        case .interrupted(.undone): return outcome
+        case .interrupted(.undone(let error)):
+            if error == ScriptUpgrade.refusal {
+                keys.failRequest(with: error)
+                keys.unlessDiscarded { [shared, eventLoop = loop.eventLoop] in
+                    eventLoop.execute { ScriptUpgrade.request(from: shared.service) }
+                }
+            }
+            return outcome
         case .exhausted: host.traces?.isOverrun = true
         default: break
         }
@@ -80,6 +87,9 @@ final class ScriptRunner: ProgramRunner {
 extension ServiceError {
     /// Whether the leader undoes a script whose command got this error, even if the script would catch the error.
     fileprivate var undoesScript: Bool { isApart || code == .overloaded || code == .moving }
+
+    /// The error to throw from a script's command.
+    fileprivate var inScript: any Error { undoesScript ? ScriptInterruption.undone(self) : RESPError.line(respLine) }
 }
 
 /// Gives a script access to the leader's keys, and enforces its user's permissions.
@@ -88,6 +98,7 @@ private struct LeaderKeys: ScriptKeys {
     /// The session against which permissions are checked; nil if the user is unrestricted.
     private let session: ClientSession?
     private let isOfOneSlot: Bool
+    private let featureLevel: UInt8
     private var slot: Slot?
     private(set) var handledBytes = 0
 
@@ -95,6 +106,7 @@ private struct LeaderKeys: ScriptKeys {
         self.keys = keys
         self.session = session.isAdministrator ? nil : session
         isOfOneSlot = order.isOfOneSlot
+        featureLevel = session.featureLevel
         slot = isOfOneSlot ? order.keys.first.map { Slot(key: $0) } : nil
     }
 
@@ -113,9 +125,13 @@ private struct LeaderKeys: ScriptKeys {
                 return body(key, type)
             }
         } catch {
-            if error.undoesScript { throw ScriptInterruption.undone(error) }
-            throw RESPError.line(error.respLine)
+            throw error.inScript
         }
+    }
+
+    func countKeys(of database: Database?) throws -> KeyCensus {
+        guard !isOfOneSlot else { throw ScriptInterruption.crossSlot }
+        do { return try keys.countKeys(of: database) } catch { throw error.inScript }
     }
 
     mutating func serve(_ bytes: UnsafeRawBufferPointer, tag: UInt64, _ replies: inout [UInt8]) throws {
@@ -126,6 +142,9 @@ private struct LeaderKeys: ScriptKeys {
             if session?.mayDo(request) == false {
                 return ReplyFormat.append(.failed(ClientSession.deniedError), tag: tag, to: &replies)
             }
+        }
+        if try ScriptUpgrade.isNeeded(for: bytes, at: featureLevel) {
+            throw ScriptInterruption.undone(ScriptUpgrade.refusal)
         }
         let start = replies.count
         var failure: ServiceError?

@@ -18,6 +18,11 @@ struct InfoWriter: Sendable {
         "errorstats", "cluster", "keyspace",
     ]
 
+    /// The sections that the arguments of INFO name, in lower case.
+    static func sections(in arguments: Arguments) -> Set<String> {
+        Set((1..<arguments.count).map { arguments.text($0).lowercased() })
+    }
+
     /// Whether the request includes the keyspace section implicitly, by asking for all or the default sections.
     static func showsKeyspace(_ asked: Set<String>) -> Bool {
         asked.isEmpty || !asked.isDisjoint(with: ["all", "everything", "default"])

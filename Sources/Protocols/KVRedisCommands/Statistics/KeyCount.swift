@@ -1,3 +1,5 @@
+import KVAdminModel
+import KVBase
 import KVRequests
 import KVService
 import NIOCore
@@ -20,6 +22,9 @@ final class KeyCount: Sendable {
     /// How long a caller waits for a count.
     private static let patience = TimeAmount.milliseconds(500)
     private let state = Mutex(State())
+
+    /// The result of the last count that has ended.
+    var previous: KeyCensus? { state.withLock { $0.counting.last?.count } }
 
     /// Calls the `answer` closure once, with a key count that is at least as recent as `moment`.
     ///
@@ -71,6 +76,16 @@ final class KeyCount: Sendable {
             }
             for answer in answers.values { answer(count) }
             if let next { self.count(service, next) }
+        }
+    }
+}
+
+extension KeyCounting.Moment {
+    /// The version of the data that a node with this status would count now.
+    init(of status: NodeStatus, _ slots: SlotSet?) {
+        self.init(status.groups, slots)
+        if slots == nil, status.locations.contains(where: { !$0.nodes.contains(status.node) }) {
+            askedAt = NIODeadline.now().uptimeNanoseconds
         }
     }
 }

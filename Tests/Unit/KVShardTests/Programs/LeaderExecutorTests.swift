@@ -166,6 +166,7 @@ private final class ExecutorHarness {
             }
         }
         #expect(listed == words("1{a} 2{b} 3{b} 5{b} 6{a} 7{a}"))
+        #expect(try trial.countKeys(of: .first).total == 6 && trial.countKeys(of: .system).total == 0)
     }
 
     private func transfer(_ batch: inout RequestBatch, if condition: Condition) {

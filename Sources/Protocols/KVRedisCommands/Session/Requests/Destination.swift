@@ -201,7 +201,7 @@ struct Destination: SessionPart {
         guard hasOneSlot && isSimple || stamp == nil, hasOneSlot || !shared.settings.isRedirecting else {
             batch.removeItems(from: first)
             throw hasOneSlot
-                ? .line("EXECABORT a session cannot hold scripts, MSETNX or keys of several slots") : .crossSlot
+                ? .line("EXECABORT a session cannot hold scripts, MSETNX, MSETEX or keys of several slots") : .crossSlot
         }
         capture.changesNothing = stamp == nil && batch.onlyReads(from: first)
         let layout = !hasOneSlot && isSimple && !isLong && capture.checks == 0 ? service.shardLayout : nil

@@ -1,0 +1,49 @@
+import KVAccess
+import KVAdminModel
+import KVBase
+import KVRequests
+import NIOCore
+
+/// Answers DBSIZE and INFO inside a script, which cannot wait for the node as their usual handlers do.
+struct ScriptInfo: SessionPart {
+    let session: RedisSession
+
+    static func answers(_ arguments: Arguments) -> Bool {
+        arguments.matches(0, "DBSIZE") || arguments.matches(0, "INFO")
+    }
+
+    func answer(
+        _ arguments: Arguments,
+        from keys: some ScriptKeys,
+        _ order: ScriptOrder,
+        isRESP3: Bool,
+        to output: inout ByteBuffer
+    ) throws {
+        guard arguments.matches(0, "INFO") else {
+            guard service.mayCount else { throw RESPError.line(ClientSession.countingDeniedError.respLine) }
+            return output.writeNumber(Int64(clamping: try keys.countKeys(of: database)[database].keys))
+        }
+        guard let status = shared.latestStatus else { throw RESPError.line("TRYAGAIN the node is still starting") }
+        let sections = InfoWriter.sections(in: arguments)
+        var census: KeyCensus?
+        if service.mayCount, sections.contains("keyspace"), !order.isOfOneSlot {
+            census = try keys.countKeys(of: nil)
+        } else if service.mayCount, sections.contains("keyspace") || InfoWriter.showsKeyspace(sections) {
+            census = previousCount(status)
+        }
+        // A script at the leader has no connection, and so no port.
+        let port = session.info.localAddress.isEmpty ? "0" : session.info.localPort
+        let writer = InfoWriter(status: status, map: shared.clusterMap, shared: shared, port: port)
+        output.writeText(writer.text(sections, keys: census), isRESP3: isRESP3)
+    }
+
+    /// Returns the node's previous count, and starts a new count if one is due.
+    ///
+    /// Most scripts call INFO only for the version, and must not scan all keys for that.
+    private func previousCount(_ status: NodeStatus) -> KeyCensus? {
+        let moment = KeyCounting.Moment(of: status, shared.clusterMap?.ownSlots)
+        let eventLoop = loop.eventLoop
+        eventLoop.execute { [shared] in shared.keyCount.ask(shared.service, at: moment, on: eventLoop) { _ in } }
+        return shared.keyCount.previous
+    }
+}

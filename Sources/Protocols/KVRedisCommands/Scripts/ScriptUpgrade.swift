@@ -1,0 +1,32 @@
+import KVBase
+import KVRequests
+import KVService
+
+/// Keeps a script from logging a command that older replicas cannot apply.
+///
+/// The router checks the feature level of a request, but a script reveals its commands only while it runs. So the
+/// leader refuses the script and has the level raised, and the client's node sends the script again.
+enum ScriptUpgrade {
+    static let level = FeatureLevel.installations
+    static let refusal = ServiceError(
+        .unavailable,
+        "a script's command needs feature level \(level), so nothing was done; try again once every member is connected"
+            + " and upgraded"
+    )
+
+    /// Whether a script's encoded request must wait for a higher feature level.
+    static func isNeeded(for bytes: UnsafeRawBufferPointer, at featureLevel: UInt8) throws(DecodingError) -> Bool {
+        guard featureLevel < level else { return false }
+        let request = try Request(bytes, from: .logged)
+        return request.operation.isWrite && request.featureLevel >= level
+    }
+
+    /// Has the level raised, by sending a write that needs the level and changes nothing.
+    static func request(from service: any KeyValueService) {
+        var batch = RequestBatch()
+        batch.expire(.empty, .none, rule: .ifNone, tag: 0)
+        batch.requireForLast(level)
+        // The reply is ignored, because the script's client already gets an error if the level cannot rise.
+        service.submit(batch, to: CallbackSink { _ in })
+    }
+}
