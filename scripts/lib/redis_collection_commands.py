@@ -45,6 +45,10 @@ class CollectionCommands(Draws):
         self.tables = {"hash": self.hashes(), "list": self.lists(), "set": self.sets(), "zset": self.sorted_sets()}
         for kind in ("list", "set", "zset"):
             self.tables[kind] |= {"SORT": lambda kind=kind: self.sort(kind), "SORT_RO": lambda kind=kind: self.sort(kind, 0.03)}
+        if is_valkey:
+            # Valkey parses scores more strictly, so only its own option is compared.
+            self.tables["zset"] = {"ZADD": lambda: self.key("zset") + [b"1.5"] + self.member()} | {
+                name: self.tables["zset"][name] for name in ("ZREM", "ZSCAN")}
 
     def key(self, kind):
         return self.word(KEYS_BY_TYPE[kind][:1] + KEYS_BY_TYPE[kind], KEYS + SAME_SLOT)

@@ -18,6 +18,10 @@ DATABASES = [b"0", b"1", b"15"]
 DISTANCES_KEY = b"{k}distances"
 # In the replies of XINFO, the values after these names depend on the clock or on how entries are stored.
 UNCOMPARED_FIELDS = {b"idle", b"inactive", b"seen-time", b"active-time", b"radix-tree-keys", b"radix-tree-nodes"}
+# Redis 8 adds these to XINFO, for features that the node lacks.
+NEWER_FIELDS = {b"idmp-duration", b"idmp-maxsize", b"pids-tracked", b"iids-tracked", b"iids-added", b"iids-duplicates", b"nacked-count"}
+# Redis 8 words the errors about their arguments differently.
+FIELD_EXPIRIES = {b"HEXPIRE", b"HPEXPIRE", b"HEXPIREAT", b"HPEXPIREAT"}
 
 RANDOM = {b"SPOP": [b"SMEMBERS"], b"SRANDMEMBER": [b"SMEMBERS"], b"HRANDFIELD": [b"HGETALL"],
           b"ZRANDMEMBER": [b"ZRANGE", b"0", b"-1", b"WITHSCORES"]}
@@ -163,8 +167,21 @@ class Comparison:
             raise KnownDifference
         if ours == theirs:
             return True
+        if self.reference.is_valkey and is_in_script and is_error(ours) and is_error(theirs):
+            # Valkey words its own errors about scripts differently, and omits the script's digest.
+            return name == b"EVAL" or "Wrong number of args" in theirs or ours.split(" script: ")[0] == theirs.split(" script: ")[0]
         if is_in_script and is_error(ours) and is_error(theirs) and "Wrong number of args" in theirs:
             return "wrong number of arguments" in ours and "|" in ours
+        if self.reference.version >= (8, 0):
+            if name in FIELD_EXPIRIES and is_error(ours) and is_error(theirs):
+                return True
+            if name == b"XREAD" and is_error(ours) and is_error(theirs):
+                return ours == theirs.replace("an ID, '+', or", "an ID or")
+            if name.startswith(b"GEO") and isinstance(theirs, list):
+                # Redis 8 writes coordinates in the shortest form.
+                return self.is_same_leaves(ours, theirs, is_same_distance)
+            if name == b"XINFO":
+                theirs = without_newer_fields(theirs)
         if name == b"LCS" and is_error(ours) and is_error(theirs):
             # Both refuse long strings, in different words.
             return "256 MiB" in ours and "Insufficient memory" in theirs
@@ -284,6 +301,13 @@ def without_times(name, reply, field=None):
         # A pending entry ends with a time and the number of its deliveries.
         return [entry[:-2] + entry[-1:] for entry in reply[1:]]
     return [without_times(name, part, before if isinstance(before, bytes) else None) for before, part in zip([None] + reply, reply)]
+
+
+def without_newer_fields(reply):
+    if not isinstance(reply, list):
+        return reply
+    names = {place for place, part in enumerate(reply) if isinstance(part, bytes) and part in NEWER_FIELDS}
+    return [without_newer_fields(part) for place, part in enumerate(reply) if place not in names and place - 1 not in names]
 
 
 def in_any_order(reply):

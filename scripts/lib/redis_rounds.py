@@ -25,7 +25,7 @@ class Round:
     def __init__(self, random, version, without=(), is_valkey=False):
         self.random = random
         self.version = version
-        kinds = [kind for kind in KEYS_BY_TYPE if kind not in without]
+        kinds = [kind for kind in KEYS_BY_TYPE if kind not in without and (kind == "zset" or not is_valkey)]
         self.kinds = [] if random.random() < 0.2 else random.sample(kinds, min(len(kinds), random.choice([1, 1, 2])))
         self.spans_slots = random.random() < 0.5 and "slots" not in without
         self.uses_databases = random.random() < 0.3 and "databases" not in without

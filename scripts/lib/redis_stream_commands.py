@@ -28,7 +28,8 @@ class StreamCommands(Draws):
         def bound(usual): return pick([[usual], [usual], old_id(), [b"(" + old_id()[0]]])
         def start(): return pick([[b"$"], [b"0"], [b"0"], old_id()])
         def idle(): return word([b"0"] * 5 + [b"100000000"], [b"-1", b"abc"])
-        def read_count(): return maybe(lambda: [b"ENTRIESREAD"] + number(), 0.2)
+        # Redis 8 lowers ENTRIESREAD to the number of entries ever added.
+        def read_count(): return maybe(lambda: [b"ENTRIESREAD"] + (number() if version < (8, 0) else [b"0"]), 0.2)
 
         def policy(): return options([b"KEEPREF", b"DELREF", b"ACKED", b"acked"], 0.6) if version >= (8, 8) else []
 
