@@ -2,7 +2,7 @@
 ///
 /// The command table is searched first: a command that it has is never looked up here.
 let unsupportedGroups: [(about: String, commands: Set<String>)] = [
-    ("the newest stream commands of Redis 8", ["xcfgset", "xidmprecord", "xnack"]),
+    ("XNACK and no idempotent streams", ["xcfgset", "xidmprecord", "xnack"]),
     (
         "vector sets",
         [

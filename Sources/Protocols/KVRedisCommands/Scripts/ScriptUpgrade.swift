@@ -8,8 +8,9 @@ import KVService
 /// leader refuses the script and has the level raised, and the client's node sends the script again.
 enum ScriptUpgrade {
     static let level = FeatureLevel.installations
+    /// The code is not `unavailable`, because a forwarding node would silently retry that until the request times out.
     static let refusal = ServiceError(
-        .unavailable,
+        .conflict,
         "a script's command needs feature level \(level), so nothing was done; try again once every member is connected"
             + " and upgraded"
     )
