@@ -72,38 +72,47 @@ package struct DumpPayload: Equatable, Sendable {
     /// Encodes the payload in the oldest RDB version that can represent the value, so that as many Redis servers as
     /// possible accept it.
     package func encoded() throws(UnsafeEntry) -> [UInt8] {
-        guard type != .stream else { return try encodedStream() }
-        let expiries = elements.lazy.map { min($0.expiresAt, RDBFormat.fieldExpiryMax) }
-        let firstExpiry = type == .hash ? expiries.filter { $0 != 0 }.min() : nil
-        let stored: RDBValueType =
-            switch type {
-            case .string: .string
-            case .list: .list
-            case .stream: .stream2
-            case .set: .set
-            case .sortedSet: .sortedSetWithTextScores
-            case .hash: firstExpiry == nil ? .hash : .expiringHash
-            }
-        var bytes = [stored.byte]
-        if let firstExpiry { bytes.append(littleEndian: firstExpiry) }
-        if type != .string { bytes.append(length: UInt64(elements.count)) }
-        for (element, expiry) in zip(elements, expiries) {
-            if let firstExpiry { bytes.append(length: expiry == 0 ? 0 : expiry - firstExpiry + 1) }
-            bytes.append(string: element.member)
-            if type == .hash { bytes.append(string: element.value) }
-            if type == .sortedSet { bytes.append(textScore: element.score) }
+        var output = RDBOutput()
+        do {
+            let version = try type == .stream ? appendStream(to: &output) : appendElements(to: &output)
+            output.bytes.append(littleEndian: version)
+            try output.finish()
+        } catch let entry as UnsafeEntry {
+            throw entry
+        } catch {
+            preconditionFailure("a value in memory is readable and has correct counts: \(error)")
         }
-        let version = firstExpiry == nil ? RDBFormat.firstVersionWithDump : RDBFormat.firstVersionWithFieldExpiry
-        bytes.append(littleEndian: version)
-        return Self.withChecksum(bytes)
+        return output.bytes
     }
 
-    private func encodedStream() throws(UnsafeEntry) -> [UInt8] {
-        let writer = StreamWriter(elements)
-        var bytes = [writer.encoding.type.byte]
-        try writer.append(to: &bytes)
-        bytes.append(littleEndian: writer.encoding.version)
-        return Self.withChecksum(bytes)
+    /// Returns the RDB version that introduced the chosen encoding.
+    private func appendElements(to output: inout RDBOutput) throws -> UInt16 {
+        let firstExpiry = firstFieldExpiry()
+        let stored: RDBValueType =
+            switch type {
+            case .list: .list
+            case .set: .set
+            case .sortedSet: .sortedSetWithTextScores
+            case .hash: firstExpiry == 0 ? .hash : .expiringHash
+            case .string, .stream: .string
+            }
+        output.bytes.append(stored.byte)
+        if type == .string {
+            for element in elements { output.bytes.append(string: element.member) }
+        } else {
+            try output.append(self, as: stored, firstExpiry: firstExpiry)
+        }
+        return firstExpiry == 0 ? RDBFormat.firstVersionWithDump : RDBFormat.firstVersionWithFieldExpiry
+    }
+
+    /// Returns the RDB version that introduced the chosen encoding.
+    private func appendStream(to output: inout RDBOutput) throws -> UInt16 {
+        let stream = ListedStream(elements)
+        let writer = try StreamWriter(stream, padsSizes: false)
+        if let (id, byteCount) = writer.ambiguity { throw UnsafeEntry(id: id, byteCount: byteCount) }
+        output.bytes.append((stream.hasConsumers ? RDBValueType.stream3 : .stream2).byte)
+        try writer.append(to: &output)
+        return stream.hasConsumers ? 11 : 10
     }
 
     /// Appends the checksum to a payload, which must already end with its version.
@@ -111,32 +120,5 @@ package struct DumpPayload: Equatable, Sendable {
         let checksum = CRC64.of(bytes[...])
         bytes.append(littleEndian: checksum)
         return bytes
-    }
-}
-
-extension [UInt8] {
-    mutating func append(length: UInt64) {
-        switch length {
-        case 0..<0x40: append(UInt8(length))
-        case 0x40..<0x4000: append(littleEndian: UInt16(length | 0x4000).byteSwapped)
-        case 0x4000...0xffff_ffff:
-            append(0x80)
-            append(littleEndian: UInt32(length).byteSwapped)
-        default:
-            append(0x81)
-            append(littleEndian: length.byteSwapped)
-        }
-    }
-
-    mutating func append(string: [UInt8]) {
-        append(length: UInt64(string.count))
-        append(contentsOf: string)
-    }
-
-    fileprivate mutating func append(textScore score: Double) {
-        guard score.isFinite else { return append(score < 0 ? RDBTextScore.negativeInfinity : RDBTextScore.infinity) }
-        let text = score.description.utf8
-        append(UInt8(text.count))
-        append(contentsOf: text)
     }
 }

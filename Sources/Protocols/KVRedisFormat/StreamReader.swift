@@ -27,7 +27,7 @@ struct StreamReader {
     }
 
     private static let isDeleted: Int64 = 1
-    private static let hasSharedFields: Int64 = 2
+    static let hasSharedFields: Int64 = 2
 
     private let stored: RDBValueType
     private var nodesLeft: UInt64

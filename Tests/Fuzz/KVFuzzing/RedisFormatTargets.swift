@@ -6,7 +6,20 @@ enum RedisFormatTargets {
     static let all = [
         FuzzTarget(name: "rdb", seeds: { [fileSeed] }, run: readFile),
         FuzzTarget(name: "dump-payload", seeds: { payloadSeeds }, run: readPayload),
+        FuzzTarget(name: "stored-libraries", seeds: { [catalogSeed] }, run: readCatalog),
     ]
+
+    private static var catalogSeed: [UInt8] {
+        let function = StoredLibrary.Function(name: "f", description: [0x64], flags: 1)
+        let source = Array("server.register_function".utf8)
+        return StoredLibrary.encodeCatalog([StoredLibrary(name: "l", source: source, functions: [function])])
+    }
+
+    private static func readCatalog(_ bytes: UnsafeRawBufferPointer) {
+        guard let libraries = try? StoredLibrary.decodeCatalog(bytes) else { return }
+        let again = try? StoredLibrary.encodeCatalog(libraries).withUnsafeBytes(StoredLibrary.decodeCatalog)
+        require(again == libraries, "the libraries do not read back")
+    }
 
     /// DUMP payloads without checksums.
     ///

@@ -1,18 +1,11 @@
-import KVBase
-
-// docs/formats/collections.md
-//
-//   u8 format 1 · repeated: name · source · varint function count · repeated: name · description · u8 flags
-//
-// Each text has a varint length before it.
+import KVRedisFormat
 
 /// All libraries of the cluster, which are stored together in one key.
 struct FunctionCatalog: Equatable, Sendable {
-    static let key = Database.system.stored("functions".utf8)
+    static let key = StoredLibrary.catalogKey
     /// The catalog is kept small, because every change rewrites all of it and every node then rereads it.
     static let bytesMax = 2 << 20
     static let librariesMax = 1_024
-    private static let format: UInt8 = 1
 
     /// The libraries, in the order in which they were loaded.
     private(set) var libraries: [FunctionLibrary] = []
@@ -48,17 +41,13 @@ struct FunctionCatalog: Equatable, Sendable {
     }
 
     func encoded() throws(RESPError) -> [UInt8] {
-        var bytes = [Self.format]
-        for library in libraries {
-            bytes.append(lengthPrefixed: Array(library.name.utf8))
-            bytes.append(lengthPrefixed: library.script.source)
-            bytes.append(varint: UInt64(library.functions.count))
-            for function in library.functions {
-                bytes.append(lengthPrefixed: Array(function.name.utf8))
-                bytes.append(lengthPrefixed: function.description)
-                bytes.append(function.flags.rawValue)
+        let stored = libraries.map { library in
+            let functions = library.functions.map {
+                StoredLibrary.Function(name: $0.name, description: $0.description, flags: $0.flags.rawValue)
             }
+            return StoredLibrary(name: library.name, source: library.script.source, functions: functions)
         }
+        let bytes = StoredLibrary.encodeCatalog(stored)
         guard bytes.count <= Self.bytesMax else {
             throw .line("ERR all libraries together may have \(Self.bytesMax) bytes; remove one with FUNCTION DELETE")
         }
@@ -69,24 +58,12 @@ struct FunctionCatalog: Equatable, Sendable {
 extension FunctionCatalog {
     /// Decodes a catalog without running any Lua.
     init(_ bytes: UnsafeRawBufferPointer) throws {
-        var reader = ByteReader(bytes)
-        guard try reader.readByte() == Self.format else {
-            throw DecodingError.invalid(offset: 0, what: "an unknown format")
-        }
-        while !reader.isAtEnd {
-            let name = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
-            let script = try CachedScript(Array(try reader.readLengthPrefixed()), isLibrary: true)
-            var functions: [LibraryFunction] = []
-            for _ in 0..<(try reader.readVarint()) {
-                functions.append(
-                    LibraryFunction(
-                        name: String(decoding: try reader.readLengthPrefixed(), as: UTF8.self),
-                        description: Array(try reader.readLengthPrefixed()),
-                        flags: ScriptFlags(rawValue: try reader.readByte())
-                    )
-                )
+        for library in try StoredLibrary.decodeCatalog(bytes) {
+            let functions = library.functions.map {
+                LibraryFunction(name: $0.name, description: $0.description, flags: ScriptFlags(rawValue: $0.flags))
             }
-            try add(FunctionLibrary(name: name, script: script, functions: functions))
+            let script = try CachedScript(library.source, isLibrary: true)
+            try add(FunctionLibrary(name: library.name, script: script, functions: functions))
         }
     }
 }
