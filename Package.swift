@@ -242,8 +242,8 @@ let tree: [[Module]] = [
             "KVBackup",
             .library,
             [
-                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVInspection", "KVLog", "KVRaft",
-                "KVReplication", "KVShard", "KVStorage",
+                "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVInspection", "KVLog",
+                "KVRaft", "KVRedisFormat", "KVReplication", "KVRequests", "KVShard", "KVStorage",
             ]
         ),
         Module("KVOfflineTool", .library, ["KVInspection", "KVPosix", "ArgumentParser"])
@@ -308,8 +308,8 @@ let tree: [[Module]] = [
             "KVBackupTests",
             .test,
             [
-                "KVBackup", "KVBase", "KVEnvironment", "KVInspection", "KVRaft", "KVReplication", "KVRequests",
-                "KVShard", "KVSimulation", "KVStorage",
+                "KVBackup", "KVBase", "KVEnvironment", "KVInspection", "KVRaft", "KVRedisFormat", "KVReplication",
+                "KVRequests", "KVShard", "KVSimulation", "KVStorage",
             ]
         ),
         Module("KVBaseTests", .test, ["CCRC32C", "KVBase"]),

@@ -329,7 +329,7 @@ package struct BackupRestore {
     private func replay(_ shard: Shard, in directory: String, _ plan: RestorePlan) throws {
         let path = Self.path(shard, in: directory)
         let offline = try OfflineTablet(environment, directory: path, mark: TabletMark(), creates: false)
-        if shard.lastEntry.index > shard.group.index { try replay(shard, into: offline) }
+        try backup.replay(shard.tablet, of: shard.group, through: shard.lastEntry.index, into: offline)
         var mark = offline.tablet.mark
         mark.revision = Revisions.next(after: mark.revision, from: plan.versionsFrom)
         // Drop the change history: the new cluster starts with the change stream off, and old positions are invalid.
@@ -337,23 +337,6 @@ package struct BackupRestore {
         mark.dropHistory(in: &batch)
         try offline.write(batch, mark: mark)
         try offline.finish()
-    }
-
-    private func replay(_ shard: Shard, into offline: OfflineTablet) throws {
-        let replay = TabletReplay(offline.tablet, shard: shard.name.shard, epoch: Epoch(shard.tablet.epoch)) {
-            offline.pool.runAll()
-        }
-        try RetainedLog(backup, shard.group.group).forEachEntry(after: shard.group.index) { entry throws(BackupError) in
-            guard entry.index <= shard.lastEntry.index else { return false }
-            guard entry.kind == .commands else { return entry.index < shard.lastEntry.index }
-            do throws(ApplyError) { try replay.apply(entry) } catch {
-                throw BackupError(
-                    .damage,
-                    "entry \(entry.index) cannot be applied to shard \(shard.tablet.shard): \(error)"
-                )
-            }
-            return entry.index < shard.lastEntry.index
-        }
     }
 
     // MARK: The groups
