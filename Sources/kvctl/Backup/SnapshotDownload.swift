@@ -53,11 +53,17 @@ final class SnapshotDownload: Sendable {
 
     /// Downloads all parts, and returns the groups to list in the backup's manifest.
     ///
-    /// The first failure cancels the other downloads.
+    /// The first failure cancels the other downloads. If a node fails, the error is a `SnapshotSetback`.
     func run() async throws -> [BackupManifest.Group] {
         defer { progress.withLock { $0.line.end() } }
         return try await withThrowingTaskGroup(of: [BackupManifest.Group].self) { tasks in
-            for part in parts { tasks.addTask { try await self.fetch(part) } }
+            for part in parts {
+                tasks.addTask {
+                    do { return try await self.fetch(part) } catch let error as ClientError where !error.isAboutLogin {
+                        throw SnapshotSetback(cause: error, node: part.held.node)
+                    }
+                }
+            }
             var groups: [BackupManifest.Group] = []
             for try await fetched in tasks { groups += fetched }
             return groups.ordered { $0.group < $1.group }
