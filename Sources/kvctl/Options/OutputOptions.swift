@@ -14,6 +14,15 @@ struct OutputOptions: ParsableArguments {
         try OutputChoice.$current.withValue(outputChoice) { try finish(Result(catching: body)) }
     }
 
+    /// Runs an asynchronous command that contacts no node.
+    func performAsync(_ body: () async throws -> CtlExit) async throws {
+        let outcome: Result<CtlExit, any Error>
+        do { outcome = .success(try await OutputChoice.$current.withValue(outputChoice) { try await body() }) } catch {
+            outcome = .failure(error)
+        }
+        try OutputChoice.$current.withValue(outputChoice) { try finish(outcome) }
+    }
+
     /// Ends a command by printing its failure, if any, in the chosen format.
     ///
     /// An exit code other than 0 is thrown as an `ExitCode`.

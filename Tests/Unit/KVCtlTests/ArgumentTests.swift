@@ -26,6 +26,17 @@ import Testing
         }
     }
 
+    @Test func `an export's format follows from --format, --for and the file's name`() throws {
+        let cases: [([String], ExportCommand.Format)] = [
+            ([], .jsonl), (["a.txt"], .jsonl), (["a.TSV"], .tsv), (["dump.rdb"], .rdb), (["--for", "valkey-9"], .rdb),
+            (["dump.rdb", "--format", "jsonl"], .jsonl),
+        ]
+        for (words, format) in cases { #expect(try ExportCommand.parse(words).chosenFormat == format, "\(words)") }
+        for words in [["--format", "tsv", "--for", "redis-8"], ["--backup", "b", "a.jsonl"], ["--for", "redis-6"]] {
+            #expect(throws: (any Error).self, "\(words)") { try ExportCommand.parse(words) }
+        }
+    }
+
     @Test func `a file that is not there is named`() throws {
         let failure = try #require(throws: CtlFailure.self) { try readInput("/nowhere/at/all") }
         #expect(
