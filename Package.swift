@@ -260,7 +260,8 @@ let tree: [[Module]] = [
             .executable,
             [
                 "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVInspection", "KVPlacement",
-                "KVPosix", "KVRESPReader", "KVRedisFormat", "ArgumentParser", "NIOCore", "SystemPackage",
+                "KVPosix", "KVRESPReader", "KVRedisFormat", "ArgumentParser", "NIOCore", "NIOEmbedded", "NIOSSL",
+                "SystemPackage",
             ]
         ),
         Module(
@@ -318,7 +319,7 @@ let tree: [[Module]] = [
         Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVRequests"]),
         Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration", "KVTestSupport"]),
         Module("KVControllerTests", .test, ["KVBase", "KVController"]),
-        Module("KVCtlTests", .test, ["KVBase", "KVClient", "kvctl", "ArgumentParser"]),
+        Module("KVCtlTests", .test, ["KVBase", "KVClient", "KVRedisFormat", "kvctl", "ArgumentParser"]),
         Module("KVDigestTests", .test, ["KVDigest"]),
         Module("KVEnvironmentTests", .test, ["KVEnvironment", "KVPosix", "KVSimulation"]),
         Module(

@@ -71,6 +71,15 @@ package enum RDBItem: Equatable, Sendable {
     /// Module data that does not belong to any key.
     case moduleData(type: String)
     case functionLibrary(name: String)
+
+    /// The key to which the item belongs, if any.
+    package var key: RedisKey? {
+        switch self {
+        case .part(let part): part.key
+        case .moduleValue(let key, _), .array(let key), .attachment(let key, _), .tooLarge(let key): key
+        case .moduleData, .functionLibrary: nil
+        }
+    }
 }
 
 /// Data that Redis keeps with a key, and that this store has no place for.
@@ -80,16 +89,19 @@ package enum RDBAttachment: Sendable {
     case idempotencyIDs
 }
 
-/// Indicates whether an RDB file holds only part of the source's data.
+/// What an RDB file says about its source, such as whether it holds only part of the data.
 package struct RDBOrigin: Equatable, Sendable {
     /// Whether a cluster node wrote the file; servers before Redis 7.4 and Valkey 8 do not record this.
     package var isClusterNode = false
     /// Whether this is the base file of an AOF directory, whose other files hold the later changes.
     package var isAppendOnlyBase = false
+    /// The database that the replication stream has selected; a replica that passes a stream on does not repeat it.
+    package var streamDatabase: UInt64 = 0
 
     mutating func note(property name: [UInt8], value: [UInt8]) {
         switch String(decoding: name, as: UTF8.self) {
         case "aof-base": isAppendOnlyBase = value != [UInt8(ascii: "0")]
+        case "repl-stream-db": streamDatabase = UInt64(String(decoding: value, as: UTF8.self)) ?? 0
         case "slot-info", "cluster-asm-task": isClusterNode = true
         default: break
         }

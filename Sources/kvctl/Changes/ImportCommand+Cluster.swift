@@ -1,7 +1,7 @@
 import ArgumentParser
 import KVClient
 
-/// The options of `kvctl import` for importing from another cluster.
+/// The options of `kvctl import` for importing from another cluster, which also apply to Redis.
 struct ClusterSource: ParsableArguments {
     static let scheme = "kv://"
 
@@ -16,10 +16,11 @@ struct ClusterSource: ParsableArguments {
     var fromCa: String?
 
     func validate(from address: String?) throws {
-        guard let address, address.hasPrefix(Self.scheme) else {
+        guard let address else {
             guard deleteOthers || fromUser != nil || fromPasswordFile != nil || fromTls || fromCa != nil else { return }
-            throw ValidationError("--delete-others and the options --from-… need --from kv://HOST:PORT")
+            throw ValidationError("--delete-others and the options --from-… need --from")
         }
+        guard address.hasPrefix(Self.scheme) else { return }
         guard fromUser == nil || fromPasswordFile != nil else {
             throw ValidationError("--from-user needs --from-password-file")
         }

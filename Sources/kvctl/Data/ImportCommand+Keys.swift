@@ -1,5 +1,4 @@
 import ArgumentParser
-import FoundationEssentials
 import KVClient
 import SystemPackage
 
@@ -9,8 +8,9 @@ import SystemPackage
 struct ServerSourceOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Import a running server instead of a file: redis://[USER:PASSWORD@]HOST:PORT[/DATABASE] for Redis, whose "
-                + "password may also be in $REDISCLI_AUTH, or kv://HOST:PORT,… with the HTTP addresses of another cluster.",
+            "Import a running server instead of a file. For Redis, a Redis Cluster or a sentinel, write "
+                + "redis://[USER:PASSWORD@]HOST:PORT[/DATABASE], or rediss:// for TLS; the password may also be in "
+                + "$REDISCLI_AUTH. For another cluster, write kv://HOST:PORT,… with its HTTP addresses.",
             valueName: "address"
         )
     )
@@ -24,14 +24,7 @@ struct ServerSourceOptions: ParsableArguments {
         let sources = "--from redis://HOST:PORT or --from kv://HOST:PORT"
         guard hasFile != (from != nil) else { throw ValidationError("pass either a file to import, or \(sources)") }
         guard from != nil || !follow else { throw ValidationError("--follow needs \(sources)") }
-        if clusterAddress == nil { _ = try redisAddress() }
-    }
-
-    func redisAddress() throws -> RedisAddress? {
-        guard var address = try from.map({ try RedisAddress($0) }) else { return nil }
-        address.password =
-            address.password ?? ProcessInfo.processInfo.environment["REDISCLI_AUTH"].map { Array($0.utf8) }
-        return address
+        if let from, clusterAddress == nil { _ = try RedisAddress(from) }
     }
 }
 
@@ -75,10 +68,7 @@ extension ImportCommand {
         if server.follow || cluster.deleteOthers { text += "keys deleted    \(summary.keysDeleted)\n" }
         write(text + "left out        \(count)\ntime            \((summary.seconds * 10).rounded() / 10) s\n")
         var problems = count > 0 ? "kvctl: \(partial.message):\n" : ""
-        for entry in summary.leftOut {
-            let more = entry.examples.count == LeftOut.examplesMax && entry.count > LeftOut.examplesMax ? ", …" : ""
-            problems += "  \(entry.count) because \(entry.reason): \(entry.examples.joined(separator: ", "))\(more)\n"
-        }
+        problems += summary.leftOut.map(\.line).joined()
         if let stop { problems += "kvctl: the import stopped: \(stop.message)\n" }
         if let key = summary.incompleteKey { problems += "kvctl: the key \(key) may have only its first elements\n" }
         write(problems, to: .standardError)

@@ -60,7 +60,12 @@ struct ImportCommand: AsyncParsableCommand {
     @Option(help: "Skip lines that start with this character.") var comment: String?
     @Flag(help: "Decode columns that start with 'base64:', as written by a TSV export.") var decodeBase64 = false
     @Option(help: "Limit the number of records that are waiting for an acknowledgement.") var inFlight = 1024
-    @Option(help: ArgumentHelp("Give up after this long without an acknowledgement.", valueName: "duration"))
+    @Option(
+        help: ArgumentHelp(
+            "Give up after this long without an acknowledgement, or without Redis.",
+            valueName: "duration"
+        )
+    )
     var giveUpAfter = TimeSpan(.seconds(30))
     @Option(
         help: ArgumentHelp("Write the line number and key of each acknowledged record to this file.", valueName: "path")
@@ -78,10 +83,11 @@ struct ImportCommand: AsyncParsableCommand {
     )
     var stateFile: String?
     @Flag(help: "Resume an interrupted import of the same file or cluster.") var resume = false
-    @Flag(help: "Accept that the source is only one node of a Redis Cluster, or the base of an append-only folder.")
+    @Flag(help: "Import only the given node of a Redis Cluster, or accept the base of an append-only folder.")
     var partialSource = false
     @OptionGroup(title: "Running servers") var server: ServerSourceOptions
-    @OptionGroup(title: "Another cluster") var cluster: ClusterSource
+    @OptionGroup(title: "Running servers") var cluster: ClusterSource
+    @OptionGroup(title: "Redis") var redis: RedisSourceOptions
     @Argument(help: ArgumentHelp("Import this file; - means standard input.", valueName: "file")) var path: String?
 
     private var file: String { path ?? "-" }
@@ -89,6 +95,7 @@ struct ImportCommand: AsyncParsableCommand {
     func validate() throws {
         try server.validate(hasFile: path != nil)
         try cluster.validate(from: server.from)
+        try validateRedisOptions()
         guard (1...1_000_000).contains(inFlight) else { throw ValidationError("--in-flight takes 1 to 1000000") }
         if let comment {
             guard comment.utf8.count == 1 else { throw ValidationError("--comment takes one ASCII character") }
@@ -130,6 +137,7 @@ struct ImportCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        guard !redis.check, !redis.verify else { return try await global.perform { try await inspectRedis($0) } }
         try await global.perform(changing: .keys) { session in
             if let address = server.clusterAddress { return try await importFromCluster(session, at: address) }
             guard server.from == nil else { return try await importFromRedis(session) }

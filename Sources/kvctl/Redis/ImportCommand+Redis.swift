@@ -1,51 +1,111 @@
 import ArgumentParser
-import Dispatch
 import KVClient
 import KVRedisFormat
 
 extension ImportCommand {
-    /// Imports from the Redis server given with `--from`, or else from the RDB file.
-    func importFromRedis(_ session: Session, file: FileSource? = nil) async throws -> CtlExit {
-        guard !hasOptionsForRecords, stateFile == nil, !resume else {
+    func validateRedisOptions() throws {
+        // Do not quote the argument, because it may contain a password.
+        guard !RedisAddress.schemes.contains(where: { path?.hasPrefix($0) == true }) else {
+            throw ValidationError("write --from before the address of a Redis server")
+        }
+        guard server.from != nil, server.clusterAddress == nil else {
+            guard redis.isGiven else { return }
+            throw ValidationError("--check, --verify and the other options for Redis need --from redis://HOST:PORT")
+        }
+        guard redis.fromKey == nil || redis.fromCert != nil else {
+            throw ValidationError("--from-key needs --from-cert")
+        }
+        guard !partialSource || !cluster.deleteOthers else {
+            throw ValidationError("--delete-others would delete the other masters' keys; omit --partial-source")
+        }
+        guard redis.check || redis.verify else { return }
+        guard redis.check != redis.verify, !server.follow, !cluster.deleteOthers, !partialSource else {
             throw ValidationError(
-                "an import from Redis has no columns or lines and cannot resume; pass only --in-flight or --give-up-after"
+                "--check and --verify import nothing; run each on its own, without --follow, --delete-others or "
+                    + "--partial-source"
             )
         }
+    }
+
+    /// The settings for the source; nil if a file is imported.
+    private func redisSettings() throws -> RedisConnector.Settings? {
+        guard !hasOptionsForRecords, stateFile == nil, !resume else {
+            throw ValidationError(
+                "an import from Redis has no columns, lines or state file; omit --resume and the options for records"
+            )
+        }
+        return try server.from.map { try redis.settings(from: $0, cluster, timeout: global.timeout.duration) }
+    }
+
+    /// Imports from the Redis source given with `--from`, or else from the RDB file.
+    func importFromRedis(_ session: Session, file: FileSource? = nil) async throws -> CtlExit {
+        let settings = try redisSettings()
+        if cluster.deleteOthers { try session.requireHTTP() }
         // Check that the cluster is reachable before Redis creates a costly snapshot.
         _ = try await session.client.execute([Array("PING".utf8)], isRead: true)
         let client = KVClient(patientConfiguration(session))
         let writer = KeyWriter(client, inFlightMax: inFlight)
-        let (address, follows, isPartial) = (try server.redisAddress(), server.follow, partialSource)
-        let (keyFormat, timeout) = (global.keyFormat, global.timeout.duration)
-
-        let (summary, failure): (KeyImportSummary, CtlFailure?) = await withCheckedContinuation { continuation in
-            DispatchQueue.global().async {
-                let start = ContinuousClock.now
-                let job = RedisImport(writer, keyFormat: keyFormat, signals: StopSignals(), fileBytes: file?.size)
-                job.onlyDatabase = address?.database
-                job.expectsPartialSource = isPartial
-                let failure = job.signals.counting { () -> CtlFailure? in
-                    defer { job.end() }
-                    do {
-                        if let file { try RDBFileImport(file, job: job).run() }
-                        if let address { try RedisReplica(address, timeout: timeout, job: job).run(follows: follows) }
-                        return nil
-                    } catch {
-                        return CtlFailure(error)
-                    }
+        let (isPartial, keyFormat) = (partialSource, global.keyFormat)
+        let options = ServerImport.Options(
+            follows: server.follow,
+            scans: redis.scan,
+            trustsNotifications: redis.trustNotifications,
+            deletesOthers: cluster.deleteOthers,
+            giveUpAfter: giveUpAfter.duration
+        )
+        let (summary, failure) = await onOwnThread { () -> (KeyImportSummary, CtlFailure?) in
+            let start = ContinuousClock.now
+            let job = RedisImport(writer, keyFormat: keyFormat, signals: StopSignals(), fileBytes: file?.size)
+            job.scope.onlyDatabase = settings?.address.database
+            job.expectsPartialSource = isPartial
+            let failure = job.signals.counting { () -> CtlFailure? in
+                defer { job.end() }
+                do {
+                    if let file { try RDBFileImport(file, job: job).run() }
+                    guard let settings else { return nil }
+                    let connector = RedisConnector(settings: settings, whileWaiting: job.tick)
+                    let source = try RedisSource(connector, staysAtNode: isPartial)
+                    if options.follows { job.tell("importing \(source.description)") }
+                    try ServerImport(source, job: job, options: options).run(into: BlockingTarget(client: client))
+                    return nil
+                } catch {
+                    return CtlFailure(error)
                 }
-                let summary = KeyImportSummary(
-                    keysWritten: writer.counts.written,
-                    keysDeleted: writer.counts.deleted,
-                    seconds: (.now - start) / .seconds(1),
-                    leftOut: job.leftOut.entries,
-                    incompleteKey: job.incompleteKey.map(job.shown)
-                )
-                continuation.resume(returning: (summary, failure))
             }
+            let summary = KeyImportSummary(
+                keysWritten: writer.counts.written,
+                keysDeleted: writer.counts.deleted,
+                seconds: (.now - start) / .seconds(1),
+                leftOut: job.leftOut.entries,
+                incompleteKey: job.incompleteKey.map(job.shown)
+            )
+            return (summary, failure)
         }
         await client.shutdown()
         return try report(summary, failure)
+    }
+
+    /// Runs `--check` or `--verify`.
+    func inspectRedis(_ session: Session) async throws -> CtlExit {
+        guard let settings = try redisSettings() else { return .usage }
+        if redis.verify { try session.requireHTTP() }
+        _ = try await session.client.execute([Array("PING".utf8)], isRead: true)
+        let target = BlockingTarget(client: KVClient(patientConfiguration(session)))
+        let (verifies, keyFormat, isTable) = (redis.verify, global.keyFormat, global.output == .table)
+        let outcome = await onOwnThread {
+            Result<any InspectionReport, any Error> {
+                let source = try RedisSource(RedisConnector(settings: settings, whileWaiting: {}))
+                guard source.isPartial != true else {
+                    let problem = "the source is a node of a Redis Cluster, but does not name the other masters"
+                    throw CtlFailure(.notAuthorised, "not_authorised", "\(problem); grant the user +cluster|nodes")
+                }
+                let scope = ImportScope(onlyDatabase: settings.address.database)
+                guard verifies else { return try SourceCheck(source, target, scope: scope, keyFormat: keyFormat).run() }
+                return try Verification(source, target, scope: scope, keyFormat: keyFormat, printsKeys: isTable).run()
+            }
+        }
+        await target.client.shutdown()
+        return try outcome.get().show(as: global.output)
     }
 }
 

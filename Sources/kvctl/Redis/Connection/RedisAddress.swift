@@ -2,27 +2,37 @@ import ArgumentParser
 import KVBase
 import KVClient
 
-/// A Redis server and its login, from `redis://[user:password@]HOST[:PORT][/DATABASE]`.
-struct RedisAddress: Equatable {
-    let endpoint: Endpoint
-    let user: [UInt8]?
+/// A user and a password; without a password, kvctl does not log in.
+struct RedisLogin: Equatable {
+    var user: [UInt8]?
     var password: [UInt8]?
+}
+
+/// A Redis server and its login, from `redis[s]://[user:password@]HOST[:PORT][/DATABASE]`.
+struct RedisAddress: Equatable {
+    static let schemes = ["redis://", "rediss://"]
+
+    let endpoint: Endpoint
+    let usesTLS: Bool
+    var login = RedisLogin()
     /// The only database to import; nil for all.
     let database: Database?
 
     /// Parses the address; errors never quote it, because it may contain a password.
     init(_ text: String) throws(ValidationError) {
-        let malformed = ValidationError("--from takes redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE] or kv://HOST:PORT")
-        guard !text.hasPrefix("rediss://") else {
-            throw ValidationError("--from does not support TLS; connect through a tunnel, or import an RDB file")
-        }
-        guard text.hasPrefix("redis://") else { throw malformed }
-        var rest = text.dropFirst("redis://".count)
+        let malformed = ValidationError(
+            "--from takes redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], the same with rediss://, or kv://HOST:PORT"
+        )
+        guard let scheme = Self.schemes.first(where: { text.hasPrefix($0) }) else { throw malformed }
+        usesTLS = scheme == "rediss://"
+        var rest = text.dropFirst(scheme.count)
         var login: [Substring] = []
         if let at = rest.lastIndex(of: "@") {
             login = rest[..<at].split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
             rest = rest[at...].dropFirst()
         }
+        // Some clients take a password as a query, which must not become part of the host's name in messages.
+        guard !rest.contains("?") else { throw malformed }
         let host = String(rest.prefix { $0 != "/" })
         let number = rest.dropFirst(host.count + 1)
         database = UInt64(number).flatMap { Database($0) }
@@ -34,8 +44,8 @@ struct RedisAddress: Equatable {
         // As in redis-cli, a login without a colon is a password.
         let name = login.count == 2 ? login[0] : ""
         let secret = login.last ?? ""
-        user = name.isEmpty ? nil : try Self.percentDecoded(name)
-        password = secret.isEmpty ? nil : try Self.percentDecoded(secret)
+        self.login.user = name.isEmpty ? nil : try Self.percentDecoded(name)
+        self.login.password = secret.isEmpty ? nil : try Self.percentDecoded(secret)
     }
 
     private static func percentDecoded(_ text: Substring) throws(ValidationError) -> [UInt8] {

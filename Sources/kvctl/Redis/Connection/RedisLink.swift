@@ -1,6 +1,7 @@
 import KVBase
 import KVClient
 import KVRESPReader
+import KVRedisFormat
 import NIOCore
 
 /// A RESP2 connection to the source Redis server.
@@ -17,20 +18,20 @@ final class RedisLink {
         truncatesStrings: true,
         depthMax: 16
     )
+    /// The limit for the long texts of INFO and CLUSTER NODES.
+    private static let textBytesMax = 16 << 20
+    /// The errors of a server that is starting, failing over or busy.
+    private static let passingErrors = ["LOADING", "CLUSTERDOWN", "MASTERDOWN", "NOMASTERLINK", "TRYAGAIN", "BUSY"]
 
     let endpoint: Endpoint
     let socket: RedisSocket
     private var buffer = ByteBuffer()
     private var receivedBytes: UInt64 = 0
+    private var database: UInt64 = 0
+    /// The cached result of `expiryCommand`.
+    var knownExpiryCommand: String?
 
-    /// Connects and logs in.
-    init(_ address: RedisAddress, timeout: Duration, whileWaiting: @escaping () throws -> Void) throws {
-        endpoint = address.endpoint
-        socket = try RedisSocket(endpoint, timeout: timeout, whileWaiting: whileWaiting)
-        if let password = address.password {
-            try require("AUTH", (address.user.map { [$0] } ?? []) + [password])
-        }
-    }
+    init(_ endpoint: Endpoint, _ socket: RedisSocket) { (self.endpoint, self.socket) = (endpoint, socket) }
 
     /// How many bytes have been read.
     var offset: UInt64 { receivedBytes - UInt64(buffer.readableBytes) }
@@ -68,19 +69,78 @@ final class RedisLink {
         try accepted(ask(command, arguments), command)
     }
 
+    /// Like `ask`, for a command whose reply is a long text.
+    func askText(_ command: String) throws -> RESPValue {
+        try request(Self.encoded(command))
+        let line = try readLine()
+        guard line.first == "$", let count = Int(line.dropFirst()), count >= 0 else {
+            return try readValue(after: line)
+        }
+        guard count <= Self.textBytesMax else { throw unexpected("a reply to \(command) of over 16 MiB") }
+        let text = try readBytes(count)
+        try skip(2)
+        return .bulk(text)
+    }
+
+    func info(_ section: String) throws -> ServerInfo {
+        ServerInfo(try accepted(askText("INFO \(section)"), "INFO").text ?? "")
+    }
+
+    func infoIfAllowed(_ section: String) throws -> ServerInfo? {
+        try askText("INFO \(section)").text.map(ServerInfo.init)
+    }
+
+    /// Selects a database; returns false if the server does not have it.
+    func select(_ number: UInt64) throws -> Bool {
+        // Send SELECT only if the database changes, so that importing database 0 needs no permission for SELECT.
+        guard number != database else { return true }
+        let reply = try ask("SELECT \(number)")
+        if case .error("ERR", let message) = reply, message.contains("out of range") || message.contains("cluster mode")
+        {
+            return false
+        }
+        try accepted(reply, "SELECT")
+        database = number
+        return true
+    }
+
+    func logIn(_ login: RedisLogin) throws {
+        if let refusal = try tryLogin(login) { throw refusal }
+    }
+
+    /// Logs in if there is a password, and returns the server's refusal.
+    func tryLogin(_ login: RedisLogin) throws -> CtlFailure? {
+        guard let password = login.password,
+            case .error(let code, let message) = try ask("AUTH", (login.user.map { [$0] } ?? []) + [password])
+        else { return nil }
+        // The error for an unknown command quotes the arguments, which include the password.
+        return failure(code, message.hasPrefix("unknown command") ? "unknown command" : message, of: "AUTH")
+    }
+
     @discardableResult
     func accepted(_ reply: RESPValue, _ command: String) throws -> RESPValue {
         guard case .error(let code, let message) = reply else { return reply }
-        let refusal =
-            "Redis at \(endpoint) refused \(command): \(code) \(message.hasSuffix(".") ? message.dropLast() : message[...])"
-        switch code {
-        case "NOAUTH", "WRONGPASS", "NOPERM":
-            let remedy = "check redis://USER:PASSWORD@ in --from or $REDISCLI_AUTH, and the user's permissions"
-            throw CtlFailure(.notAuthorised, "not_authorised", "\(refusal); \(remedy)")
-        case "MOVED", "ASK", "TRYAGAIN":
-            throw CtlFailure(.error, "source_refused", "\(refusal); import from a master whose slots are not moving")
-        default: throw CtlFailure(.error, "source_refused", "\(refusal); fix that, or import an RDB file instead")
+        throw failure(code, message, of: command)
+    }
+
+    /// Like `ask`, but throws the errors that say nothing about whether the server offers the command.
+    func probe(_ command: String) throws -> RESPValue {
+        let reply = try ask(command)
+        guard case .error(let code, _) = reply, code == "DENIED" || Self.passingErrors.contains(code) else {
+            return reply
         }
+        return try accepted(reply, command)
+    }
+
+    private func failure(_ code: String, _ message: String, of command: String) -> CtlFailure {
+        let reason = message.hasSuffix(".") ? message.dropLast() : message[...]
+        let refusal = "Redis at \(endpoint) refused \(command): \(code) \(reason)"
+        if Self.passingErrors.contains(code) { return .outage(refusal) }
+        guard ["NOAUTH", "WRONGPASS", "NOPERM"].contains(code) else {
+            return CtlFailure(.error, "source_refused", "\(refusal); fix that, or import an RDB file instead")
+        }
+        let remedy = "check redis://USER:PASSWORD@ in --from or $REDISCLI_AUTH, and the user's permissions"
+        return CtlFailure(.notAuthorised, "not_authorised", "\(refusal); \(remedy)")
     }
 
     func unexpected(_ what: String) -> CtlFailure {

@@ -1,33 +1,44 @@
 import Glibc
 import KVClient
+import NIOCore
 import SystemPackage
 
-/// A blocking TCP connection to the Redis server that is imported.
+/// A blocking connection to a Redis server, with or without TLS.
 ///
 /// An import reads only as fast as the cluster writes, so blocking reads are all the flow control that it needs.
 final class RedisSocket {
-    /// How long the server may stay silent before the connection is considered lost.
+    /// How long a server may stay silent while it dumps a value or replicates.
     ///
     /// This is Redis's default `repl-timeout`; a master pings every 10 seconds.
-    private static let silenceMax = Duration.seconds(60)
+    static let silenceMax = Duration.seconds(60)
     private static let pollMilliseconds: Int32 = 100
     private static let pieceBytes = 64 << 10
 
+    /// How long the server may stay silent before the connection is considered lost.
+    var patience: Duration
     private let endpoint: Endpoint
     private let descriptor: Int32
+    private var session: TLSSession?
     /// Called periodically while waiting for input; it can throw to abort the wait.
     private let whileWaiting: () throws -> Void
     private var lastHeard = ContinuousClock.now
+    private var hasAnswered = false
+    /// The input that `isReadable` has found, and `receive` has not yet returned.
+    private var input: [UInt8] = []
 
-    init(_ endpoint: Endpoint, timeout: Duration, whileWaiting: @escaping () throws -> Void) throws {
-        self.endpoint = endpoint
+    init(_ endpoint: Endpoint, tls: RedisTLS?, timeout: Duration, whileWaiting: @escaping () throws -> Void) throws {
+        let connection = try Self.connect(to: endpoint, timeout: timeout)
+        (self.endpoint, descriptor, patience) = (endpoint, connection.descriptor, max(timeout, .seconds(5)))
         self.whileWaiting = whileWaiting
-        descriptor = try Self.connect(to: endpoint, timeout: timeout)
+        session = try tls?.session(host: endpoint.host, peer: connection.peer)
     }
 
     deinit { close(descriptor) }
 
-    private static func connect(to endpoint: Endpoint, timeout: Duration) throws -> Int32 {
+    private static func connect(
+        to endpoint: Endpoint,
+        timeout: Duration
+    ) throws -> (descriptor: Int32, peer: SocketAddress) {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var first: UnsafeMutablePointer<addrinfo>?
@@ -39,18 +50,21 @@ final class RedisSocket {
                 let descriptor = socket(address.ai_family, address.ai_socktype, address.ai_protocol)
                 // On Linux, the timeout for sending also limits connecting.
                 setSendTimeout(timeout, of: descriptor)
-                if descriptor >= 0, Glibc.connect(descriptor, address.ai_addr, address.ai_addrlen) == 0 {
+                if descriptor >= 0, let peer = address.ai_addr, Glibc.connect(descriptor, peer, address.ai_addrlen) == 0
+                {
                     setSendTimeout(silenceMax, of: descriptor)
                     var isOn: Int32 = 1
                     setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, &isOn, socklen_t(MemoryLayout<Int32>.size))
-                    return descriptor
+                    // SAFETY: the family says which structure the address has, and only these two are resolved.
+                    let raw = UnsafeRawPointer(peer)
+                    if address.ai_family == AF_INET { return (descriptor, .init(raw.load(as: sockaddr_in.self))) }
+                    return (descriptor, .init(raw.load(as: sockaddr_in6.self)))
                 }
                 reason = errno == EINPROGRESS ? "no answer in time" : "\(Errno(rawValue: errno))"
                 close(descriptor)
             }
         }
-        let message = "cannot connect to Redis at \(endpoint): \(reason); check the address in --from"
-        throw CtlFailure(.cannotConnect, "cannot_connect", message)
+        throw CtlFailure.cannotReach(endpoint, "\(reason); check the address in --from")
     }
 
     private static func setSendTimeout(_ timeout: Duration, of descriptor: Int32) {
@@ -59,7 +73,18 @@ final class RedisSocket {
         setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &time, socklen_t(MemoryLayout<timeval>.size))
     }
 
+    /// Waits up to 100 ms until one of the sockets has input.
+    static func wait(forAny sockets: [RedisSocket]) {
+        var requests = sockets.map { pollfd(fd: $0.descriptor, events: Int16(POLLIN), revents: 0) }
+        _ = poll(&requests, nfds_t(requests.count), pollMilliseconds)
+    }
+
     func send(_ bytes: [UInt8]) throws {
+        session?.write(bytes)
+        try transmit(session?.takeOutput() ?? bytes)
+    }
+
+    private func transmit(_ bytes: [UInt8]) throws {
         var rest = bytes[...]
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { Glibc.send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL)) }
@@ -70,10 +95,15 @@ final class RedisSocket {
 
     /// Whether `receive` would return without blocking; with `waits`, it first waits up to 100 ms for input.
     func isReadable(waits: Bool) throws -> Bool {
+        guard input.isEmpty else { return true }
         var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-        if poll(&request, 1, waits ? Self.pollMilliseconds : 0) > 0 { return true }
-        guard .now - lastHeard < Self.silenceMax else { throw lost("it sent nothing for 60 s") }
-        return false
+        if poll(&request, 1, waits ? Self.pollMilliseconds : 0) > 0 {
+            input = try readPlaintext()
+            lastHeard = .now
+            if !input.isEmpty { hasAnswered = true }
+        }
+        guard .now - lastHeard < patience else { throw lost("it sent nothing for \(patience.components.seconds) s") }
+        return !input.isEmpty
     }
 
     /// Restarts the silence timeout.
@@ -82,17 +112,43 @@ final class RedisSocket {
     /// Blocks until at least one byte has arrived.
     func receive() throws -> [UInt8] {
         while !(try isReadable(waits: true)) { try whileWaiting() }
+        return exchange(&input, with: [])
+    }
+
+    private func readPlaintext() throws -> [UInt8] {
         let piece: [UInt8]
-        do { piece = try FileDescriptor(rawValue: descriptor).read(atMost: Self.pieceBytes) } catch {
+        do { piece = try SystemPackage.FileDescriptor(rawValue: descriptor).read(atMost: Self.pieceBytes) } catch {
             throw lost("\(error)")
         }
         guard !piece.isEmpty else { throw lost("it closed the connection") }
-        lastHeard = .now
-        return piece
+        guard let session else { return piece }
+        let plaintext: [UInt8]
+        do { plaintext = try session.decrypt(piece) } catch {
+            throw hasAnswered ? lost("\(error)") : CtlFailure.cannotReach(endpoint, TLSSession.advice(for: error))
+        }
+        // The next read reports a broken connection, after the caller has seen what the server said last.
+        try? transmit(session.takeOutput())
+        return plaintext
     }
 
     private func lost(_ reason: String) -> CtlFailure {
-        let remedy = "look for the cause in its log, such as client-output-buffer-limit, then import again"
-        return CtlFailure(.error, "source_lost", "lost Redis at \(endpoint): \(reason); \(remedy)")
+        guard !hasAnswered else { return .outage("lost Redis at \(endpoint): \(reason)") }
+        let remedy =
+            session == nil
+            ? "if it uses TLS, write rediss:// in --from"
+            : "check that this port uses TLS, and whether it needs --from-cert"
+        return .cannotReach(endpoint, "\(reason); \(remedy)")
     }
+}
+
+extension CtlFailure {
+    /// A failure of the Redis source that can pass, for example during a failover.
+    static func outage(_ message: String) -> CtlFailure { CtlFailure(.error, "source_lost", message) }
+
+    fileprivate static func cannotReach(_ endpoint: Endpoint, _ reason: String) -> CtlFailure {
+        CtlFailure(.cannotConnect, "cannot_connect", "cannot connect to Redis at \(endpoint): \(reason)")
+    }
+
+    /// Whether trying the Redis source again can help.
+    var isOutage: Bool { code == "source_lost" || code == "cannot_connect" }
 }

@@ -3,7 +3,7 @@ import Glibc
 import KVClient
 import SystemPackage
 
-/// Buffers a stream so that it can be read twice: once to verify it, and once to decode it.
+/// Keeps bytes to be read later, such as a stream that is verified before it is decoded.
 ///
 /// Large input spills into an unlinked temporary file, which disappears even if the process crashes.
 final class Spool {
@@ -28,7 +28,7 @@ final class Spool {
             // This leaves the file's position at the start, for `read`.
             try file?.writeAll(toAbsoluteOffset: fileBytes, memory)
         } catch {
-            let problem = "cannot keep the input in \(folder) until it is verified: \(error)"
+            let problem = "cannot write a temporary file in \(folder): \(error)"
             throw CtlFailure(.error, "file", "\(problem); set $TMPDIR to a folder with room for it")
         }
         fileBytes += Int64(memory.count)

@@ -1,171 +1,207 @@
 import KVClient
 import KVRedisFormat
 
-/// Imports a running Redis server by connecting as its replica.
+/// Copies a master by connecting as its replica.
 ///
-/// After the snapshot, the import uses the replication stream only to learn which keys changed. In each round, it reads
-/// the current values of those keys and writes them to the cluster. If a key changes again, a later round copies it
-/// again. So after each round, every key is at least as new as it was at `carriedOffset`.
-final class RedisReplica {
-    /// The length of the random text that ends a snapshot of unknown size.
-    static let endMarkBytes = 40
-    /// The maximum number of replication stream bytes to process in one round; this bounds the size of `changedKeys`.
-    private static let roundBytesMax: UInt64 = 1 << 20
-    private static let heartbeat = Duration.seconds(1)
+/// After the snapshot, the replication stream only tells which keys changed. No command is ever replayed, so it does
+/// no harm if a part of the stream arrives twice, or if the streams of two masters overtake each other.
+final class ReplicaFeed: SourceFeed {
+    /// The master does not accept replicas.
+    struct Refused: Error { let reply: String }
 
-    private let job: RedisImport
-    private let connect: () throws -> RedisLink
-    private let stream: RedisLink
-    /// The Redis server's replication offset up to which all changes have been copied to the kv cluster.
+    /// A place in a replication stream.
+    private struct Position {
+        let id: String
+        var offset: UInt64
+        /// The database that the stream has selected.
+        var database: UInt64
+    }
+
+    /// The maximum number of stream bytes to read in one step; this bounds the number of queued keys.
+    private static let stepBytesMax: UInt64 = 1 << 20
+
+    private let master: SourceLayout.Master
+    private let queue: CopyQueue
+    private let follows: Bool
+    private var commandKeys: CommandKeys
+    private var stream: RedisLink?
+    private var snapshot: RedisSnapshot?
+    /// How far the stream's keys have been queued; nil if a new snapshot is needed.
+    private var position: Position?
+    /// A command that has been read, but whose keys are not queued yet because the server could not be asked for them.
+    private var unqueued: (words: [[UInt8]], byteCount: UInt64)?
+    /// The offset up to which all changes are in the cluster.
     private var carriedOffset: UInt64 = 0
-    private var database: UInt64 = 0
-    /// The names of the changed keys, by database.
-    private var changedKeys: [UInt64: Set<[UInt8]>] = [:]
+    private var mark: UInt64?
+    private var attempts = CopyAttempts()
 
-    init(_ address: RedisAddress, timeout: Duration, job: RedisImport) throws {
-        self.job = job
-        connect = { try RedisLink(address, timeout: timeout, whileWaiting: job.tick) }
-        stream = try connect()
+    init(_ master: SourceLayout.Master, _ queue: CopyQueue, follows: Bool) {
+        (self.master, self.queue, self.follows) = (master, queue, follows)
+        commandKeys = CommandKeys(queue.source.links, master.endpoint)
     }
 
-    func run(follows: Bool) throws {
-        // Check permissions now, rather than failing after a long snapshot. Use a temporary connection, because Redis
-        // may close a connection that stays idle.
-        if follows { try RedisKeyReader(connect()).checkPermissions() }
-        let missing = try MissingPart.ask(stream)
-        job.report(missing ?? [])
-        try requestSnapshot(follows: follows)
-        try loadSnapshot(judgesOrigin: missing == nil)
-        if follows { try follow() }
+    private var job: RedisImport { queue.job }
+    var isCopying: Bool { position == nil || snapshot != nil }
+    var holdsSnapshot: Bool { snapshot != nil }
+    var socket: RedisSocket? { isCopying ? nil : stream?.socket }
+    var hasReachedMark: Bool { lagBytes == 0 }
+    var lagBytes: UInt64? { mark.map { max($0, carriedOffset) - carriedOffset } }
+
+    func advance(mayFetchSnapshot: Bool) throws -> Bool {
+        if let snapshot {
+            try load(snapshot)
+            return true
+        }
+        guard position == nil ? mayFetchSnapshot : follows else { return false }
+        if let stream { return try readChanges(from: stream) }
+        try connect()
+        return true
     }
 
-    private func requestSnapshot(follows: Bool) throws {
+    func confirm() {
+        guard !isCopying, let position else { return }
+        carriedOffset = position.offset
+        // After a diskless snapshot, the server starts its stream only when it gets an acknowledgement.
+        send(RedisLink.encoded("REPLCONF ACK \(carriedOffset)"))
+        if hasReachedMark { attempts.noteCaughtUp() }
+    }
+
+    func setMark() throws {
+        let info = try queue.source.links.using(master.endpoint) { try $0.info("replication") }
+        guard let offset = info.number("master_repl_offset") else {
+            let problem = "Redis at \(master.endpoint) reports no replication offset"
+            throw CtlFailure(.error, "source_protocol", "\(problem); import with --scan")
+        }
+        // The offsets of different histories cannot be compared.
+        guard info["master_replid"] ?? position?.id == position?.id else { return startOver() }
+        mark = offset
+    }
+
+    /// Sends an empty line, which tells a master that its replica is busy, without confirming an offset.
+    func sendHeartbeat() { send([UInt8(ascii: "\n")]) }
+
+    func prepareToFinish() {}
+
+    /// Sends to the master; if the connection is broken, the next read reports that.
+    private func send(_ bytes: [UInt8]) {
+        // Without --follow, the server closes the connection after its snapshot. Writing would then cause a reset
+        // before everything is read.
+        if follows { try? stream?.socket.send(bytes) }
+    }
+
+    // MARK: Connecting
+
+    private func connect() throws {
+        let link = try queue.source.links.take(master.endpoint)
+        unqueued = nil
+        switch try requestStream(link) {
+        case .continues(let id):
+            guard let position else { throw link.unexpected("no snapshot") }
+            guard id ?? position.id == position.id else { return startOver() }
+            stream = link
+            job.tell("resumed following \(master.endpoint) where its connection broke")
+        case .full(let id, let offset):
+            if position != nil { job.tell("\(master.endpoint) no longer has the missed changes; copying it again") }
+            (position, mark, stream) = (nil, nil, link)
+            defer { if !follows || self.snapshot == nil { stream = nil } }
+            try attempts.begin(at: master)
+            let snapshot = try RedisSnapshot(from: link, job: job)
+            if queue.source.isPartial == nil, snapshot.origin.isClusterNode { job.report([.unknownMasters]) }
+            self.snapshot = snapshot
+            position = Position(id: id, offset: offset, database: snapshot.origin.streamDatabase)
+        }
+    }
+
+    /// Asks for a new snapshot, because the master has a new history after a failover or a restart.
+    ///
+    /// The master might offer to continue. But values are read ahead of the stream, so the cluster can have writes that
+    /// the master has lost.
+    private func startOver() {
+        job.tell("\(master.endpoint) has failed over or restarted; copying it again")
+        (position, mark, stream) = (nil, nil, nil)
+    }
+
+    private func requestStream(_ link: RedisLink) throws -> SyncReply {
         // Older servers refuse these options, and work without them.
-        _ = try stream.ask("REPLCONF capa eof")
+        _ = try link.ask("REPLCONF capa eof capa psync2")
         // Without this, Valkey writes an old format, and gives up at the first hash with an expiring field.
-        _ = try stream.ask("REPLCONF version 9.0.0")
-        if !follows { _ = try stream.ask("REPLCONF rdb-only 1") }
-        job.note = ", waiting for the snapshot"
-        let words = (try stream.require("PSYNC ? -1").bytes ?? []).split(separator: UInt8(ascii: " "))
-        guard words.count == 3, let offset = UInt64(String(decoding: words[2], as: UTF8.self)), offset < 1 << 63 else {
-            throw stream.unexpected("an unexpected reply to PSYNC")
+        _ = try link.ask("REPLCONF version 9.0.0")
+        if !follows { _ = try link.ask("REPLCONF rdb-only 1") }
+        link.socket.patience = RedisSocket.silenceMax
+        let start = position.map { [$0.id, "\($0.offset + 1)"] } ?? ["?", "-1"]
+        let reply = try link.ask("PSYNC", start.map { Array($0.utf8) })
+        if case .error(let code, let message) = reply, code == "ERR" || code == "NOPERM" {
+            throw Refused(reply: "\(code) \(message.prefix { $0 != "," })")
         }
-        carriedOffset = offset
-        // Send heartbeats only with --follow. Otherwise the server closes the connection after sending the snapshot,
-        // and writing to it would cause a reset before everything is read.
-        guard follows else { return }
-        var sentAt = ContinuousClock.now
-        job.keepAlive = { [socket = stream.socket] in
-            guard .now - sentAt >= Self.heartbeat else { return }
-            sentAt = .now
-            // An empty line tells a master that its replica is busy, without confirming an offset.
-            try socket.send([UInt8(ascii: "\n")])
+        guard let answer = SyncReply(try link.accepted(reply, "PSYNC").bytes ?? []) else {
+            throw link.unexpected("an unexpected reply to PSYNC")
         }
+        return answer
     }
 
-    private func loadSnapshot(judgesOrigin: Bool) throws {
-        let spool = Spool()
-        let origin = try receiveSnapshot(into: spool)
-        job.note = ""
-        if judgesOrigin, origin.isClusterNode { job.report([.unknownMasters]) }
-        var reader = RDBReader { try spool.read() }
-        try job.load(&reader)
-        try job.settle()
-        // Restart the silence timeout, because the server sends nothing until the snapshot is acknowledged.
-        stream.socket.expectReply()
-    }
-
-    private func receiveSnapshot(into spool: Spool) throws -> RDBOrigin {
-        let head = try stream.readLine()
-        let endMark = head.hasPrefix("$EOF:") ? Array(head.utf8.dropFirst(5)) : nil
-        guard head.first == "$", var left = endMark == nil ? UInt64(head.dropFirst()) : UInt64.max else {
-            try stream.accepted(stream.readValue(after: head), "PSYNC")
-            throw stream.unexpected("no snapshot")
-        }
-        job.note = ", verifying the snapshot"
-        var reader = RDBReader { [stream, job] in
-            try job.tick()
-            let piece = try stream.readPiece(atMost: left)
-            left -= UInt64(piece.count)
-            try spool.append(piece)
-            return Array(piece)
-        }
-        let origin = try reader.verify()
-        stream.putBack(reader.unread)
-        let isAtEnd = try endMark.map { try stream.readBytes($0.count) == $0 } ?? (left == 0 && reader.unread.isEmpty)
-        guard isAtEnd else { throw stream.unexpected("more bytes after the end of its snapshot") }
-        return origin
-    }
-
-    private func follow() throws {
-        job.isFollowing = true
-        job.tell("the snapshot is imported; following changes. Stop the writers, then press Ctrl-C to finish")
-        let source = try RedisKeyReader(connect())
-        var sourceOffset = carriedOffset
-        var askedAt = ContinuousClock.now - Self.heartbeat
-        var finalOffset: UInt64?
-        while finalOffset.map({ carriedOffset < $0 }) ?? true {
-            // After a diskless snapshot, the server starts its stream only when it gets an acknowledgement.
-            try acknowledge()
-            if .now - askedAt >= Self.heartbeat { (sourceOffset, askedAt) = (try source.replicationOffset(), .now) }
-            let lag = sizeText(max(sourceOffset, carriedOffset) - carriedOffset)
-            job.note = ", \(finalOffset == nil ? "following" : "finishing"), lag \(lag)"
-            try job.tick()
-            if try stream.hasInput(waits: true) { try runRound(source) }
-            if finalOffset == nil, job.signals.count > 0 {
-                finalOffset = try source.replicationOffset()
-                job.tell("carrying over the last changes; press Ctrl-C again to give up")
+    private func load(_ snapshot: RedisSnapshot) throws {
+        let source = queue.source
+        let hasMore = try snapshot.step { item in
+            // A master also has the keys of slots that it is importing, or has not deleted yet. Those may be outdated.
+            guard source.isCluster, let key = item.key, source.layout.owner(of: key.name) != master else {
+                return try job.load(item)
             }
+            if follows { queue.add(key.name, in: key.database) }
         }
-        try acknowledge()
+        guard !hasMore else { return }
+        self.snapshot = nil
+        queue.addKeysMissing(from: master, since: snapshot.generation)
+        // Restart the silence timeout, because the server sends nothing until the snapshot is acknowledged.
+        stream?.socket.expectReply()
     }
 
-    private func acknowledge() throws { try stream.socket.send(RedisLink.encoded("REPLCONF ACK \(carriedOffset)")) }
+    // MARK: The stream
 
-    private func runRound(_ source: RedisKeyReader) throws {
-        let start = stream.offset
-        repeat {
-            try note(readCommand(), source)
-        } while try stream.offset - start < Self.roundBytesMax && stream.hasInput(waits: false)
-        for (database, keys) in exchange(&changedKeys, with: [:]) {
-            try source.copy(Array(keys), in: database, with: job)
+    private func readChanges(from link: RedisLink) throws -> Bool {
+        var byteCount: UInt64 = 0
+        while byteCount < Self.stepBytesMax {
+            do { unqueued = try unqueued ?? Self.readCommand(link) } catch {
+                stream = nil
+                throw error
+            }
+            guard let command = unqueued else { break }
+            try queueKeys(of: command.words)
+            unqueued = nil
+            position?.offset += command.byteCount
+            byteCount += command.byteCount
         }
-        try job.settle()
-        carriedOffset += stream.offset - start
+        return byteCount > 0
     }
 
-    private func readCommand() throws -> [[UInt8]] {
-        guard case .array(let values) = try stream.readValue(), case let words = values.compactMap(\.bytes),
-            !words.isEmpty, words.count == values.count
-        else { throw stream.unexpected("something other than a command to its replica") }
-        return words
+    /// Reads the next command; nil if none has begun to arrive.
+    private static func readCommand(_ link: RedisLink) throws -> (words: [[UInt8]], byteCount: UInt64)? {
+        guard try link.hasInput(waits: false) else { return nil }
+        let start = link.offset
+        let values = try link.readValue().elements
+        let words = values.compactMap(\.bytes)
+        guard !words.isEmpty, words.count == values.count else {
+            throw link.unexpected("something other than a command to its replica")
+        }
+        return (words, link.offset - start)
     }
 
-    private func note(_ words: [[UInt8]], _ source: RedisKeyReader) throws {
+    private func queueKeys(of words: [[UInt8]]) throws {
         var name: String { shownText(Array(ReplicatedCommand.text(words[0]).utf8)) }
+        let database = position?.database ?? 0
         switch ReplicatedCommand(words, database: database) {
         case .irrelevant: break
-        case .select(let selected): database = selected
+        case .select(let selected): position?.database = selected
         case .leftOut(let reason): job.leaveOut("the command \(name)", because: reason)
         case .transfers(let removed, let written, let target):
-            if let removed, job.imports(database) { noteChange(of: removed, in: database) }
-            noteChange(of: written, in: target)
+            if let removed, job.scope.imports(database) { queue.add(removed, in: database) }
+            queue.add(written, in: target)
         case .changesItsKeys:
-            let keys = try source.keys(of: words)
+            let keys = try commandKeys.keys(of: words)
             if keys.isEmpty { job.leaveOut("the command \(name)", because: "its keys are unknown") }
-            for key in keys { noteChange(of: key, in: database) }
-        case .replaces(let databases) where !databases.contains(where: job.imports): break
-        case .replaces, .changesUnknownKeys:
-            throw CtlFailure(
-                .error,
-                "cannot_follow",
-                "Redis ran \(name), which changes keys without naming them, so the cluster now differs from it; "
-                    + "delete the imported keys and import again"
-            )
+            for key in keys { queue.add(key, in: database) }
+        case .dropsSlots(let ranges) where queue.source.isCluster: queue.add(slots: ranges.joined())
+        case .replaces(let databases) where !databases.contains(where: job.scope.imports): break
+        case .replaces, .dropsSlots, .changesUnknownKeys: throw CtlFailure.cannotFollow(name)
         }
-    }
-
-    private func noteChange(of key: [UInt8], in database: UInt64) {
-        if job.storedKey(key, in: database) != nil { changedKeys[database, default: []].insert(key) }
     }
 }

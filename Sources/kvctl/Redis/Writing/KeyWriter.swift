@@ -107,9 +107,7 @@ final class KeyWriter: Sendable {
                 try await client.load(
                     part.key.name,
                     type: KeyType(part.type),
-                    elements: part.elements.map {
-                        ValueElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt)
-                    },
+                    elements: part.valueElements,
                     mode: part.isFirst ? .replace : .extend,
                     // Set the expiry with every part. Otherwise, a key that expires between two parts would be
                     // recreated with no expiry.
@@ -123,8 +121,14 @@ final class KeyWriter: Sendable {
     }
 }
 
+extension RDBPart {
+    var valueElements: [ValueElement] {
+        elements.map { ValueElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt) }
+    }
+}
+
 extension KeyType {
-    fileprivate init(_ type: RedisType) {
+    init(_ type: RedisType) {
         switch type {
         case .string: self = .string
         case .hash: self = .hash

@@ -1,3 +1,5 @@
+import KVRedisFormat
+
 /// Counts the items that an import skips, and keeps a few examples for each reason.
 struct LeftOut {
     struct Entry: Encodable, Equatable {
@@ -5,6 +7,12 @@ struct LeftOut {
         /// How often an item was left out; a key counts again each time that it changes during `--follow`.
         var count = 0
         var examples: [String] = []
+
+        /// An indented line for a report.
+        var line: String {
+            let more = examples.count == LeftOut.examplesMax && count > LeftOut.examplesMax ? ", …" : ""
+            return "  \(count) because \(reason): \(examples.joined(separator: ", "))\(more)\n"
+        }
     }
 
     static let examplesMax = 5
@@ -18,6 +26,20 @@ struct LeftOut {
     static let reservedName = "its name starts with the bytes that mark a database here"
 
     static func reason(_ database: UInt64) -> String { "database \(database) does not exist here" }
+
+    /// Why an item cannot be imported; nil for a part of a value.
+    static func reason(_ item: RDBItem) -> String? {
+        switch item {
+        case .part: nil
+        case .moduleValue(_, let type): "the module type \(type) is not supported"
+        case .array: "the array type is not supported"
+        case .attachment(_, .moduleMetadata): "the metadata that modules attach to a key is not supported"
+        case .attachment(_, .idempotencyIDs): "a stream is imported without the idempotency ids of XADD IDMP"
+        case .tooLarge: "a string or an element is over 16 MiB"
+        case .moduleData: "the data of modules is not supported"
+        case .functionLibrary: functions
+        }
+    }
 
     private(set) var entries: [Entry] = []
 

@@ -24,19 +24,22 @@ struct RDBFileImport {
         if file.path.flatMap(Self.hasLaterChanges) ?? origin.isAppendOnlyBase { job.report([.laterChanges]) }
         if spool == nil { try file.rewind() }
         var reader = RDBReader { try spool?.read() ?? file.read() }
-        try job.load(&reader)
+        while let item = try reader.next(outcome: RedisImport.outcomeOfDamage) {
+            job.position = reader.offset
+            try job.load(item)
+        }
         try job.settle()
     }
 
     private func verify() throws -> RDBOrigin {
         var reader = RDBReader(readFirstTime)
-        let origin = try reader.verify()
+        let origin = try reader.verify(outcome: "nothing was imported")
         // `redis-cli --rdb -` writes the replication end marker after the snapshot, so allow it.
         var rest = Array(reader.unread)
-        while rest.count <= RedisReplica.endMarkBytes, case let piece = try readFirstTime(), !piece.isEmpty {
+        while rest.count <= RedisSnapshot.endMarkBytes, case let piece = try readFirstTime(), !piece.isEmpty {
             rest += piece
         }
-        let isEndMark = rest.count == RedisReplica.endMarkBytes && rest.allSatisfy { Self.hexDigits.contains($0) }
+        let isEndMark = rest.count == RedisSnapshot.endMarkBytes && rest.allSatisfy { Self.hexDigits.contains($0) }
         guard rest.isEmpty || isEndMark else {
             let problem = "the file continues after its snapshot, as an append-only file does, so nothing was imported"
             throw CtlFailure(.error, "bad_rdb", "\(problem); \(MissingPart.appendOnlyRemedy)")

@@ -6,6 +6,8 @@ import KVRedisFormat
 ///
 /// Its methods block, so it runs on its own thread.
 final class RedisImport {
+    static let outcomeOfDamage = "the imported keys are incomplete and may be wrong"
+
     private let writer: KeyWriter
     private let keyFormat: KeyFormat
     let signals: StopSignals
@@ -15,9 +17,14 @@ final class RedisImport {
     private(set) var incompleteKey: [UInt8]?
     /// The key whose remaining parts are skipped, because the cluster refused an earlier part.
     private var refusedKey: [UInt8]?
+    /// The messages of `tellOnce` so far.
+    private var told: Set<String> = []
 
-    /// If set, only this database is imported, and the others are skipped silently.
-    var onlyDatabase: Database?
+    var scope = ImportScope()
+    /// The keys that this import has stored; nil if it never needs to read them again.
+    var ledger: KeyLedger?
+    /// Those of the keys that have been streams; nil unless they are needed.
+    var streams: KeyLedger?
     /// Whether `--partial-source` was given, to confirm that the source holds only part of the data.
     var expectsPartialSource = false
     /// Whether the snapshot has been imported.
@@ -28,7 +35,7 @@ final class RedisImport {
     var position: UInt64 = 0
     var note = ""
     /// Runs whenever the import makes progress or waits.
-    var keepAlive: () throws -> Void = {}
+    var keepAlive: () -> Void = {}
 
     init(_ writer: KeyWriter, keyFormat: KeyFormat, signals: StopSignals, fileBytes: UInt64?) {
         self.writer = writer
@@ -40,33 +47,30 @@ final class RedisImport {
     /// Shows progress, and throws if the import must stop.
     func tick() throws {
         guard signals.count < (isFollowing ? 2 : 1) else { throw CtlFailure.interruptedImport }
-        try keepAlive()
+        keepAlive()
         line.show(count: UInt64(writer.counts.written), position: position, note: note, isAwaited: isFollowing)
     }
 
     func tell(_ text: String) { line.insert("kvctl: \(text)\n") }
 
+    func tellOnce(_ text: String) {
+        if told.insert(text).inserted { tell(text) }
+    }
+
     /// Formats a stored key for messages.
     func shown(_ key: [UInt8]) -> String { keyFormat.show(stored: key) }
-
-    /// Whether the keys of one of Redis's databases are imported.
-    func imports(_ number: UInt64) -> Bool {
-        Database(number).map { onlyDatabase == nil || onlyDatabase == $0 } ?? false
-    }
 
     /// Maps a Redis key to the key that kv stores, or returns nil if the key is not imported.
     ///
     /// If `reports` is true, skipped keys are recorded.
     func storedKey(_ name: [UInt8], in number: UInt64, reports: Bool = true) -> [UInt8]? {
-        guard imports(number), let database = Database(number) else {
-            if reports, onlyDatabase == nil { leaveOut(shown(name), because: LeftOut.reason(number)) }
+        switch scope.place(of: name, in: number) {
+        case .stored(let key): return key
+        case .ignored: return nil
+        case .leftOut(let reason):
+            if reports { leaveOut(keyFormat.show(Array(name.prefix(100))), because: reason) }
             return nil
         }
-        guard database != .first || !name.starts(with: Database.reserved) else {
-            if reports { leaveOut(keyFormat.show(Array(name.prefix(100))), because: LeftOut.reservedName) }
-            return nil
-        }
-        return database.stored(name)
     }
 
     func leaveOut(_ name: String, because reason: String) {
@@ -77,38 +81,30 @@ final class RedisImport {
         for part in missing where !expectsPartialSource { leaveOut(part.name, because: part.reason) }
     }
 
-    /// Starts writing all items that `reader` yields.
+    /// Starts writing an item.
     ///
     /// Call `settle` to wait for the writes to finish.
-    func load(_ reader: inout RDBReader) throws {
-        while let item = try reader.next(outcome: "the imported keys are incomplete and may be wrong") {
-            position = reader.offset
-            switch item {
-            case .part(var part):
-                guard let key = storedKey(part.key.name, in: part.key.database, reports: part.isLast) else { break }
-                part.key.name = key
-                try store(part)
-            case .moduleValue(let key, let type): try leaveOut(key, because: "the module type \(type) is not supported")
-            case .array(let key): try leaveOut(key, because: "the array type is not supported")
-            case .attachment(let key, let attachment):
-                guard let key = storedKey(key.name, in: key.database, reports: false) else { break }
-                leaveOut("a detail of \(shown(key))", because: Self.reason(attachment))
-            case .tooLarge(let key): try leaveOut(key, because: "a string or an element is over 16 MiB")
-            case .moduleData(let type): leaveOut(type, because: "the data of modules is not supported")
-            case .functionLibrary(let name): leaveOut(shownText(Array(name.utf8)), because: LeftOut.functions)
-            }
-            try tick()
+    func load(_ item: RDBItem) throws {
+        let reason = LeftOut.reason(item) ?? ""
+        switch item {
+        case .part(var part):
+            guard let key = storedKey(part.key.name, in: part.key.database, reports: part.isLast) else { break }
+            part.key.name = key
+            try store(part)
+        case .moduleValue(let key, _), .array(let key), .tooLarge(let key): try leaveOut(key, because: reason)
+        case .attachment(let key, _):
+            guard let key = storedKey(key.name, in: key.database, reports: false) else { break }
+            leaveOut("a detail of \(shown(key))", because: reason)
+        case .moduleData(let name), .functionLibrary(let name): leaveOut(shownText(Array(name.utf8)), because: reason)
         }
-    }
-
-    private static func reason(_ attachment: RDBAttachment) -> String {
-        switch attachment {
-        case .moduleMetadata: "the metadata that modules attach to a key is not supported"
-        case .idempotencyIDs: "a stream is imported without the idempotency ids of XADD IDMP"
-        }
+        try tick()
     }
 
     private func store(_ part: RDBPart) throws {
+        if part.isFirst {
+            try ledger?.noteWrite(of: part.key.name)
+            if part.type == .stream { try streams?.noteWrite(of: part.key.name) }
+        }
         guard !(part.isFirst && part.isLast) else { return try start(.part(part)) }
         if part.isFirst { (incompleteKey, refusedKey) = (part.key.name, nil) }
         guard refusedKey == nil else { return }
@@ -126,7 +122,10 @@ final class RedisImport {
         incompleteKey = nil
     }
 
-    func delete(_ key: [UInt8]) throws { try start(.delete(key)) }
+    func delete(_ key: [UInt8]) throws {
+        try ledger?.noteDeletion(of: key)
+        try start(.delete(key))
+    }
 
     private func start(_ write: KeyWriter.Write) throws {
         try wait { writer.hasRoom }
@@ -167,9 +166,9 @@ final class RedisImport {
 
 extension RDBReader {
     /// Reads to the end without storing anything, and returns any evidence that the data set is partial.
-    mutating func verify() throws -> RDBOrigin {
+    mutating func verify(outcome: String) throws -> RDBOrigin {
         var census = SlotCensus()
-        while let item = try next(outcome: "nothing was imported") { census.note(item) }
+        while let item = try next(outcome: outcome) { census.note(item) }
         var found = origin
         if census.isOfClusterNode { found.isClusterNode = true }
         return found

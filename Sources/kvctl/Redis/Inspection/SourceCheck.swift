@@ -1,0 +1,131 @@
+import KVBase
+import KVClient
+import KVRedisFormat
+
+/// Reads every key and the statistics of a Redis source, and asks the cluster what it would refuse.
+final class SourceCheck {
+    /// The default of `limits.value_bytes`.
+    private static let defaultValueBytesMax = 4 << 20
+    private static let longKey = "its name is over the cluster's limits.key_bytes"
+
+    private let source: RedisSource
+    private let target: BlockingTarget
+    private let scope: ImportScope
+    private let keyFormat: KeyFormat
+    private var report: CheckReport
+    private var leftOut = LeftOut()
+    private var valueBytesMax = SourceCheck.defaultValueBytesMax
+    /// The longest key that the cluster has accepted, and the shortest that it has refused.
+    private var keyBytes = (accepted: 0, refused: Limits.keyBytesMax + 1)
+
+    init(_ source: RedisSource, _ target: BlockingTarget, scope: ImportScope, keyFormat: KeyFormat) {
+        (self.source, self.target, self.scope, self.keyFormat) = (source, target, scope, keyFormat)
+        report = CheckReport(source: source.description)
+    }
+
+    func run() throws -> CheckReport {
+        try readValueLimit()
+        try checkCommands(try readStatistics())
+        var (line, count) = (ProgressLine(unit: "keys"), 0)
+        defer { line.end() }
+        try source.forEachPage(in: scope) { database, names in
+            // The names of such keys arrive truncated, so their values cannot be read.
+            for name in names where name.count > Limits.keyBytesMax {
+                _ = leftOut.add(shown(name, in: database), because: Self.longKey)
+            }
+            try source.read(names, in: database) { _, value in if let value { try check(value) } }
+            count += names.count
+            line.show(count: UInt64(count), position: 0)
+        }
+        report.leftOut = leftOut.entries
+        return report
+    }
+
+    private func readValueLimit() throws {
+        let setting = "proto-max-bulk-len"
+        let reply = try target.ask(["CONFIG", "GET", setting].map { Array($0.utf8) })
+        guard let limit = Int(reply?[field: setting]?.text ?? "") else {
+            return report.note("The cluster refused CONFIG GET, so its limits.value_bytes is assumed to be the default")
+        }
+        valueBytesMax = limit
+    }
+
+    /// Notes each master's settings, and returns how often each command has run on all of them.
+    private func readStatistics() throws -> [String: UInt64] {
+        var calls: [String: UInt64] = [:]
+        for master in source.layout.masters {
+            try source.links.using(master.endpoint) { link in
+                // Managed services may omit the section. A server that has it has at least counted kvctl's commands.
+                let own = try link.infoIfAllowed("commandstats")?.commandCalls ?? [:]
+                if own.isEmpty {
+                    report.note("Redis does not show INFO commandstats, so its commands were not checked")
+                }
+                calls.merge(own, uniquingKeysWith: &+)
+                let (memory, users) = (try link.infoIfAllowed("memory"), try link.ask("ACL USERS").elements)
+                let setting = "notify-keyspace-events"
+                report.noteSettings(
+                    memory: memory,
+                    users: users.isEmpty ? nil : users.compactMap(\.text),
+                    notifications: try link.ask("CONFIG GET \(setting)")[field: setting]?.text
+                )
+                if memory?.number("number_of_libraries") ?? 0 > 0 {
+                    _ = leftOut.add("the libraries of \(master.endpoint)", because: LeftOut.functions)
+                }
+            }
+        }
+        return calls
+    }
+
+    private func checkCommands(_ calls: [String: UInt64]) throws {
+        for (name, count) in calls.ordered(by: { $0.key < $1.key }) {
+            let words = ["COMMAND", "DOCS", name].map { Array($0.utf8) }
+            let reply = try target.wait { try await $0.execute(words, isRead: true) }
+            // The cluster leaves refused commands out of its table, except for a few subcommands.
+            let summary = reply[field: name.lowercased()]?[field: "summary"]?.text
+            if summary?.hasPrefix("Refused") ?? true { report.add(refusedCommand: name, calls: count) }
+        }
+    }
+
+    private func check(_ value: DumpedValue) throws {
+        let (name, database) = (value.key.name, value.key.database)
+        var (type, elements, bytes) = ("other", 0, name.count)
+        var reason: String?
+        try value.forEachItem { item in
+            guard case .part(let part) = item else {
+                reason = reason ?? LeftOut.reason(item)
+                return
+            }
+            type = KeyType(part.type).rawValue
+            for element in part.elements {
+                // The other elements of a stream describe its consumer groups.
+                if part.type != .stream || StreamID(text: element.member[...]) != nil { elements += 1 }
+                bytes += element.byteCount
+                guard max(element.member.count, element.value.count) > valueBytesMax else { continue }
+                reason = "a string or an element is over the cluster's limits.value_bytes of \(valueBytesMax)"
+            }
+        }
+        report.add(key: shown(name, in: database), in: database, type: type, elements: elements, bytes: bytes)
+        if case .leftOut(let why) = scope.place(of: name, in: database) { reason = why }
+        if try !accepts(name) { reason = Self.longKey }
+        if let reason { _ = leftOut.add(shown(name, in: database), because: reason) }
+    }
+
+    /// Whether the cluster accepts a key of this length; it does not show its limit, so new lengths are tried in a read.
+    private func accepts(_ name: [UInt8]) throws -> Bool {
+        guard name.count > keyBytes.accepted, name.count < keyBytes.refused else {
+            return name.count < keyBytes.refused
+        }
+        do {
+            _ = try target.wait { try await $0.execute([Array("TYPE".utf8), name], isRead: true) }
+            keyBytes.accepted = name.count
+            return true
+        } catch ClientError.rejected("ERR", _) {
+            keyBytes.refused = name.count
+            return false
+        }
+    }
+
+    private func shown(_ name: [UInt8], in database: UInt64) -> String {
+        keyFormat.show(stored: name) + (database == 0 ? "" : " in database \(database)")
+    }
+}

@@ -1,0 +1,40 @@
+import KVBase
+import KVClient
+
+/// Lists the keys of one Redis server, database by database.
+///
+/// The scan has its own connection, because a cursor would be meaningless if the server restarted.
+final class KeyScan {
+    private static let pageKeys = 1_000
+
+    private let link: RedisLink
+    private var databases: ArraySlice<UInt64>
+    private var cursor = Array("0".utf8)
+
+    init(_ link: RedisLink, scope: ImportScope) throws {
+        self.link = link
+        link.socket.patience = RedisSocket.silenceMax
+        databases = try link.info("keyspace").databases.filter(scope.isAskedFor).ordered()[...]
+    }
+
+    /// Returns the next keys, or nil at the end; a page can be empty, and a key can come twice.
+    func next() throws -> (database: UInt64, keys: [[UInt8]])? {
+        guard let database = databases.first else { return nil }
+        guard try link.select(database) else { throw link.unexpected("keys in a database that it refuses to select") }
+        let reply = try link.require("SCAN", [cursor, Array("COUNT".utf8), Array("\(Self.pageKeys)".utf8)]).elements
+        guard reply.count == 2, let next = reply[0].bytes else { throw link.unexpected("an unexpected reply to SCAN") }
+        cursor = next
+        if cursor.elementsEqual("0".utf8) { databases.removeFirst() }
+        return (database, reply[1].elements.compactMap(\.bytes))
+    }
+}
+
+extension RedisSource {
+    /// Lists the keys of all masters, page by page.
+    func forEachPage(in scope: ImportScope, _ body: (_ database: UInt64, _ keys: [[UInt8]]) throws -> Void) throws {
+        for master in layout.masters {
+            let scan = try KeyScan(links.take(master.endpoint), scope: scope)
+            while let (database, keys) = try scan.next() { try body(database, keys) }
+        }
+    }
+}
