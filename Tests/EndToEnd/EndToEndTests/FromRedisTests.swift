@@ -7,12 +7,12 @@ extension EndToEnd {
     @Suite(.needs("redis-server"))
     struct `moving in from redis` {
         @Test func `a saved file is imported, and payloads pass in both directions`() throws {
-            try Source.run { redis, cluster, target in
+            try RedisServer.run { redis, cluster, target in
                 try redis.client.fill()
                 let expected = try redis.client.contents()
                 try redis.client.run("SELECT 2", "SET elsewhere x")
                 try redis.client.run("SELECT 16", "SET beyond x", "SELECT 0", "SAVE")
-                let file = Array(try Data(contentsOf: redis.folder.file("dump.rdb")))
+                let file = Array(try Data(contentsOf: redis.dumpFile))
                 let imported = try cluster.kvctl("import", "-", input: file)
                 #expect(imported.code == 7 && imported.text.contains("keys written    \(expected.count + 1)\n"))
                 #expect(imported.errors.contains("1 because database 16 does not exist here: beyond\n"))
@@ -35,8 +35,8 @@ extension EndToEnd {
 
                 let cut = try cluster.kvctl("import", "-", input: Array(file.prefix(200)))
                 #expect(cut.code == 1 && cut.errors.contains("ends too early"), "\(cut.everything)")
-                try Data().write(to: redis.folder.file("empty.RDB"))
-                let empty = try cluster.kvctl("import", redis.folder.file("empty.RDB").path)
+                try Data().write(to: cluster.folder.file("empty.RDB"))
+                let empty = try cluster.kvctl("import", cluster.folder.file("empty.RDB").path)
                 #expect(empty.code == 1 && empty.errors.contains("like an RDB file"), "\(empty.everything)")
             }
         }
@@ -59,9 +59,9 @@ extension EndToEnd {
         }
 
         @Test(.thorough) func `a damaged snapshot of a server stores nothing`() throws {
-            try Source.run { redis, cluster, target in
+            try RedisServer.run { redis, cluster, target in
                 try redis.client.run("SET a 1", "SET b 2", "SAVE")
-                var snapshot = Array(try Data(contentsOf: redis.folder.file("dump.rdb")))
+                var snapshot = Array(try Data(contentsOf: redis.dumpFile))
                 snapshot[snapshot.count - 1] ^= 1
                 let server = try Listener()
                 defer { server.stop() }
@@ -70,7 +70,7 @@ extension EndToEnd {
                     Programs.kvctl,
                     words,
                     environment: cluster.environment,
-                    in: redis.folder
+                    in: cluster.folder
                 )
                 defer { job.kill() }
                 let socket = try #require(server.accept())
@@ -84,13 +84,13 @@ extension EndToEnd {
         }
 
         @Test(.thorough) func `the file of an older cluster node is reported as partial`() throws {
-            try Source.run { redis, cluster, target in
+            try RedisServer.run { redis, cluster, target in
                 for name in (0..<600).map({ "user:\($0)" }) {
                     guard case .number(0...5_460) = try target.ask("CLUSTER", "KEYSLOT", name) else { continue }
                     try redis.client.run("SET \(name) 1")
                 }
                 try redis.client.run("SAVE")
-                let partial = try cluster.kvctl("import", redis.folder.file("dump.rdb").path)
+                let partial = try cluster.kvctl("import", redis.dumpFile.path)
                 #expect(partial.code == 7 && partial.errors.contains("Redis Cluster"), "\(partial.everything)")
                 #expect(try target.ask("DBSIZE") == redis.client.ask("DBSIZE"))
             }
@@ -98,11 +98,11 @@ extension EndToEnd {
 
         @Test(.thorough, arguments: ["yes", "no"])
         func `a server is followed under load until the operator stops`(isDiskless: String) throws {
-            try Source.run { redis, cluster, target in
+            try RedisServer.run { redis, cluster, target in
                 try redis.client.fill()
                 try redis.client.run("CONFIG SET repl-diskless-sync \(isDiskless)")
                 var step = 0
-                let follower = try redis.follow(with: cluster)
+                let follower = try cluster.follow(redis.address)
                 defer { follower.kill() }
                 let isFollowing = try Poll.until(60) {
                     try redis.client.change(&step)
@@ -120,7 +120,7 @@ extension EndToEnd {
         }
 
         @Test(.thorough) func `changes that cannot be carried over are reported`() throws {
-            try Source.run { redis, cluster, target in
+            try RedisServer.run { redis, cluster, target in
                 try redis.client.run("SET a 1", "SET \(String(repeating: "k", count: 5_000)) 1")
                 let once = try cluster.kvctl("import", "--from", redis.address)
                 #expect(once.code == 7 && once.errors.contains("over the limit"), "\(once.everything)")
@@ -131,7 +131,7 @@ extension EndToEnd {
                 #expect(try target.contents(database: 3).keys.sorted() == ["b"])
                 #expect(try cluster.kvctl("import", "--from", "redis://127.0.0.1:\(redis.port)").code == 8)
 
-                let follower = try redis.follow(with: cluster)
+                let follower = try cluster.follow(redis.address)
                 defer { follower.kill() }
                 try #require(Poll.until(60) { follower.text.contains("following, lag ") })
                 try redis.client.run("MOVE a 16", "FLUSHALL")
@@ -145,39 +145,3 @@ extension EndToEnd {
 }
 
 private struct NoPayload: Error { let key: String }
-
-/// A redis-server with a password.
-private struct Source {
-    let port: Int
-    let folder: TemporaryFolder
-    let client: RESPConnection
-
-    var address: String { "redis://:secret@127.0.0.1:\(port)" }
-
-    func follow(with cluster: TestCluster) throws -> BackgroundProgram {
-        let words = ["import", "--from", address, "--follow"]
-        return try BackgroundProgram(Programs.kvctl, words, environment: cluster.environment, in: folder)
-    }
-
-    static func run(_ body: (Source, TestCluster, _ target: RESPConnection) throws -> Void) throws {
-        try TestCluster.run(nodes: 1) { cluster in
-            let port = try #require(TakenPort.free(1).first)
-            let server = Process()
-            server.executableURL = URL(filePath: try #require(ForeignClients.redisServer))
-            server.arguments = [
-                "--port", "\(port)", "--bind", "127.0.0.1", "--save", "", "--dir", cluster.folder.url.path,
-                "--logfile", "redis.log", "--requirepass", "secret", "--repl-diskless-sync-delay", "0", "--databases",
-                "17",
-            ]
-            try server.run()
-            defer {
-                kill(server.processIdentifier, SIGKILL)
-                server.waitUntilExit()
-            }
-            try #require(Poll.until(30) { (try? RESPConnection(port: port)) != nil })
-            let source = Source(port: port, folder: cluster.folder, client: try RESPConnection(port: port, within: 30))
-            try source.client.run("AUTH secret")
-            try body(source, cluster, try RESPConnection(port: cluster.node(1).resp, within: 30))
-        }
-    }
-}

@@ -1,12 +1,13 @@
 import KVBase
 import KVRedisFormat
 
-/// Redis's own formats: RDB files, and the payloads of RESTORE.
+/// Redis's own formats: RDB files, the payloads of RESTORE, and the replies that an import parses.
 enum RedisFormatTargets {
     static let all = [
         FuzzTarget(name: "rdb", seeds: { [fileSeed] }, run: readFile),
         FuzzTarget(name: "dump-payload", seeds: { payloadSeeds }, run: readPayload),
         FuzzTarget(name: "stored-libraries", seeds: { [catalogSeed] }, run: readCatalog),
+        FuzzTarget(name: "redis-replies", seeds: { replySeeds.map { Array($0.utf8) } }, run: readReply),
     ]
 
     private static var catalogSeed: [UInt8] {
@@ -19,6 +20,23 @@ enum RedisFormatTargets {
         guard let libraries = try? StoredLibrary.decodeCatalog(bytes) else { return }
         let again = try? StoredLibrary.encodeCatalog(libraries).withUnsafeBytes(StoredLibrary.decodeCatalog)
         require(again == libraries, "the libraries do not read back")
+    }
+
+    private static let replySeeds = [
+        "a ::1:7000@17000,one myself,master - 0 0 1 connected 0-99 16383 [5->-b]\nb :0@0 slave a 0 0 1 connected\n",
+        "db3:keys=1\r\ncmdstat_config|get:calls=2,usec=9\r\n", "3999 127.0.0.1:6381", "FULLRESYNC id 12",
+        "__keyspace@12__:key",
+    ]
+
+    /// Reads the input as each of the texts in which a server describes itself.
+    private static func readReply(_ bytes: UnsafeRawBufferPointer) {
+        let text = String(decoding: bytes, as: UTF8.self)
+        for slots in ClusterView(text)?.nodes.flatMap(\.slots) ?? [] {
+            require(slots.lowerBound >= 0 && slots.upperBound < Slot.count, "a slot does not exist")
+        }
+        let info = ServerInfo(text)
+        consume((info.databases, info.commandCalls, Redirection(code: "ASK", message: text)))
+        consume((SyncReply(Array(bytes)), KeyspaceNotification(channel: Array(bytes), message: [])))
     }
 
     /// DUMP payloads without checksums.

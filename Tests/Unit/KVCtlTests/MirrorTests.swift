@@ -47,7 +47,7 @@ struct MirrorTests {
 
     @Test(arguments: [
         "import --from kv://", "import --from kv://me:secret@west:8080", "import --from kv://west:8080 --from-user me",
-        "import --from redis://cache --delete-others", "watch --exact", "watch --count 0", "watch --database 16",
+        "import a.rdb --delete-others", "watch --exact", "watch --count 0", "watch --database 16",
         "changes keep --bytes 1GB",
     ])
     func `bad arguments are refused without showing a password`(line: String) {

@@ -11,14 +11,14 @@ struct RedisImportTests {
     @Test func `an address has an optional login and port`() throws {
         let full = try RedisAddress("redis://me:p%40ss:w@rd@[::1]:7000/0")
         #expect(full.endpoint == Endpoint(host: "::1", port: 7000))
-        #expect(full.user == Array("me".utf8) && full.password == Array("p@ss:w@rd".utf8))
-        let short = try RedisAddress("redis://:secret@cache")
+        #expect(full.login == RedisLogin(user: Array("me".utf8), password: Array("p@ss:w@rd".utf8)) && !full.usesTLS)
+        let short = try RedisAddress("rediss://:secret@cache")
         #expect(short.endpoint == Endpoint(host: "cache", port: 6379))
-        #expect(short.user == nil && short.password == Array("secret".utf8))
+        #expect(short.login == RedisLogin(password: Array("secret".utf8)) && short.usesTLS)
     }
 
     @Test(arguments: [
-        "cache:6379", "rediss://:secret@cache", "redis://:secret@cache/16", "redis://:secret@",
+        "cache:6379", "redis://cache?password=secret", "redis://:secret@cache/16", "redis://:secret@",
         "redis://:secret%@cache",
     ])
     func `a bad address is refused without showing its password`(text: String) {
@@ -31,10 +31,26 @@ struct RedisImportTests {
         #expect(throws: (any Error).self) { try KVCtl.command(for: line.split(separator: " ").map(String.init)) }
     }
 
+    @Test(arguments: [
+        "redis://:secret@cache", "a.rdb --verify", "--from kv://west:8080 --check",
+        "--from redis://cache --check --verify",
+        "--from redis://:secret@cache --verify --follow", "--from rediss://cache --from-key k",
+        "--from redis://cache --partial-source --delete-others",
+    ])
+    func `options that contradict each other are refused without showing a password`(line: String) {
+        let words = ["import"] + line.split(separator: " ").map(String.init)
+        let error = #expect(throws: (any Error).self) { try KVCtl.command(for: words) }
+        #expect(error.map { KVCtl.message(for: $0).contains("secret") } == false)
+    }
+
     private static let commands: [(String, UInt64, ReplicatedCommand)] = [
         ("ping", 0, .irrelevant), ("SELECT 3", 0, .select(database: 3)), ("NEW.COMMAND k", 0, .changesItsKeys),
         ("FLUSHDB", 0, .replaces(databases: [0])), ("FLUSHALL", 2, .changesUnknownKeys),
-        ("TRIMSLOTS RANGES 1 0 5", 0, .changesUnknownKeys), ("cluster flushslot 5", 0, .changesUnknownKeys),
+        ("TRIMSLOTS RANGES 2 0 5 9 9", 0, .dropsSlots([0...5, 9...9])),
+        ("cluster flushslot 5", 0, .dropsSlots([5...5])),
+        ("TRIMSLOTS RANGES 1 5 16384", 0, .changesUnknownKeys), ("TRIMSLOTS RANGES 1 5", 0, .changesUnknownKeys),
+        ("CLUSTER SYNCSLOTS ACK", 0, .irrelevant), ("FUNCTION RESTORE 0123456789 REPLACE", 0, .irrelevant),
+        ("FUNCTION RESTORE library0123456789", 0, .leftOut(reason: LeftOut.functions)),
         ("SWAPDB 1 0", 2, .replaces(databases: [1, 0])),
         ("FLUSHDB", 2, .replaces(databases: [2])), ("EVAL x 0", 1, .changesUnknownKeys),
         ("MOVE k 0", 2, .transfers(removed: [0x6b], written: [0x6b], database: 0)), ("COPY a db", 0, .changesItsKeys),
@@ -45,19 +61,6 @@ struct RedisImportTests {
     func `every replicated command has a consequence`(index: Int) {
         let (line, database, expected) = Self.commands[index]
         #expect(ReplicatedCommand(Self.words(line), database: database) == expected, "\(line)")
-    }
-
-    @Test(arguments: [("myself,master", "slave"), ("master", "myself,slave")])
-    func `a node of a cluster lacks the slots of the other masters`(first: String, second: String) {
-        let own = """
-            a one:1@11 \(first) - 0 0 1 connected 0-99
-            b two:2@12 \(second) a 0 0 1 connected
-            c empty:3@13 master - 0 0 2 connected
-
-            """
-        #expect(MissingPart.otherMasters(nodes: own).isEmpty)
-        let all = own + "d four:4@14,name master,fail - 0 0 3 disconnected 100-16383\n"
-        #expect(MissingPart.otherMasters(nodes: all).map(\.name) == ["the slots of four:4"])
     }
 
     private static let shares: [(keys: Int, slots: ClosedRange<UInt16>, isPart: Bool)] = [

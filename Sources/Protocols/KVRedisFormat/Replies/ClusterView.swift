@@ -13,8 +13,8 @@ package struct ClusterView: Equatable, Sendable {
         /// The configuration epoch, which grows when a node takes over slots.
         package let epoch: UInt64
         package private(set) var slots: [ClosedRange<Int>] = []
-        /// The nodes to which this node is migrating keys; a node reports this only about itself.
-        package private(set) var migratesTo: Set<String> = []
+        /// The id of the receiver of each slot whose keys this node is migrating; a node tells only of its own.
+        package private(set) var migrations: [Int: String] = [:]
 
         /// Parses a line with the fields id, address, flags, master, ping, pong, epoch, link state and slots.
         init?(_ line: Substring) {
@@ -30,8 +30,9 @@ package struct ClusterView: Equatable, Sendable {
             for word in words.dropFirst(8) {
                 if word.hasPrefix("[") {
                     // An open migration reads [slot->-node] at its source, and [slot-<-node] at its destination.
-                    let parts = word.dropLast().split(separator: "-")
-                    if parts.count == 3, parts[1] == ">" { migratesTo.insert(String(parts[2])) }
+                    let parts = word.dropFirst().dropLast().split(separator: "-")
+                    guard parts.count == 3, let slot = Int(parts[0]), slot < Slot.count else { return nil }
+                    if parts[1] == ">" { migrations[slot] = String(parts[2]) }
                     continue
                 }
                 let ends = word.split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)

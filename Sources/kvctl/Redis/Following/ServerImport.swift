@@ -88,13 +88,15 @@ final class ServerImport {
     }
 
     private func waitAfter(_ failure: CtlFailure) throws {
-        if outageStart == nil { job.tell("\(failure.message); trying again") }
+        // The remedy after the semicolon is meant for a source that has never been reached.
+        let problem = failure.message.prefix { $0 != ";" }
+        if outageStart == nil { job.tell("\(problem); trying again") }
         let start = outageStart ?? .now
         outageStart = start
         guard .now - start < options.giveUpAfter else {
             let remedy = "repair the source and import again; to wait longer, raise --give-up-after"
             throw CtlFailure.outage(
-                "\(failure.message). Gave up after \((.now - start).components.seconds) s; \(remedy)"
+                "\(problem). Gave up after \((.now - start).components.seconds) s; \(remedy)"
             )
         }
         job.note = ", reconnecting"

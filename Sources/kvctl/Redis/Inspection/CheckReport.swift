@@ -22,7 +22,8 @@ struct CheckReport: InspectionReport {
 
     /// The commands with which Redis is run; kv has its own tools for these jobs.
     private static let administrative: Set<Substring> = [
-        "psync", "sync", "replconf", "replicaof", "slaveof", "failover", "cluster", "migrate", "trimslots", "sentinel",
+        "acl", "psync", "sync", "replconf", "replicaof", "slaveof", "failover", "cluster", "migrate", "trimslots",
+        "sentinel",
         "save", "bgsave", "lastsave", "bgrewriteaof", "shutdown", "debug", "config", "module", "latency", "memory",
     ]
 

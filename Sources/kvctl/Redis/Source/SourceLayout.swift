@@ -17,8 +17,8 @@ struct SourceLayout: Equatable {
     private var epochs: [UInt64] = []
     /// Whether all masters name the same owner for every slot.
     private(set) var isAgreed = true
-    /// Whether a slot's keys are being migrated one by one.
-    private(set) var isMigrating = false
+    /// For each slot whose keys are being migrated one by one, the id of the master that receives them.
+    private var migrations: [Int: String] = [:]
 
     /// One server that has all keys.
     init(single endpoint: Endpoint) {
@@ -30,7 +30,8 @@ struct SourceLayout: Equatable {
     ///
     /// Only a master itself knows where it is migrating keys to. The receiver may not own any slot yet.
     init(_ view: ClusterView, ownViews: [ClusterView], endpoint: (ClusterView.Node) -> Endpoint) {
-        let receivers = Set(ownViews.flatMap(\.myself.migratesTo))
+        for own in ownViews { migrations.merge(own.myself.migrations) { first, _ in first } }
+        let receivers = Set(migrations.values)
         let nodes = view.nodes.filter { $0.isMaster && (!$0.slots.isEmpty || receivers.contains($0.id)) }
         for node in nodes.ordered(by: { $0.id < $1.id }) {
             for slots in node.slots {
@@ -42,21 +43,21 @@ struct SourceLayout: Equatable {
         func claims(_ view: ClusterView) -> [String: [ClosedRange<Int>]] {
             Dictionary(view.nodes.filter { !$0.slots.isEmpty }.map { ($0.id, $0.slots) }) { first, _ in first }
         }
-        isMigrating = !receivers.isEmpty
         isAgreed =
             ownViews.allSatisfy { claims($0) == claims(view) } && receivers.isSubset(of: masters.map(\.id))
     }
 
     /// Whether each key is on its slot's owner, and stays there as far as anybody knows.
-    var isAtRest: Bool { isAgreed && !isMigrating }
+    var isAtRest: Bool { isAgreed && migrations.isEmpty }
 
     func owner(ofSlot slot: Int) -> Master? { owners[slot] < 0 ? nil : masters[owners[slot]] }
 
     func owner(of key: [UInt8]) -> Master? { owner(ofSlot: Int(Slot(key: key).rawValue)) }
 
+    /// The slots of which a master can have keys: those that it owns, and those that it is receiving.
     func slots(of master: Master) -> [Int] {
         let index = masters.firstIndex(of: master)
-        return owners.indices.filter { owners[$0] == index }
+        return owners.indices.filter { owners[$0] == index || migrations[$0] == master.id }
     }
 
     /// The slots that a master of `earlier` has taken over since then.
