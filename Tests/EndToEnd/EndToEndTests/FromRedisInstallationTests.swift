@@ -113,7 +113,8 @@ extension EndToEnd {
             try TestCluster.run(nodes: 1) { cluster in
                 let certificates = cluster.folder.file("certs").path
                 let script = Programs.root.appending(path: "scripts/certificates").path
-                try #require(Command.run(script, ["--out", certificates, "redis"]).code == 0)
+                let issued = try Command.run(script, ["--out", certificates, "redis"])
+                try #require(issued.code == 0, "\(issued.everything)")
                 var masters: [RedisServer] = []
                 defer { for master in masters { master.kill() } }
                 for slots in ["0 5460", "5461 10922", "10923 16383"] {
