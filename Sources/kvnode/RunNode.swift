@@ -167,6 +167,7 @@ private func makeRESPServices(
     let clock = node.steadyClock
     var settings = configuration.respSettings(buffers) { clock.wallMilliseconds }
     settings.replies = node.replyBudget
+    settings.changeUsers = { [changes = node.ruleChanges] in changes.submit($0, completion: $1) }
     var secure: RESPServer.Securing?
     if configuration.tls.isOnRESP, let contexts = security.contexts { secure = { try contexts.secureClients($0) } }
     let makeServer = { settings in

@@ -30,13 +30,23 @@ public struct UserDescription: Codable, Sendable, Equatable {
     public let grants: [Grant]
     /// The ids of the user's tokens.
     public let tokens: [String]
+    /// The user's Redis ACL rules, without passwords; nil if the user has only a role and grants.
+    public let rules: String?
 
-    package init(name: String, admin: Bool, hasPassword: Bool, grants: [Grant], tokens: [String]) {
+    package init(name: String, admin: Bool, hasPassword: Bool, grants: [Grant], tokens: [String], rules: String? = nil)
+    {
+        self.rules = rules
         self.name = name
         self.admin = admin
         self.hasPassword = hasPassword
         self.grants = grants
         self.tokens = tokens
+    }
+}
+
+extension UserDescription: CustomResponse {
+    func adjust(_ fields: inout ResponseFields) {
+        fields.omitNulls()
     }
 }
 
@@ -52,16 +62,31 @@ public struct AuthenticationStatus: Codable, Sendable, Equatable {
     public let enabled: Bool
     /// Whether the responding node's configuration requires authentication.
     public let requiredByConfiguration: Bool
+    /// True if the ACL rules of the user `default` require authentication, which `enabled` then reports too; else nil.
+    public let requiredByDefaultUser: Bool?
     /// How many users there are.
     public let users: Int
     /// How many users are administrators.
     public let administrators: Int
 
-    package init(enabled: Bool, requiredByConfiguration: Bool, users: Int, administrators: Int) {
+    package init(
+        enabled: Bool,
+        requiredByConfiguration: Bool,
+        requiredByDefaultUser: Bool = false,
+        users: Int,
+        administrators: Int
+    ) {
+        self.requiredByDefaultUser = requiredByDefaultUser ? true : nil
         self.enabled = enabled
         self.requiredByConfiguration = requiredByConfiguration
         self.users = users
         self.administrators = administrators
+    }
+}
+
+extension AuthenticationStatus: CustomResponse {
+    func adjust(_ fields: inout ResponseFields) {
+        fields.omitNulls()
     }
 }
 

@@ -167,7 +167,8 @@ package final class Authenticator: Sendable {
             return completion(result)
         }
         let user = control.user(name)
-        let digest = digest(name, password, user?.passwordHash ?? "")
+        if let user, acceptsAnyPassword(name, user) { return completion(.success(Principal(name, user))) }
+        let digest = digest(name, password, user?.credentials ?? [])
         let keys = AttemptKeys(address: AttemptLimiter.origin(of: address), name: name)
         let isProven = state.withLock { user != nil && $0.proven.contains(digest) }
         if isProven, let user { return completion(.success(Principal(name, user))) }
@@ -184,7 +185,7 @@ package final class Authenticator: Sendable {
             let isRight = check(password, user)
             // The user may have changed meanwhile.
             let after = control.user(name)
-            let isGood = isRight && after != nil && after?.passwordHash == user?.passwordHash
+            let isGood = isRight && after != nil && after?.credentials == user?.credentials
             let others = settle(keys, digest, isProven: isGood)
             let result: Result<Principal, ServiceError> =
                 if isGood, let after { .success(Principal(name, after)) } else { .failure(Self.refusal) }
@@ -195,7 +196,7 @@ package final class Authenticator: Sendable {
 
     /// The token's owner; nil if the token is invalid.
     func owner(ofToken text: String) -> Principal? {
-        guard let token = AccessToken(text), let owner = control.owner(ofToken: token.id),
+        guard let token = AccessToken(text), let owner = control.owner(ofToken: token.id), owner.user.isOn,
             isEqualInConstantTime(token.digest, owner.digest)
         else { return nil }
         return Principal(owner.name, owner.user)
@@ -208,7 +209,8 @@ package final class Authenticator: Sendable {
             return owner?.answers(to: name) == true ? owner : nil
         }
         guard let user = control.user(name) else { return nil }
-        let digest = digest(name, password, user.passwordHash)
+        if acceptsAnyPassword(name, user) { return Principal(name, user) }
+        let digest = digest(name, password, user.credentials)
         return state.withLock { $0.proven.contains(digest) } ? Principal(name, user) : nil
     }
 
@@ -288,8 +290,23 @@ package final class Authenticator: Sendable {
         }
     }
 
+    /// Whether the user has the rule `nopass`.
+    ///
+    /// A node that requires logins does not honor it for `default`, whose rules may date from before that setting.
+    private func acceptsAnyPassword(_ name: String, _ user: AccessUser) -> Bool {
+        guard let rules = user.rules, rules.isOn, rules.acceptsAnyPassword else { return false }
+        return name != AccessUser.defaultName || !control.isRequired
+    }
+
+    /// Checks a password on the pool.
+    ///
+    /// SHA-256 passwords are cheap to check, but take this path too, so that the rate limit applies to guessing them.
     private func check(_ password: [UInt8], _ user: AccessUser?) -> Bool {
-        if let user, !user.passwordHash.isEmpty { return hasher.verify(password, against: user.passwordHash) }
+        if let user, user.isOn {
+            let digest = Digest.sha256(password)
+            if user.rules?.passwords.contains(where: { isEqualInConstantTime($0, digest) }) == true { return true }
+            if !user.passwordHash.isEmpty { return hasher.verify(password, against: user.passwordHash) }
+        }
         let stand = decoy.withLock { $0 } ?? hasher.hash(key.map { $0 | 1 }) ?? ""
         decoy.withLock { $0 = stand }
         _ = hasher.verify(password, against: stand)
@@ -298,13 +315,21 @@ package final class Authenticator: Sendable {
 
     /// Computes the cache key for credentials.
     ///
-    /// The key covers the stored password hash, so changing the password invalidates the cache entry.
-    private func digest(_ name: String, _ password: [UInt8], _ hash: String) -> [UInt8] {
+    /// The key covers the stored credentials, so changing them invalidates the cache entry.
+    private func digest(_ name: String, _ password: [UInt8], _ credentials: [UInt8]) -> [UInt8] {
         var bytes: [UInt8] = []
-        bytes.append(lengthPrefixed: Array(hash.utf8))
+        bytes.append(lengthPrefixed: credentials)
         bytes.append(lengthPrefixed: Array(name.utf8))
         bytes += password
         return Digest.hmac(bytes, key: key)
+    }
+}
+
+extension AccessUser {
+    /// Everything that decides whether a password is right.
+    fileprivate var credentials: [UInt8] {
+        guard let rules else { return Array(passwordHash.utf8) }
+        return Array(passwordHash.utf8) + [0, rules.isOn ? 1 : 0] + Array(rules.passwords.joined())
     }
 }
 

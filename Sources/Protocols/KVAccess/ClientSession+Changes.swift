@@ -5,6 +5,9 @@ package import KVService
 // before it is answered.
 
 extension ClientSession {
+    /// The Redis command that reading the change stream counts as, in every protocol.
+    private static let changesCommand = "kv.changes"
+
     /// Restricts a change query to the key prefixes that the client may read.
     ///
     /// The query fails with `permissionDenied` if the client may read none of the requested keys.
@@ -25,6 +28,9 @@ extension ClientSession {
                 do throws(ServiceError) {
                     let allowed = try readablePart(of: query.filter)
                     if allowed != asked { page.events.removeAll { !allowed.matches($0) } }
+                    if let permit = permit?.part(allowing: [Self.changesCommand]), !permit.readsWholePrefixes {
+                        page.events.removeAll { $0.kind != .flush && !permit.allows(.read, name: $0.key) }
+                    }
                     completion(.success(page))
                 } catch {
                     completion(.failure(ChangeFailure(error)))
@@ -54,7 +60,8 @@ extension ClientSession {
         case .free: return filter
         case .locked: throw Self.lockedError
         case .limited(let principal):
-            if let part = filter.narrowed(to: principal.readablePrefixes) { return part }
+            let prefixes = try principal.running([Self.changesCommand]).readablePrefixes
+            if let part = filter.narrowed(to: prefixes) { return part }
             let text = "this user may read none of the watched keys; ask an administrator for permission"
             throw ServiceError(.permissionDenied, text)
         }

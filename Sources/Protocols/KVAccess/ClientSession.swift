@@ -16,20 +16,34 @@ import Synchronization
 package final class ClientSession: KeyValueService {
     private struct State {
         var principal: Principal?
+        /// Whether the client's login has ended; it then does not fall back to the rights of an anonymous client.
+        var isRevoked = false
+        /// The generation of the users for which `principal` and `standing` are current.
         var generation: UInt64 = 0
+        var standing = Standing.locked
+        /// Whether this login was once limited by grants, so that commands under way may not have met any selector.
+        var hadGrants = false
         var firstKey: KeyStart?
     }
 
     let service: any KeyValueService
     let control: AccessControl?
     private let isForOneRequest: Bool
+    /// Whether the caller checks each Redis command against the user's selectors before it submits requests.
+    let checksCommands: Bool
     private let state = Mutex(State())
 
     /// Creates an unauthenticated session.
     ///
     /// If the `control` argument is nil, no login is required. If `isForOneRequest` is true, the session remembers the
     /// request's first key for the slow log.
-    package init(_ service: any KeyValueService, _ control: AccessControl?, isForOneRequest: Bool = false) {
+    package init(
+        _ service: any KeyValueService,
+        _ control: AccessControl?,
+        isForOneRequest: Bool = false,
+        checksCommands: Bool = false
+    ) {
+        self.checksCommands = checksCommands
         self.isForOneRequest = isForOneRequest
         self.service = service
         self.control = control
@@ -41,35 +55,76 @@ package final class ClientSession: KeyValueService {
     }
 
     /// The client's level of access.
-    enum Standing {
+    package enum Standing: Sendable {
         case free
         case locked
         case limited(Principal)
     }
 
-    var standing: Standing {
-        guard let control, control.isRequired else { return .free }
-        guard let principal = currentPrincipal(control) else { return .locked }
-        return principal.isAdministrator ? .free : .limited(principal)
+    package var standing: Standing {
+        guard let control, control.isChecking else { return .free }
+        let generation = control.generation
+        return state.withLock { state in
+            if state.generation != generation { Self.renew(&state, control, generation) }
+            return state.standing
+        }
     }
 
     private func currentPrincipal(_ control: AccessControl) -> Principal? {
         let generation = control.generation
         return state.withLock { state in
-            guard let known = state.principal else { return nil }
-            guard state.generation != generation else { return known }
-            state.principal = control.renewed(known)
-            state.generation = generation
+            if state.generation != generation { Self.renew(&state, control, generation) }
             return state.principal
         }
     }
 
-    /// Counting keys requires permission to read all of them.
+    @inline(never)
+    private static func renew(_ state: inout State, _ control: AccessControl, _ generation: UInt64) {
+        state.generation = generation
+        if case .limited(let before) = state.standing, before.permit == nil { state.hadGrants = true }
+        if let known = state.principal {
+            state.principal = control.renewed(known)
+            state.isRevoked = state.principal == nil && control.isChecking && known.name != AccessUser.defaultName
+        }
+        if state.isRevoked {
+            state.standing = .locked
+        } else if state.principal?.permit == nil, control.isOpen {
+            // Grants apply only if logins are required, but selectors apply to every client that has logged in.
+            state.standing = .free
+        } else if let principal = state.principal ?? control.anonymous {
+            state.standing = principal.isAdministrator ? .free : .limited(principal)
+        } else {
+            state.standing = .locked
+        }
+    }
+
+    /// The selectors that restrict the client; nil if there are none.
+    package var permit: Permit? {
+        if case .limited(let principal) = standing { principal.permit } else { nil }
+    }
+
+    /// Whether the client may run an administrative Redis command that has reached its handler.
+    ///
+    /// A user with selectors may, because they have allowed the command.
+    package var mayAdminister: Bool { isAdministrator || (checksCommands && permit != nil) }
+
+    /// Counting keys requires permission to read all of them, or to run DBSIZE.
     package var mayCount: Bool {
         switch standing {
         case .free: true
         case .locked: false
-        case .limited(let principal): principal.readablePrefixes == [[]]
+        case .limited(let principal):
+            principal.permit.map { $0.readsAll || $0.allows("dbsize") } ?? (principal.readablePrefixes == [[]])
+        }
+    }
+
+    /// Whether the client may receive a message on a channel; for users with grants, `subject` decides.
+    package func mayReceive(on channel: UnsafeRawBufferPointer, about subject: UnsafeRawBufferPointer) -> Bool {
+        switch standing {
+        case .free: true
+        case .locked: false
+        case .limited(let principal):
+            principal.permit?.allows(channel: channel) ?? principal.mayDo(.read, with: subject)
         }
     }
 
@@ -106,20 +161,15 @@ package final class ClientSession: KeyValueService {
         switch standing {
         case .free: true
         case .locked: false
-        case .limited(let principal): principal.grants.contains { $0.permissions.contains(.write) }
+        case .limited(let principal):
+            principal.permit?.mayWriteSomething ?? principal.grants.contains { $0.permissions.contains(.write) }
         }
     }
 
     /// Whether the client must log in before it is served.
-    package var isLocked: Bool {
-        guard let control, control.isRequired else { return false }
-        return currentPrincipal(control) == nil
-    }
+    package var isLocked: Bool { if case .locked = standing { true } else { false } }
 
-    package var isAdministrator: Bool {
-        guard let control, control.isRequired else { return true }
-        return currentPrincipal(control)?.isAdministrator == true
-    }
+    package var isAdministrator: Bool { if case .free = standing { true } else { false } }
 
     /// The authenticated user; nil if there is none or the credentials are no longer valid.
     package var principal: Principal? { control.flatMap(currentPrincipal) }
@@ -131,10 +181,7 @@ package final class ClientSession: KeyValueService {
     }
 
     static let lockedError = ServiceError(.unauthenticated, "authentication required")
-    package static let deniedError = ServiceError(
-        .permissionDenied,
-        "this user lacks permission for a key in the request"
-    )
+    package static let deniedError = ServiceError.keyDenied
 
     static func administratorsOnly(_ what: String) -> ServiceError {
         ServiceError(.permissionDenied, "only administrators may \(what)")
@@ -156,7 +203,7 @@ package final class ClientSession: KeyValueService {
         switch standing {
         case .free: true
         case .locked: false
-        case .limited(let principal): Self.allowed(batch, to: principal).allSatisfy { $0 }
+        case .limited(let principal): refusals(of: batch, to: principal).isEmpty
         }
     }
 
@@ -164,22 +211,33 @@ package final class ClientSession: KeyValueService {
         switch standing {
         case .free: true
         case .locked: false
-        case .limited(let principal): request.isAllowed(to: principal)
+        case .limited(let principal): refusal(of: request, to: principal) == nil
         }
     }
 
-    /// Returns one flag for each request in the batch: true if the request is permitted.
-    private static func allowed(_ batch: borrowing RequestBatch, to principal: Principal) -> [Bool] {
+    @inline(__always)
+    private func refusal(of request: Request, to principal: Principal) -> ServiceError? {
+        guard let permit = principal.permit else { return request.isAllowed(to: principal) ? nil : Self.deniedError }
+        guard checksCommands else { return request.refusal(to: principal, by: permit) }
+        return request.isAllowed(to: state.withLock { $0.hadGrants } ? principal : principal.widened)
+            ? nil : Self.deniedError
+    }
+
+    /// The errors of the requests that are not permitted, by their index in the batch.
+    private func refusals(of batch: borrowing RequestBatch, to principal: Principal) -> [Int: ServiceError] {
         let items = batch.items
         return batch.bytes.withUnsafeBytes { bytes in
-            items.map { item in
+            var errors: [Int: ServiceError] = [:]
+            for (index, item) in items.enumerated() {
                 let start = Int(item.offset)
                 let view = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
                 guard let request = try? Request(view, from: .logged), !request.operation.isInternal else {
-                    return false
+                    errors[index] = Self.deniedError
+                    continue
                 }
-                return request.isAllowed(to: principal)
+                if let error = refusal(of: request, to: principal) { errors[index] = error }
             }
+            return errors
         }
     }
 
@@ -197,21 +255,21 @@ package final class ClientSession: KeyValueService {
         if principal.isUnrestricted, !Self.mayNeedAdministrator(batch) {
             return service.submit(batch, to: sink)
         }
-        let allowed = Self.allowed(batch, to: principal)
-        if allowed.allSatisfy({ $0 }) { return service.submit(batch, to: sink) }
+        let errors = refusals(of: batch, to: principal)
+        if errors.isEmpty { return service.submit(batch, to: sink) }
         var rest = RequestBatch()
-        var denied: [UInt64] = []
+        var denied: [(tag: UInt64, error: ServiceError)] = []
         batch.bytes.withUnsafeBytes { bytes in
             var start = 0
             while start < items.count {
                 // Joined requests are atomic, so they are allowed or refused together.
                 var end = start + 1
                 while end < items.count, items[end].joinsPrevious { end += 1 }
-                let isAllowed = allowed[start..<end].allSatisfy { $0 }
+                let error = (start..<end).lazy.compactMap { errors[$0] }.first
                 for index in start..<end {
                     let item = items[index]
-                    guard isAllowed else {
-                        denied.append(item.tag)
+                    if let error {
+                        denied.append((item.tag, error))
                         continue
                     }
                     let view = UnsafeRawBufferPointer(
@@ -222,7 +280,7 @@ package final class ClientSession: KeyValueService {
                 start = end
             }
         }
-        for tag in denied { sink.complete(tag, .failed(Self.deniedError)) }
+        for (tag, error) in denied { sink.complete(tag, .failed(error)) }
         if !rest.items.isEmpty { service.submit(rest, to: sink) }
     }
 
@@ -234,7 +292,14 @@ package final class ClientSession: KeyValueService {
         switch standing {
         case .free: service.scan(request, completion: completion)
         case .locked: completion(.failure(Self.lockedError))
-        case .limited(let principal): service.scan(request, within: principal.readableRanges, completion: completion)
+        case .limited(let principal):
+            do throws(ServiceError) {
+                let reader =
+                    checksCommands ? principal : try principal.running(["scan"] + (request.keysOnly ? [] : ["get"]))
+                ReadableScan(service: service, principal: reader, request: request, completion: completion).start()
+            } catch {
+                completion(.failure(error))
+            }
         }
     }
 
@@ -270,13 +335,18 @@ package final class ClientSession: KeyValueService {
 
     package func submit(_ request: ShardRequest, completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void) {
         if isLocked { return completion(.failure(Self.lockedError)) }
-        if request.clears, !isAdministrator {
+        if request.clears, !isAdministrator, !(mayAdminister && request != .clear) {
             return completion(.failure(Self.administratorsOnly("remove all keys")))
         }
+        if !request.clears, let error = sessionRefusal { return completion(.failure(error)) }
         if case .openSession = request, !mayWriteSomething {
             return completion(.failure(ServiceError(.permissionDenied, "this user has no permission to write")))
         }
         service.submit(request.owned(by: name), completion: completion)
+    }
+
+    private var sessionRefusal: ServiceError? {
+        permit?.allows("kv.session") == false ? .commandDenied(["kv.session"]) : nil
     }
 
     /// Opens a session only in the key's shard, so that this works even if other Raft groups are unavailable.
@@ -286,7 +356,10 @@ package final class ClientSession: KeyValueService {
         for key: UnsafeRawBufferPointer,
         completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
-        guard mayWrite(key) else { return completion(.failure(isLocked ? Self.lockedError : Self.deniedError)) }
+        guard mayWrite(key), permit?.mayWriteSomething != false else {
+            return completion(.failure(isLocked ? Self.lockedError : Self.deniedError))
+        }
+        if let error = sessionRefusal { return completion(.failure(error)) }
         var batch = RequestBatch()
         let session = Ownership.session(number, of: name)
         batch.openSession(session, lifeMilliseconds: lifeMilliseconds, Slot(key: key), tag: 0)

@@ -37,6 +37,15 @@ package enum Credentials: Sendable, Equatable {
 }
 
 extension Authenticator {
+    /// Whether a request with this `authorization` field, or without one, must authenticate.
+    ///
+    /// If no login is required, credentials are ignored unless ACL rules make a difference for the client.
+    package func examines(_ field: String?) -> Bool {
+        if control.isRequired { return true }
+        guard control.isChecking, let field else { return false }
+        return !control.isOpen || control.user(knownName(inField: field))?.rules != nil
+    }
+
     /// The user name to log for an `authorization` field.
     ///
     /// A name that does not exist becomes `unknown`, because it may be a mistyped password.

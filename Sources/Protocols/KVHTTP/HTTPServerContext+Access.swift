@@ -41,9 +41,8 @@ extension HTTPServerContext {
         let (started, method) = (NIODeadline.now(), request.method)
         defer { noteIfSlow(method, endpoint, session, UInt64(max(0, (NIODeadline.now() - started).nanoseconds))) }
         var server = self
-        let isLoginRequired = authenticator?.control.isRequired == true
         var proven: Principal?
-        if let authenticator, isLoginRequired {
+        if let authenticator, authenticator.examines(request.headers[.authorization]) {
             if let credentials = request.headers[.authorization] {
                 proven = try await principal(credentials, authenticator, request, context)
                 session.begin(as: proven)
@@ -72,9 +71,7 @@ extension HTTPServerContext {
         let request = isHead ? request.asking(.get) : request
         let result: Result<Response, HTTPFailure>
         do throws(HTTPFailure) {
-            if isLoginRequired, server.adminCall != nil, !session.isAdministrator,
-                path != Self.passwordPath(server.user)
-            {
+            if server.adminCall != nil, !session.isAdministrator, !isOwnPassword(path, of: server.user) {
                 throw refused(ServiceError(.permissionDenied, "only administrators may use this route"), request)
             }
             // Ignoring the header would replace the whole value with a fragment (RFC 9110, 14.4).
@@ -94,8 +91,12 @@ extension HTTPServerContext {
         return isHead ? Response(status: response.status, headers: response.headers) : response
     }
 
-    /// The path for changing one's own password, which is the only `/admin` route open to ordinary users.
-    static func passwordPath(_ name: String) -> String { "\(Endpoint.users.rawValue)/\(name)/password" }
+    /// Whether the path changes the user's own password, which is the only `/admin` route open to ordinary users.
+    ///
+    /// It is closed to users with ACL rules, which do not grant it.
+    func isOwnPassword(_ path: String, of name: String) -> Bool {
+        path == "\(Endpoint.users.rawValue)/\(name)/password" && authenticator?.control.user(name)?.rules == nil
+    }
 
     private func principal(
         _ credentials: String,

@@ -1,6 +1,7 @@
 package import KVBase
 import KVListening
 package import KVRequests
+package import KVService
 
 /// The memory and processor time that the process uses.
 package struct ProcessUsage: Sendable {
@@ -102,6 +103,8 @@ package struct RESPSettings: Sendable {
     /// How long `stop()` waits for pending replies.
     package var stopDeadline: Duration = .seconds(5)
 
+    /// Carries out ACL SETUSER and DELUSER; if nil, they are refused.
+    package var changeUsers: UserChanging?
     /// Measures the process for INFO; if nil, INFO omits those fields.
     package var processUsage: (@Sendable () -> ProcessUsage)?
     /// The wall clock, in milliseconds since 1970.

@@ -173,6 +173,7 @@ package final class RESPShared: Sendable {
         blocked = BlockedClients(registry)
         connectionTotal = registry.counter(.connectionsTotal, "resp")
         connectionRejects = registry.counter(.rejectedTotal, "resp", "too_many_connections")
+        authenticator?.control.adopt(RuleCheck.shared.catalog)
         superviseListeners()
     }
 

@@ -11,7 +11,7 @@ struct UserCommand: AsyncParsableCommand {
             "Changes take effect within milliseconds, even on open connections. See docs/operations/security.md.",
         subcommands: [
             UserList.self, UserAdd.self, UserPassword.self, UserGrant.self, UserRevoke.self, UserAdmin.self,
-            UserRemove.self, UserToken.self,
+            UserRemove.self, UserToken.self, UserSet.self, UserImport.self,
         ]
     )
 }
@@ -51,7 +51,8 @@ private struct UserList: AsyncParsableCommand {
         let grants = user.grants.map { grant in
             "\(grant.permissions):\(grant.utf8.map { shownText(Array($0.utf8)) } ?? "base64:" + grant.prefix)"
         }.joined(separator: " ")
-        let what = user.admin ? "administrator" : grants.isEmpty ? "no rights" : grants
+        let rights = user.admin ? "administrator" : grants.isEmpty ? "no rights" : grants
+        let what = user.rules.map { (user.admin ? "administrator  " : "") + shownText(Array($0.utf8)) } ?? rights
         return "\(user.name)  \(what)  \(user.hasPassword ? "password" : "no password")"
             + (user.tokens.isEmpty ? "\n" : "  tokens \(user.tokens.joined(separator: " "))\n")
     }
@@ -189,6 +190,51 @@ private struct UserToken: AsyncParsableCommand {
     }
 }
 
+private struct UserSet: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "set",
+        abstract: "Create or change a user with Redis ACL rules, as ACL SETUSER does.",
+        discussion: """
+            Example: kvctl user set app 'on ~app:* +@read +@write -@dangerous'
+
+            If the rules start with '-', put '--' before them. To keep a password out of the shell's history, set it \
+            with 'kvctl user passwd'. See docs/operations/acl.md.
+            """
+    )
+    @OptionGroup var global: GlobalOptions
+    @Argument(help: "Select the user by name.") var name: String
+    @Argument(help: "Apply these rules in order, all or nothing.") var rules: [String]
+
+    func run() async throws {
+        try await change(global) { try await $0.applyRules(rules.joined(separator: " "), to: name) }
+    }
+}
+
+private struct UserImport: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "import",
+        abstract: "Create or replace the users of a Redis users.acl file, all or nothing.",
+        discussion: "Users that the file does not name stay as they are. See docs/operations/acl.md."
+    )
+    @OptionGroup var global: GlobalOptions
+    @Argument(help: "Read this file, or the output of ACL LIST; '-' is standard input.") var file: String
+
+    func run() async throws {
+        try await global.perform(changing: .administration) { session in
+            try session.requireHTTP()
+            let names = try await session.client.importUsers(try readInput(file))
+            if global.output == .json {
+                try writeJSON(["users": names])
+            } else {
+                write(
+                    "imported \(names.count) \(names.count == 1 ? "user" : "users"): \(names.joined(separator: " "))\n"
+                )
+            }
+            return .ok
+        }
+    }
+}
+
 struct AuthCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "auth",
@@ -219,11 +265,14 @@ struct AuthCommand: AsyncParsableCommand {
                 )
                 write("\(status.users) users, \(status.administrators) of them administrators\n")
             }
-            guard action == "disable", status.requiredByConfiguration else { return .ok }
-            write(
-                "kvctl: authentication stays on; remove auth.required from the nodes' configuration\n",
-                to: .standardError
-            )
+            guard action == "disable", status.requiredByConfiguration || status.requiredByDefaultUser == true else {
+                return .ok
+            }
+            let remedy =
+                status.requiredByConfiguration
+                ? "remove auth.required from the nodes' configuration"
+                : "the ACL rules of the user 'default' require it, until you run: kvctl user set default on nopass"
+            write("kvctl: authentication stays on; \(remedy)\n", to: .standardError)
             return .partial
         }
     }

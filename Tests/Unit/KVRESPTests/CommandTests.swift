@@ -450,7 +450,7 @@ import Testing
             try harness.call("COMMAND", "LIST", "FILTERBY", "ACLCAT", "transaction")
                 == "*5\r\n$5\r\nmulti\r\n$4\r\nexec\r\n$7\r\ndiscard\r\n$5\r\nwatch\r\n$7\r\nunwatch\r\n"
         )
-        #expect(try harness.call("ACL", "SETUSER", "a").hasPrefix("-ERR 'acl|setuser' is refused: use kvctl user"))
+        #expect(try harness.call("ACL", "LOAD").hasPrefix("-ERR 'acl|load' is refused: users are stored in"))
     }
 
     @Test func `CLIENT LIST shows who is connected`() throws {

@@ -137,11 +137,14 @@ import Testing
 
     @Test func `the log of denials joins like entries and drops the oldest`() {
         let log = DenialLog()
-        for number in 0...DenialLog.entriesMax { log.add(.command, "c\(number)", user: "u", client: "", at: 0) }
-        log.add(.command, "c1", user: "u", client: "", at: 59_999)
+        func deny(_ name: String, at time: UInt64) {
+            log.add(Denial(reason: .command, object: name), .toplevel, user: "u", client: "", at: time)
+        }
+        for number in 0...DenialLog.entriesMax { deny("c\(number)", at: 0) }
+        deny("c1", at: 59_999)
         let entries = log.latest(.max)
-        #expect(entries.count == DenialLog.entriesMax && entries.last?.object == "c2")
-        #expect(entries.first?.object == "c1" && entries.first?.count == 2)
+        #expect(entries.count == DenialLog.entriesMax && entries.last?.denial.object == "c2")
+        #expect(entries.first?.denial.object == "c1" && entries.first?.count == 2)
     }
 
     @Test func `LATENCY counts calls, and there are no modules`() throws {

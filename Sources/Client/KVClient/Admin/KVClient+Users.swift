@@ -51,6 +51,22 @@ extension KVClient {
         _ = try await change("DELETE", "users/\(Self.escaped(name))/grants?prefix=\(HTTPAccess.percentEncoded(prefix))")
     }
 
+    /// Creates or changes a user with the rules of Redis's ACL SETUSER, such as `on ~app:* +@read`.
+    public func applyRules(_ rules: String, to name: String) async throws(ClientError) {
+        _ = try await change("POST", "users/\(Self.escaped(name))/rules", Array(rules.utf8))
+    }
+
+    /// Creates or replaces the users of a Redis `users.acl` file, all or nothing, and returns their names.
+    ///
+    /// Other users stay as they are.
+    public func importUsers(_ file: [UInt8]) async throws(ClientError) -> [String] {
+        struct Body: Decodable, Sendable {
+            let users: [String]
+        }
+        let body: Body = try await administer("POST", "users", file)
+        return body.users
+    }
+
     /// Creates a token, whose secret cannot be retrieved again.
     public func addToken(for name: String) async throws(ClientError) -> IssuedToken {
         try await administer("POST", "users/\(Self.escaped(name))/tokens")
@@ -73,8 +89,12 @@ extension KVClient {
 
     private static func escaped(_ text: String) -> String { HTTPAccess.percentEncoded(Array(text.utf8)) }
 
-    private func administer<Value: Decodable>(_ method: String, _ path: String) async throws(ClientError) -> Value {
-        let answer = try await change(method, path)
+    private func administer<Value: Decodable>(
+        _ method: String,
+        _ path: String,
+        _ body: [UInt8]? = nil
+    ) async throws(ClientError) -> Value {
+        let answer = try await change(method, path, body)
         do {
             return try JSONDecoder().decode(Value.self, from: Data(answer.body))
         } catch {

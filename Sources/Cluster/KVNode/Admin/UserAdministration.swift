@@ -66,7 +66,7 @@ final class UserAdministration: @unchecked Sendable {
     /// authentication.
     ///
     /// Group 0 makes the same check, but it knows only the cluster-wide authentication setting.
-    private func lockOut(by command: AccessCommand) -> ServiceError? {
+    func lockOut(by command: AccessCommand) -> ServiceError? {
         guard access.isRequiredByConfiguration, controller.access.hasAdministrator else { return nil }
         var after = controller.access
         _ = after.apply(command)

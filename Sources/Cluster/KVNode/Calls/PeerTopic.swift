@@ -40,6 +40,10 @@ enum PeerTopic: UInt32 {
     case retention = 79
     /// Asks for a node's health and counters, which the console shows.
     case summary = 80
+    /// Asks the leader of group 0 to apply ACL SETUSER or DELUSER.
+    case userChange = 84
+    /// Asks a node to answer once it has applied group 0's log up to an index.
+    case usersApplied = 85
     /// Tells the receiver to fetch and run a request that is too long for one message.
     case longRequest = 90
     /// A request for one part of a long request or reply.

@@ -121,7 +121,12 @@ final class ControllerStateMachine: GroupStateMachine {
     private func applyAccess(_ entry: Entry, _ reply: (Int, borrowing Reply) -> Void) throws {
         let command = try entry.payload.withUnsafeBytes { try AccessCommand($0) }
         var next = access
-        let outcome = next.apply(command)
+        // The leader raises the level first. If that has failed, older nodes could not read the new state.
+        let isTooNew = command.needsRules && state.featureLevel < FeatureLevel.installations
+        let outcome: AccessState.Outcome =
+            isTooNew
+            ? .refused(ServiceError(.conflict, "the cluster's feature level was not raised; try again"))
+            : next.apply(command)
         try write(outcome == .applied ? [(Self.accessRow, next.encoded)] : [], entry)
         access = next
         // Notify before replying, so that a revoked permission is no longer usable here when the client gets the reply.

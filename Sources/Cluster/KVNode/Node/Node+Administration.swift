@@ -7,7 +7,10 @@ extension Node: AdminService, AccessAdministration, BackupService, GroupRecovery
     PlacementAdministration, ShardAdministration
 {
     package func change(_ command: AccessCommand, completion: @escaping @Sendable (ServiceError?) -> Void) {
-        users.change(command, completion: completion)
+        guard command.needsRules else { return users.change(command, completion: completion) }
+        ruleChanges.submit(command) { result in
+            if case .failure(let error) = result { completion(error) } else { completion(nil) }
+        }
     }
 
     package func transferLeadership(

@@ -71,6 +71,8 @@ extension Node: PeerReceiver {
         case .withdraw: try waitServer.withdrawWait(payload)
         case .longRequest: try LongForwarding(router).serve(payload, from: node, reply: reply)
         case .messagePart: reply(.success(try router.longMessages.part(askedFor: payload)))
+        case .userChange: try ruleChanges.order(payload, reply: reply)
+        case .usersApplied: try ruleChanges.awaitIndex(payload, reply: reply)
         case .survivingReplica: reply(.success(try groupRecoverer.describeSurvivor(payload)))
         }
     }

@@ -76,6 +76,8 @@ package final class Node: @unchecked Sendable {
     let shardMover: ShardMover
     let founder: ClusterFounder
     let users: UserAdministration
+    /// Carries out ACL SETUSER and DELUSER.
+    package let ruleChanges: RuleChanges
     let reports: Reports
     private let quorumCheck: QuorumCheck
     let leadership: Leadership
@@ -222,6 +224,7 @@ package final class Node: @unchecked Sendable {
         )
         founder = ClusterFounder(context, controller, groups, peers, cluster)
         users = UserAdministration(context, controller, groups, access, lifecycle, leaders)
+        ruleChanges = RuleChanges(context, controller, lifecycle, cluster, calls, controllerClient, users)
         reports = Reports(context, host, controller, groups, health, snapshots, lifecycle, cluster, calls, router)
         quorumCheck = QuorumCheck(context, controller, groups, lifecycle, cluster, cursors, reports)
         leadership = Leadership(context, host, controller, groups, lifecycle, cluster, leaders, reports, quorumCheck)

@@ -11,6 +11,17 @@ package final class AccessControl: Sendable {
         var access = AccessState()
         /// User names by token id.
         var tokens: [UInt64: String] = [:]
+        var catalog = CommandCatalog()
+        /// The selectors that have been compiled so far, by user name.
+        var permits: [String: Permit] = [:]
+
+        mutating func principal(_ name: String) -> Principal? {
+            guard let user = access.users[name] else { return nil }
+            guard user.hasSelectors, !user.isAdministrator else { return Principal(name, user) }
+            let permit = permits[name] ?? Permit(user.selectors, catalog)
+            permits[name] = permit
+            return Principal(name, user, permit: permit)
+        }
     }
 
     /// The observers to notify after each change.
@@ -21,6 +32,8 @@ package final class AccessControl: Sendable {
     private let state = Mutex(State())
     private let generationNumber = Atomic<UInt64>(1)
     private let isOn: Atomic<Bool>
+    private let isCheckingClients: Atomic<Bool>
+    private let hasSeenRules = Atomic(false)
     private let isDemanded: Bool
 
     /// Creates an instance with no users.
@@ -29,6 +42,7 @@ package final class AccessControl: Sendable {
     package init(isDemanded: Bool = false) {
         self.isDemanded = isDemanded
         isOn = Atomic(isDemanded)
+        isCheckingClients = Atomic(isDemanded)
     }
 
     /// Adopts the current state of group 0.
@@ -38,11 +52,45 @@ package final class AccessControl: Sendable {
             for id in user.tokens.keys { tokens[id] = name }
         }
         let byToken = tokens
-        state.withLock { $0 = State(access: access, tokens: byToken) }
-        isOn.store(isDemanded || access.isEnabled, ordering: .releasing)
+        state.withLock { state in
+            let before = state.access
+            state.permits = state.permits.filter { access.users[$0.key]?.rules == before.users[$0.key]?.rules }
+            (state.access, state.tokens) = (access, byToken)
+        }
+        if access.hasRules { hasSeenRules.store(true, ordering: .relaxed) }
+        let isRequired = isDemanded || access.requiresLogin
+        isCheckingClients.store(isRequired || hasSeenRules.load(ordering: .relaxed), ordering: .releasing)
+        isOn.store(isRequired, ordering: .releasing)
         generationNumber.wrappingAdd(1, ordering: .releasing)
         observers.notify()
     }
+
+    /// Sets the commands that ACL rules refer to; until then, selectors allow no command.
+    package func adopt(_ catalog: CommandCatalog) {
+        state.withLock { ($0.catalog, $0.permits) = (catalog, [:]) }
+        generationNumber.wrappingAdd(1, ordering: .releasing)
+    }
+
+    package var catalog: CommandCatalog { state.withLock { $0.catalog } }
+
+    /// Whether any client may be restricted: logins are required, or a user has had ACL rules.
+    ///
+    /// It stays true when the last such user is removed. Otherwise that user's connections would become unrestricted.
+    package var isChecking: Bool { isCheckingClients.load(ordering: .acquiring) }
+
+    /// Whether clients that have not logged in may do everything.
+    package var isOpen: Bool { !isDemanded && state.withLock { $0.access.isOpen } }
+
+    /// The user `default`, if its ACL rules apply to the clients that have not logged in.
+    package var anonymous: Principal? {
+        guard !isDemanded else { return nil }
+        return state.withLock {
+            $0.access.isOpen || $0.access.requiresLogin ? nil : $0.principal(AccessUser.defaultName)
+        }
+    }
+
+    /// A user with its current permissions, whether or not it may log in.
+    package func principal(_ name: String) -> Principal? { state.withLock { $0.principal(name) } }
 
     /// Whether clients must authenticate.
     package var isRequired: Bool { isOn.load(ordering: .acquiring) }
@@ -70,12 +118,22 @@ package final class AccessControl: Sendable {
 
     /// Returns `principal` with its permissions brought up to date.
     ///
-    /// Returns nil if the user was removed or the user's credentials have changed.
+    /// Returns nil if the user was removed or turned off, or the user's credentials have changed.
     package func renewed(_ principal: Principal) -> Principal? {
-        guard let user = user(principal.name), user.credentialVersion == principal.credentialVersion else { return nil }
-        return Principal(principal.name, user)
+        state.withLock { state in
+            guard let user = state.access.users[principal.name], user.isOn,
+                user.credentialVersion == principal.credentialVersion
+            else { return nil }
+            return state.principal(principal.name)
+        }
     }
 }
+
+/// Has the leader of group 0 apply a command, and reports by how many the number of users fell.
+///
+/// The completion is called once, on any thread.
+package typealias UserChanging =
+    @Sendable (AccessCommand, _ completion: @escaping @Sendable (Result<Int, ServiceError>) -> Void) -> Void
 
 /// Changes users and their permissions.
 package protocol AccessAdministration: AnyObject, Sendable {

@@ -1,4 +1,5 @@
 package import KVBase
+import KVRequests
 
 // The encoding of user commands and state in group 0. docs/formats/access.md
 //
@@ -13,21 +14,28 @@ package import KVBase
 //     8 remove token      text name · u64 id
 //     9 enable            u8
 //    10 bootstrap         text name · text hash · u8 is recovery
-//   state        u8 version 1 · u8 is enabled · varint revision · varint count ·
+//    11 set users         u8 is login demanded · varint count · per user: text name · varint count · per rule: word
+//    12 remove users      varint count · per user: text name
+//   state        u8 version · u8 is enabled · varint revision · varint count ·
 //                per user: text name · u8 is administrator ·
-//                text hash · varint credential version · grants · varint count · per token: u64 id · 32 bytes digest
+//                text hash · varint credential version · grants · varint count · per token: u64 id · 32 bytes digest ·
+//                in version 2: u8 has rules · rules if it has
+//   rules        u8 is on · u8 accepts any password · u8 skips sanitizing · varint count · per password: 32 bytes ·
+//                varint count · per selector: u8 starts with all commands · varint count ·
+//                per command rule: u8 is allowed · text name · key patterns as grants · varint count · per channel: word
+//   word         varint length · bytes
 //   grants       varint count · per grant: varint length · prefix · u8 permissions (1 read, 2 write)
 //   text         varint length · UTF-8
 //
 // Users are ascending by name, grants by prefix, tokens by id, each once, so that equal states have equal bytes.
+// The state has version 2 only while some user has rules.
 
 package enum AccessFormat {
-    /// The size of a SHA-256.
-    static let tokenDigestBytes = 32
     /// The first byte of an access command; the controller's commands use lower numbers.
     package static let commandNumber: UInt8 = 64
 
     static let stateVersion: UInt8 = 1
+    static let stateVersionWithRules: UInt8 = 2
     static let addUser: UInt8 = 1
     static let setPassword: UInt8 = 2
     static let setAdministrator: UInt8 = 3
@@ -38,6 +46,8 @@ package enum AccessFormat {
     static let removeToken: UInt8 = 8
     static let enable: UInt8 = 9
     static let bootstrap: UInt8 = 10
+    static let setUsers: UInt8 = 11
+    static let removeUsers: UInt8 = 12
 }
 
 extension AccessCommand {
@@ -87,6 +97,16 @@ extension AccessCommand {
             bytes.append(text: name)
             bytes.append(text: hash)
             bytes.append(flag: isRecovery)
+        case .setUsers(let edits, let isLoginDemanded):
+            bytes.append(AccessFormat.setUsers)
+            bytes.append(flag: isLoginDemanded)
+            bytes.append(list: edits) { bytes, edit in
+                bytes.append(text: edit.name)
+                bytes.append(list: edit.rules) { $0.append(lengthPrefixed: $1.word) }
+            }
+        case .removeUsers(let names):
+            bytes.append(AccessFormat.removeUsers)
+            bytes.append(list: names) { $0.append(text: $1) }
         }
         return bytes
     }
@@ -101,11 +121,25 @@ extension AccessCommand {
             throw .invalid(offset: 0, what: "access command \(number)")
         }
         let kind = try reader.readByte()
-        guard kind != AccessFormat.enable else {
-            self = .enable(try reader.readFlag())
-            try reader.expectEnd()
-            return
+        switch kind {
+        case AccessFormat.enable: self = .enable(try reader.readFlag())
+        case AccessFormat.setUsers:
+            let isLoginDemanded = try reader.readFlag()
+            var edits: [UserEdit] = []
+            for _ in 0..<(try reader.readCount(atMost: AccessLimits.usersMax)) { edits.append(try reader.readEdit()) }
+            self = .setUsers(edits, isLoginDemanded: isLoginDemanded)
+        case AccessFormat.removeUsers:
+            var names: [String] = []
+            for _ in 0..<(try reader.readCount(atMost: AccessLimits.usersMax)) {
+                names.append(try reader.readText(atMost: AccessLimits.nameBytesMax))
+            }
+            self = .removeUsers(names)
+        default: self = try AccessCommand(ofOneUser: kind, &reader)
         }
+        try reader.expectEnd()
+    }
+
+    private init(ofOneUser kind: UInt8, _ reader: inout ByteReader) throws(DecodingError) {
         let name = try reader.readText(atMost: AccessLimits.nameBytesMax)
         switch kind {
         case AccessFormat.addUser:
@@ -130,21 +164,21 @@ extension AccessCommand {
         case AccessFormat.removeUser: self = .removeUser(name)
         case AccessFormat.addToken:
             let id: UInt64 = try reader.readLittleEndian()
-            self = .addToken(name, id: id, digest: [UInt8](try reader.readBytes(AccessFormat.tokenDigestBytes)))
+            self = .addToken(name, id: id, digest: [UInt8](try reader.readBytes(AccessLimits.digestBytes)))
         case AccessFormat.removeToken: self = .removeToken(name, id: try reader.readLittleEndian())
         case AccessFormat.bootstrap:
             let hash = try reader.readText(atMost: AccessLimits.hashBytesMax)
             self = .bootstrap(name, hash: hash, isRecovery: try reader.readFlag())
         default: throw .invalid(offset: 1, what: "access command of kind \(kind)")
         }
-        try reader.expectEnd()
     }
 }
 
 extension AccessState {
     /// The encoded state; equal states always produce the same bytes.
     package var encoded: [UInt8] {
-        var bytes = [AccessFormat.stateVersion]
+        let hasRules = hasRules
+        var bytes = [hasRules ? AccessFormat.stateVersionWithRules : AccessFormat.stateVersion]
         bytes.append(flag: isEnabled)
         bytes.append(varint: revision)
         bytes.append(varint: UInt64(users.count))
@@ -159,6 +193,8 @@ extension AccessState {
                 bytes.append(littleEndian: id)
                 bytes += digest
             }
+            if hasRules { bytes.append(flag: user.rules != nil) }
+            if let rules = user.rules { bytes.append(rules: rules) }
         }
         return bytes
     }
@@ -169,7 +205,7 @@ extension AccessState {
     package init(_ bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(bytes)
         let version = try reader.readByte()
-        guard version == AccessFormat.stateVersion else {
+        guard version == AccessFormat.stateVersion || version == AccessFormat.stateVersionWithRules else {
             throw .invalid(offset: 0, what: "access state of version \(version)")
         }
         let isEnabled = try reader.readFlag()
@@ -195,7 +231,10 @@ extension AccessState {
                 let id: UInt64 = try reader.readLittleEndian()
                 if let lastToken, id <= lastToken { throw .invalid(offset: start, what: "tokens out of order") }
                 lastToken = id
-                user.tokens[id] = [UInt8](try reader.readBytes(AccessFormat.tokenDigestBytes))
+                user.tokens[id] = [UInt8](try reader.readBytes(AccessLimits.digestBytes))
+            }
+            if version == AccessFormat.stateVersionWithRules, try reader.readFlag() {
+                user.rules = try reader.readRules()
             }
             users[name] = user
         }
@@ -214,6 +253,25 @@ extension [UInt8] {
         for grant in grants {
             append(lengthPrefixed: grant.prefix)
             append(grant.permissions.rawValue)
+        }
+    }
+
+    fileprivate mutating func append<Item>(list: [Item], _ write: (inout [UInt8], Item) -> Void) {
+        append(varint: UInt64(list.count))
+        for item in list { write(&self, item) }
+    }
+
+    fileprivate mutating func append(rules: ACLRules) {
+        for flag in [rules.isOn, rules.acceptsAnyPassword, rules.skipsSanitizing] { append(flag: flag) }
+        append(list: rules.passwords) { $0 += $1 }
+        append(list: rules.selectors) { bytes, selector in
+            bytes.append(flag: selector.startsWithAllCommands)
+            bytes.append(list: selector.commands) { bytes, rule in
+                bytes.append(flag: rule.isAllowed)
+                bytes.append(text: rule.name)
+            }
+            bytes.append(selector.keys.map { AccessGrant($0.permissions, prefix: $0.pattern) })
+            bytes.append(list: selector.channels) { $0.append(lengthPrefixed: $1) }
         }
     }
 }
@@ -250,9 +308,11 @@ extension ByteReader {
         return text
     }
 
-    fileprivate mutating func readGrants() throws(DecodingError) -> [AccessGrant] {
+    fileprivate mutating func readGrants(
+        atMost countMax: Int = AccessLimits.grantsMax
+    ) throws(DecodingError) -> [AccessGrant] {
         var grants: [AccessGrant] = []
-        for _ in 0..<(try readCount(atMost: AccessLimits.grantsMax)) {
+        for _ in 0..<(try readCount(atMost: countMax)) {
             let start = offset
             let prefix = try readBlob(atMost: AccessLimits.prefixBytesMax)
             let permissions = Permissions(rawValue: try readByte())
@@ -262,6 +322,39 @@ extension ByteReader {
             grants.append(AccessGrant(permissions, prefix: prefix))
         }
         return grants
+    }
+
+    fileprivate mutating func readEdit() throws(DecodingError) -> UserEdit {
+        let name = try readText(atMost: AccessLimits.nameBytesMax)
+        var rules: [ACLRule] = []
+        for _ in 0..<(try readCount(atMost: AccessLimits.editBytesMax)) {
+            let start = offset
+            let word = try readBlob(atMost: AccessLimits.editBytesMax)
+            guard let rule = try? ACLRule(word) else { throw .invalid(offset: start, what: "an ACL rule") }
+            rules.append(rule)
+        }
+        return UserEdit(name, rules)
+    }
+
+    fileprivate mutating func readRules() throws(DecodingError) -> ACLRules {
+        var rules = ACLRules(isOn: try readFlag(), acceptsAnyPassword: try readFlag(), skipsSanitizing: try readFlag())
+        for _ in 0..<(try readCount(atMost: AccessLimits.passwordsMax)) {
+            rules.passwords.append([UInt8](try readBytes(AccessLimits.digestBytes)))
+        }
+        for _ in 0..<(try readCount(atMost: AccessLimits.selectorsMax)) {
+            var selector = ACLSelector(startsWithAllCommands: try readFlag())
+            for _ in 0..<(try readCount(atMost: AccessLimits.ruleBytesMax)) {
+                let isAllowed = try readFlag()
+                let name = try readText(atMost: AccessLimits.commandBytesMax)
+                selector.commands.append(CommandRule(isAllowed: isAllowed, name))
+            }
+            selector.keys = try readGrants(atMost: AccessLimits.ruleBytesMax).map { KeyRule($0.permissions, $0.prefix) }
+            for _ in 0..<(try readCount(atMost: AccessLimits.ruleBytesMax)) {
+                selector.channels.append(try readBlob(atMost: GlobPattern.bytesMax))
+            }
+            rules.selectors.append(selector)
+        }
+        return rules
     }
 
     fileprivate func expectEnd() throws(DecodingError) {

@@ -5,7 +5,7 @@ package import KVRequests
 /// A pure state machine in group 0, next to the controller's. Every replica applies the commands in log order and
 /// refuses the same ones. Passwords arrive as slow hashes and tokens as digests, so no log or tablet holds a secret.
 package struct AccessState: Sendable, Equatable {
-    /// Whether clients must authenticate; a node's configuration can also require that.
+    /// Whether an administrator has turned authentication on; see also `requiresLogin`.
     package private(set) var isEnabled = false
     /// The users by name.
     package private(set) var users: [String: AccessUser] = [:]
@@ -46,23 +46,29 @@ package struct AccessState: Sendable, Equatable {
         return .applied
     }
 
-    /// Whether any administrator has a password.
-    package var hasAdministrator: Bool {
-        users.values.contains { $0.isAdministrator && !$0.passwordHash.isEmpty }
-    }
+    /// Whether any administrator can log in with a password.
+    package var hasAdministrator: Bool { users.values.contains { $0.isAdministrator && $0.isOn && $0.hasPassword } }
+
+    /// Whether the state needs `FeatureLevel.installations`.
+    package var hasRules: Bool { users.values.contains { $0.rules != nil } }
+
+    /// Whether clients must authenticate; a node's configuration can also require that.
+    package var requiresLogin: Bool { isEnabled || isDefaultClosed }
+
+    /// Whether ACL rules have turned the user `default` off or given it a password.
+    package var isDefaultClosed: Bool { defaultRules?.isOpen == false }
+
+    /// Whether nothing in this state restricts the clients that have not logged in.
+    var isOpen: Bool { !isEnabled && defaultRules == nil }
+
+    private var defaultRules: ACLRules? { users[AccessUser.defaultName]?.rules }
 
     private mutating func take(_ command: AccessCommand) throws(ServiceError) {
         let revision = revision
         switch command {
         case .addUser(let name, let isAdministrator, let hash, let grants):
-            if let fault = AccessLimits.fault(ofName: name) { throw ServiceError(.badRequest, fault) }
             guard users[name] == nil else { throw ServiceError(.accessConflict, "user '\(name)' already exists") }
-            guard users.count < AccessLimits.usersMax else {
-                throw ServiceError(
-                    .accessConflict,
-                    "the limit of \(users.count) users has been reached; remove one first"
-                )
-            }
+            try checkNewUser(name)
             var user = AccessUser(
                 isAdministrator: isAdministrator,
                 passwordHash: hash,
@@ -71,18 +77,32 @@ package struct AccessState: Sendable, Equatable {
             try user.grant(grants)
             users[name] = user
         case .setPassword(let name, let hash):
-            try change(name) { (user) throws(ServiceError) in
-                user.passwordHash = hash
-                user.credentialVersion = revision
-            }
+            try change(name) { (user) throws(ServiceError) in user.setPassword(hash: hash, revision: revision) }
         case .setAdministrator(let name, let isAdministrator):
-            try change(name) { (user) throws(ServiceError) in user.isAdministrator = isAdministrator }
+            try change(name) { (user) throws(ServiceError) in user.setAdministrator(isAdministrator) }
         case .grant(let name, let grants):
             try change(name) { (user) throws(ServiceError) in try user.grant(grants) }
         case .revoke(let name, let prefixes):
-            try change(name) { (user) throws(ServiceError) in user.grants.removeAll { prefixes.contains($0.prefix) } }
+            try change(name) { (user) throws(ServiceError) in
+                user.grants.removeAll { prefixes.contains($0.prefix) }
+                for prefix in prefixes { user.setKeyPattern(for: prefix, to: []) }
+            }
         case .removeUser(let name):
-            guard users.removeValue(forKey: name) != nil else { throw Self.unknown(name) }
+            guard users[name] != nil else { throw Self.unknown(name) }
+            try remove(name)
+        case .removeUsers(let names): for name in names { try remove(name) }
+        case .setUsers(let edits, let isLoginDemanded):
+            for edit in edits {
+                do throws(ServiceError) {
+                    try set(edit, isLoginRequired: isEnabled || isLoginDemanded)
+                } catch {
+                    throw edits.count == 1 ? error : ServiceError(error.code, "user '\(edit.name)': \(error.message)")
+                }
+            }
+            guard !hasRules || encoded.count <= AccessLimits.stateBytesMax else {
+                let text = "all users together may take \(AccessLimits.stateBytesMax) bytes; remove users or rules"
+                throw ServiceError(.accessConflict, text)
+            }
         case .addToken(let name, let id, let digest):
             let isTaken = users.values.contains { $0.tokens[id] != nil }
             try change(name) { (user) throws(ServiceError) in
@@ -98,23 +118,74 @@ package struct AccessState: Sendable, Equatable {
                 }
                 user.credentialVersion = revision
             }
-        case .enable(let isOn): isEnabled = isOn
+        case .enable(let isOn):
+            guard !isOn || defaultRules?.isOpen != true else {
+                let text = "the user 'default' accepts any password: give it a password or turn it off first"
+                throw ServiceError(.accessConflict, text)
+            }
+            isEnabled = isOn
         case .bootstrap(let name, let hash, let isRecovery):
             if let fault = AccessLimits.fault(ofName: name) { throw ServiceError(.badRequest, fault) }
             guard isRecovery || !hasAdministrator else { return }
             var user = users[name] ?? AccessUser(isAdministrator: true, passwordHash: hash)
-            user.isAdministrator = true
-            user.passwordHash = hash
-            user.credentialVersion = revision
-            users[name] = user
+            user.setAdministrator(true)
+            user.setPassword(hash: hash, revision: revision)
+            user.rules?.isOn = true
+            try store(user, as: name)
         }
-        guard hasAdministrator || !isEnabled else {
+        let isAnyoneAdministrator = !requiresLogin && users[AccessUser.defaultName]?.isAdministrator == true
+        guard hasAdministrator || isOpen || isAnyoneAdministrator else {
             throw ServiceError(
                 .accessConflict,
                 "this would lock everyone out: the cluster needs an administrator with a password"
-                    + " while authentication is on"
+                    + " while authentication is on or the user 'default' is restricted."
+                    + " Create one first; in ACL rules, that is 'on >password ~* &* +@all'"
             )
         }
+    }
+
+    private func checkNewUser(_ name: String) throws(ServiceError) {
+        if let fault = AccessLimits.fault(ofName: name) { throw ServiceError(.badRequest, fault) }
+        guard users.count < AccessLimits.usersMax else {
+            throw ServiceError(.accessConflict, "the limit of \(users.count) users has been reached; remove one first")
+        }
+    }
+
+    private mutating func set(_ edit: UserEdit, isLoginRequired: Bool) throws(ServiceError) {
+        let isDefault = edit.name == AccessUser.defaultName
+        var user = users[edit.name] ?? (isDefault && !isLoginRequired ? .openDefault : .blank)
+        if users[edit.name] == nil {
+            try checkNewUser(edit.name)
+            user.credentialVersion = revision
+        }
+        try user.apply(edit.rules, revision: revision)
+        if isDefault, isLoginRequired, user.rules?.isOpen == true {
+            throw ServiceError(
+                .accessConflict,
+                "this cluster requires logins, so the user 'default' cannot be 'on' with 'nopass';"
+                    + " give it a password or turn it off"
+            )
+        }
+        if isDefault, user.rules == AccessUser.openDefault.rules, user.tokens.isEmpty {
+            users[edit.name] = nil
+        } else {
+            try store(user, as: edit.name)
+        }
+    }
+
+    private mutating func remove(_ name: String) throws(ServiceError) {
+        // Removing this user's rules could open the cluster to everyone.
+        guard name != AccessUser.defaultName || defaultRules == nil else {
+            throw ServiceError(.accessConflict, "The 'default' user cannot be removed; use the rule 'off' instead")
+        }
+        users[name] = nil
+    }
+
+    private mutating func store(_ user: AccessUser, as name: String) throws(ServiceError) {
+        if let fault = user.faultOfRules { throw ServiceError(.badRequest, fault) }
+        users[name] = user
+        // Rules that say nothing are dropped. Those of `default` still say that clients must log in.
+        if user.rules == ACLRules(), name != AccessUser.defaultName { users[name]?.rules = nil }
     }
 
     private mutating func change(
@@ -123,7 +194,7 @@ package struct AccessState: Sendable, Equatable {
     ) throws(ServiceError) {
         guard var user = users[name] else { throw Self.unknown(name) }
         try body(&user)
-        users[name] = user
+        try store(user, as: name)
     }
 
     private static func unknown(_ name: String) -> ServiceError {
@@ -137,6 +208,10 @@ extension AccessUser {
         for grant in added {
             guard grant.prefix.count <= AccessLimits.prefixBytesMax, !grant.permissions.isEmpty else {
                 throw ServiceError(.badRequest, "a prefix may have at most \(AccessLimits.prefixBytesMax) bytes")
+            }
+            guard !hasSelectors else {
+                setKeyPattern(for: grant.prefix, to: grant.permissions)
+                continue
             }
             grants.removeAll { $0.prefix == grant.prefix }
             grants.append(grant)
@@ -166,6 +241,20 @@ package enum AccessCommand: Sendable, Equatable {
     ///
     /// If `isRecovery` is true, the user's password is set even if an administrator already exists.
     case bootstrap(String, hash: String, isRecovery: Bool)
+    /// Applies ACL rules to users, all or nothing.
+    ///
+    /// `isLoginDemanded` says whether the configuration of the client's node requires logins.
+    case setUsers([UserEdit], isLoginDemanded: Bool)
+    /// Removes those of the users that exist, all or nothing.
+    case removeUsers([String])
+
+    /// Whether only nodes with `FeatureLevel.installations` can decode the command.
+    package var needsRules: Bool {
+        switch self {
+        case .setUsers, .removeUsers: true
+        default: false
+        }
+    }
 
     /// The action and the affected user, without secrets, for the audit log.
     package var summary: (action: String, subject: String) {
@@ -180,6 +269,8 @@ package enum AccessCommand: Sendable, Equatable {
         case .removeToken(let name, _): ("user token remove", name)
         case .enable(let isOn): (isOn ? "auth enable" : "auth disable", "")
         case .bootstrap(let name, _, let isRecovery): (isRecovery ? "recover" : "bootstrap", name)
+        case .setUsers(let edits, _): ("user set", edits.map(\.name).joined(separator: " "))
+        case .removeUsers(let names): ("user remove", names.joined(separator: " "))
         }
     }
 }

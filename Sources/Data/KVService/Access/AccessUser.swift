@@ -40,6 +40,8 @@ package struct AccessGrant: Sendable, Equatable {
 /// A user account as it is stored in group 0.
 package struct AccessUser: Sendable, Equatable {
     /// An administrator may use all keys and all administration commands.
+    ///
+    /// A user with selectors is an administrator if one of them is unrestricted.
     package var isAdministrator: Bool
     /// A slow hash in crypt(5) format; empty if the user has no password.
     package var passwordHash: String
@@ -51,6 +53,8 @@ package struct AccessUser: Sendable, Equatable {
     package var grants: [AccessGrant]
     /// SHA-256 of each token's secret, by the token's id.
     package var tokens: [UInt64: [UInt8]]
+    /// Nil unless ACL rules have given the user something that the other fields cannot express.
+    package var rules: ACLRules?
 
     package init(isAdministrator: Bool, passwordHash: String, credentialVersion: UInt64 = 1, grants: [AccessGrant] = [])
     {
@@ -74,6 +78,21 @@ package enum AccessLimits {
     /// The longest password that crypt(3) accepts, without the NUL.
     package static let passwordBytesMax = 511
     package static let prefixBytesMax = 1024
+    /// The size of a SHA-256.
+    static let digestBytes = 32
+    /// How many passwords ACL rules may give a user.
+    static let passwordsMax = 64
+    static let selectorsMax = 64
+    /// How many rules a selector may have.
+    static let rulesMax = 1_024
+    /// The longest rule about a command.
+    static let commandBytesMax = 64
+    /// The total size of the rules in a user's selectors.
+    static let ruleBytesMax = 64 << 10
+    /// The size of the rules in one change, and so of an imported file.
+    package static let editBytesMax = 1 << 20
+    /// ACL rules may not grow the stored users beyond this size, because every change rewrites all of them.
+    static let stateBytesMax = 4 << 20
 
     /// Why the name is invalid; nil if it is valid.
     package static func fault(ofName name: String) -> String? {

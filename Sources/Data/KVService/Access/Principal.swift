@@ -9,9 +9,14 @@ package struct Principal: Sendable, Equatable {
     package let grants: [AccessGrant]
     /// The version of the credentials that the user logged in with.
     package let credentialVersion: UInt64
+    /// The user's selectors, which replace grants; nil for administrators and for users without selectors.
+    ///
+    /// Only `AccessControl` can compile them. Until then, such a user has no permissions.
+    package private(set) var permit: Permit?
 
-    package init(_ name: String, _ user: AccessUser) {
+    package init(_ name: String, _ user: AccessUser, permit: Permit? = nil) {
         self.name = name
+        self.permit = permit
         isAdministrator = user.isAdministrator
         grants = user.grants
         credentialVersion = user.credentialVersion
@@ -26,6 +31,28 @@ package struct Principal: Sendable, Equatable {
         isAdministrator = false
         grants = []
     }
+
+    /// This user with only some of its selectors.
+    func limited(to part: Permit) -> Principal {
+        var principal = self
+        principal.permit = part
+        return principal
+    }
+
+    /// This user with only the selectors that allow all of the named Redis commands.
+    ///
+    /// - Throws: `permissionDenied` if the user has selectors, but none of them does.
+    package func running(_ commands: [String]) throws(ServiceError) -> Principal {
+        guard let permit else { return self }
+        guard let part = permit.part(allowing: commands) else { throw .commandDenied(commands) }
+        return limited(to: part)
+    }
+
+    /// This user with both permissions for every key for which its selectors give either.
+    ///
+    /// The requests of a Redis command are checked against this, after the command itself has passed the exact rules.
+    /// A command can need less than its requests: APPEND, for example, needs only `%W`.
+    package var widened: Principal { permit?.widened.map(limited(to:)) ?? self }
 
     /// Whether the user may read and write every key outside `Database.system`.
     package var isUnrestricted: Bool { isAdministrator || grants.first == AccessGrant(.all, prefix: []) }
@@ -44,17 +71,19 @@ package struct Principal: Sendable, Equatable {
             if name.starts(with: grant.prefix) { missing.subtract(grant.permissions) }
             if missing.isEmpty { return true }
         }
-        return false
+        return permit?.allows(permissions, name: name) ?? false
     }
 
     /// The key prefixes that the user may read, sorted and non-overlapping.
+    ///
+    /// If the user has patterns that are not plain prefixes, only some of the keys under these prefixes are readable.
     package var readablePrefixes: [[UInt8]] {
         if isAdministrator { return [[]] }
         var prefixes: [[UInt8]] = []
-        for grant in grants where grant.permissions.contains(.read) {
-            // The grants are sorted, so if any collected prefix covers this grant, it is the last one in `prefixes`.
-            if let last = prefixes.last, grant.prefix.starts(with: last) { continue }
-            prefixes.append(grant.prefix)
+        for prefix in permit?.readPrefixes ?? grants.filter({ $0.permissions.contains(.read) }).map(\.prefix) {
+            // The input is sorted, so if any collected prefix covers this one, it is the last one in `prefixes`.
+            if let last = prefixes.last, prefix.starts(with: last) { continue }
+            prefixes.append(prefix)
         }
         return prefixes
     }

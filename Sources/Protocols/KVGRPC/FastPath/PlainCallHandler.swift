@@ -119,7 +119,9 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
     /// The caller's session; nil if the credentials are missing, wrong or not cached.
     private func session(for call: PlainCall) -> ClientSession? {
         let session = ClientSession(server.service, server.authenticator?.control, isForOneRequest: true)
-        guard let authenticator = server.authenticator, authenticator.control.isRequired else { return session }
+        guard let authenticator = server.authenticator, authenticator.control.isChecking,
+            authenticator.examines(call.authorization)
+        else { return session }
         guard let principal = call.authorization.flatMap(authenticator.proven) else { return nil }
         session.begin(as: principal)
         return session

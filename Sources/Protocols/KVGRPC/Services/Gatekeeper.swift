@@ -7,7 +7,7 @@ import NIOCore
 ///
 /// An unauthenticated client can therefore make the server buffer only one flow-control window per call.
 struct Gatekeeper: ServerInterceptor {
-    /// The session of the current call; nil if no login is required.
+    /// The session of the current call; nil if the call needs no login.
     @TaskLocal static var admitted: ClientSession?
 
     let server: GRPCServerContext
@@ -18,7 +18,8 @@ struct Gatekeeper: ServerInterceptor {
         next:
             @Sendable (StreamingServerRequest<Input>, ServerContext) async throws -> StreamingServerResponse<Output>
     ) async throws -> StreamingServerResponse<Output> {
-        guard let authenticator = server.authenticator, authenticator.control.isRequired,
+        guard let authenticator = server.authenticator, authenticator.control.isChecking,
+            authenticator.examines(request.metadata.first("authorization")),
             let method = GRPCMethod(context.descriptor), !method.isOpen
         else { return try await next(request, context) }
         let started = NIODeadline.now()

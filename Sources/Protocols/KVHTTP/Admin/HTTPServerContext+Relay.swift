@@ -117,15 +117,15 @@ extension HTTPServerContext {
         guard path.hasPrefix("/admin/") || path == Endpoint.status.rawValue || Self.openPaths.contains(path) else {
             throw HTTPFailure(.notFound, "not_found", "only /admin, /status and the health checks are relayed")
         }
-        guard let control = authenticator?.control, control.isRequired else { return }
-        guard let claimed, let user = control.renewed(claimed) else {
+        guard let control = authenticator?.control, !control.isOpen else { return }
+        guard let user = claimed.map(control.renewed) ?? control.anonymous else {
             // The client's credentials may be valid, so the error must be retryable.
             let text =
                 "the forwarding node requires no login, or knows other credentials for this user;"
                 + " try again, or send the request to another node"
             throw HTTPFailure(ServiceError(.unavailable, text))
         }
-        guard user.isAdministrator || path == Self.passwordPath(user.name) else {
+        guard user.isAdministrator || isOwnPassword(path, of: user.name) else {
             throw HTTPFailure(ServiceError(.permissionDenied, "only administrators may use this route"))
         }
     }

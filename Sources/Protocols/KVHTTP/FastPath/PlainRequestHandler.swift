@@ -171,9 +171,14 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         context.write(data, promise: promise)
     }
 
-    /// Whether login is off, or the request's credentials can be verified from memory.
+    /// Whether the request needs no login, or the request's credentials can be verified from memory.
     private func isProven(_ request: PlainRequest) -> Bool {
-        guard let authenticator = server.authenticator, authenticator.control.isRequired else { return true }
+        guard let authenticator = server.authenticator, authenticator.control.isChecking else { return true }
+        guard authenticator.examines(request.authorization) else {
+            // An earlier request on this connection may have had credentials.
+            if proven.take() != nil { session.begin(as: nil) }
+            return true
+        }
         guard let field = request.authorization.map({ [UInt8]($0.utf8) }) else { return false }
         let generation = authenticator.control.generation
         if let proven, proven.generation == generation, isEqualInConstantTime(proven.field, field) { return true }

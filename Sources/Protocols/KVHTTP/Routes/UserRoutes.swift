@@ -12,12 +12,14 @@ import Synchronization
 //   GET    /admin/v1/auth                                 whether login is required
 //   PUT    /admin/v1/auth?enabled=true|false
 //   GET    /admin/v1/users                                names, rights and token ids, no secrets
+//   POST   /admin/v1/users                                imports the users.acl file in the body
 //   PUT    /admin/v1/users/{name}[?admin=true]            adds a user; the body is the optional password
 //   DELETE /admin/v1/users/{name}
 //   PUT    /admin/v1/users/{name}/password                the body is the password; a user may change its own
 //   PUT    /admin/v1/users/{name}/admin?is=true|false
 //   PUT    /admin/v1/users/{name}/grants?permissions=rw&prefix=…
 //   DELETE /admin/v1/users/{name}/grants?prefix=…
+//   POST   /admin/v1/users/{name}/rules                   the body has the rules of ACL SETUSER
 //   POST   /admin/v1/users/{name}/tokens                  creates a token, which is shown only once
 //   DELETE /admin/v1/users/{name}/tokens/{id}
 
@@ -44,10 +46,16 @@ extension HTTPServerContext {
             return try await authentication(request.method, target, users, authenticator.control)
         case ("users", 1):
             endpoint = .users
-            guard request.method == .get else { throw notAllowed("GET") }
+            guard request.method == .get || request.method == .post else { throw notAllowed("GET, POST") }
             try target.check([])
+            if request.method == .post {
+                let edits = try await setUsers(request, context, users, authenticator.control) {
+                    (body, catalog) throws(ServiceError) in try UserEdit.parse(file: body, catalog)
+                }
+                return json(.ok, fields: ["users": edits.map(\.name)])
+            }
             let state = authenticator.control.current
-            return json(.ok, fields: ["enabled": state.isEnabled, "users": state.userDescriptions])
+            return json(.ok, fields: ["enabled": state.requiresLogin, "users": state.userDescriptions])
         case ("users", 2...4):
             endpoint = .user
             guard let name = percentDecoded(parts[1].utf8) else {
@@ -69,6 +77,29 @@ extension HTTPServerContext {
         }
     }
 
+    /// Applies the ACL rules in the request's body, all or nothing.
+    fileprivate func setUsers(
+        _ request: Request,
+        _ context: HTTPContext,
+        _ users: any AccessAdministration,
+        _ control: AccessControl,
+        parse: ([UInt8], CommandCatalog) throws(ServiceError) -> [UserEdit]
+    ) async throws(HTTPFailure) -> [UserEdit] {
+        let bytesMax = AccessLimits.editBytesMax
+        let body = try await readBody(request, context, bodies, bytesMax: bytesMax, timeout: settings.bodyTimeout)
+        adminCall?.findings.withLock { $0.body = body }
+        let edits: [UserEdit]
+        do throws(ServiceError) {
+            edits = try parse(body, control.catalog)
+        } catch {
+            throw HTTPFailure(error)
+        }
+        let subject = edits.map { edits.count == 1 ? $0.redacted : $0.name }.joined(separator: " ")
+        adminCall?.findings.withLock { $0.subject = subject }
+        try await UserChange.apply(.setUsers(edits, isLoginDemanded: control.isRequiredByConfiguration), users)
+        return edits
+    }
+
     private func authentication(
         _ method: HTTPRequest.Method,
         _ target: Target,
@@ -85,8 +116,9 @@ extension HTTPServerContext {
         }
         let state = control.current
         let status = AuthenticationStatus(
-            enabled: state.isEnabled,
+            enabled: state.requiresLogin,
             requiredByConfiguration: control.isRequiredByConfiguration,
+            requiredByDefaultUser: state.isDefaultClosed,
             users: state.users.count,
             administrators: state.users.values.count { $0.isAdministrator }
         )
@@ -138,15 +170,20 @@ private struct UserChange {
         case ("grants", 1, .delete):
             try target.check(["prefix"])
             guard let prefix = target.bytes("prefix") else { throw .badRequest("'prefix' is missing") }
-            if let user = authenticator.control.current.users[name],
-                !user.grants.contains(where: { $0.prefix == prefix })
-            {
-                let all = user.grants.map { "'\(String(decoding: $0.prefix, as: UTF8.self))'" }.joined(separator: ", ")
+            if let user = authenticator.control.current.users[name], !user.hasGrant(for: prefix) {
+                let held = user.hasSelectors ? user.selectors[0].keyWords : user.grants.map(\.prefix)
+                let all = held.map { "'\(String(decoding: $0, as: UTF8.self))'" }.joined(separator: ", ")
                 let text =
                     "'\(name)' has no grant for this exact prefix; its grants: \(all.isEmpty ? "none" : all)"
                 throw HTTPFailure(ServiceError(.accessNotFound, text))
             }
             return try await done(.revoke(name, prefixes: [prefix]))
+        case ("rules", 1, .post):
+            try target.check([])
+            _ = try await server.setUsers(request, context, users, authenticator.control) {
+                (body, catalog) throws(ServiceError) in [try UserEdit.parse(name, text: body, catalog)]
+            }
+            return Response(status: .noContent)
         case ("tokens", 1, .post):
             try target.check([])
             return try await addToken()
@@ -211,9 +248,10 @@ extension AccessState {
             UserDescription(
                 name: name,
                 admin: user.isAdministrator,
-                hasPassword: !user.passwordHash.isEmpty,
+                hasPassword: user.hasPassword,
                 grants: user.grants.map { .init(permissions: $0.permissions.text, prefix: $0.prefix) },
-                tokens: user.tokens.keys.ordered().map(hexadecimal)
+                tokens: user.tokens.keys.ordered().map(hexadecimal),
+                rules: user.rules.map { _ in String(decoding: user.ruleText(withPasswords: false), as: UTF8.self) }
             )
         }
     }

@@ -15,6 +15,8 @@ struct Blocking: CommandHandlers {
         /// The id is chosen at random when the client first blocks.
         fileprivate var claim: ClaimStamp?
         fileprivate var sequence: UInt64?
+        /// The blocked command with its stored keys, kept to check it again if its user changes.
+        fileprivate var command: CommandQueue.Queued?
         /// Whether the wait was ended early.
         fileprivate var isInterrupted = false
         fileprivate var errorLine: String?
@@ -36,6 +38,7 @@ struct Blocking: CommandHandlers {
 
     /// The sequence number of the blocked command; nil if no command is blocked.
     var blockedSequence: UInt64? { state.sequence }
+    var blockedCommand: CommandQueue.Queued? { isBlocked ? state.command : nil }
     /// The error to send when a wait is interrupted; if nil, the client gets a null reply instead.
     var interruptionLine: String? { state.errorLine }
 
@@ -50,7 +53,10 @@ struct Blocking: CommandHandlers {
     typealias ElementWriter = @Sendable (_ reply: OwnedReply, _ output: inout ByteBuffer, _ isRESP3: Bool) -> Void
 
     /// Reserves the reply slot for a blocking command, and calls `start` once all earlier commands are answered.
-    func begin(_ start: @escaping (_ sequence: UInt64) -> Void) {
+    ///
+    /// Pass the `arguments` of a command that waits for keys.
+    func begin(_ arguments: Arguments? = nil, _ start: @escaping (_ sequence: UInt64) -> Void) {
+        state.command = arguments.map { CommandQueue.Queued(Int(session.dispatcher.current.command), $0) }
         let sequence = expectCustom(.write)
         (state.sequence, state.isInterrupted, state.errorLine) = (sequence, false, nil)
         session.pipeline.runAlone(sequence) { start(sequence) }
@@ -97,7 +103,7 @@ struct Blocking: CommandHandlers {
 
     /// Marks the wait as over; the caller then answers the command.
     func leave(_ sequence: UInt64) {
-        (state.sequence, state.follower) = (nil, nil)
+        (state.sequence, state.follower, state.command) = (nil, nil, nil)
         // Restart the timer, so that time spent blocked does not count as latency.
         if !session.isClosed, session.replies.contains(sequence) {
             session.replies[sequence].startedAt = loop.turnTime()

@@ -49,7 +49,7 @@ struct StreamReads: CommandHandlers {
             milliseconds: UInt64(options.blockMilliseconds ?? 0)
         )
         Self.noteConsumer(options, arguments, in: &read.notes)
-        session.blocking.begin { [read] sequence in findEnds(for: read, sequence) }
+        session.blocking.begin(arguments) { [read] sequence in findEnds(for: read, sequence) }
     }
 
     /// Resolves the special ids `$` and `+` by reading the last id of each stream that uses them.

@@ -3,13 +3,20 @@ import KVRequests
 
 // Commands on collections share one handler, which passes their arguments unchanged to `KVCollections`.
 
+/// The commands for which Redis's `@fast` differs from `isQuick`; an ACL rule must cover the same commands in both.
+private let ratedOtherwiseByRedis: Set<CollectionCommand> = [
+    .lpop, .rpop, .spop, .zpopmin, .zpopmax, .xautoclaim, .lindex, .lset, .lmove, .rpoplpush, .pfcount, .geoadd,
+    .geodist, .geohash, .geopos,
+]
+
 extension Command {
     /// Creates the table entry for a collection command; `shape` sets the format of expiry times in its reply.
     init(_ command: CollectionCommand, named name: String? = nil, shape: ReplyShape = .result, _ summary: String? = nil)
     {
         let summary = summary ?? command.row.summary ?? ""
         var flags: Flags = command.isWrite ? .write : .readOnly
-        if command.isQuick { flags.insert(.fast) } else if !command.isWrite { flags.insert(.mayBeLong) }
+        if command.isQuick != ratedOtherwiseByRedis.contains(command) { flags.insert(.fast) }
+        if !command.isQuick, !command.isWrite { flags.insert(.mayBeLong) }
         if command.keyLayout == .radius { flags.formUnion([.mayOnlyRead, .mayBeLong]) }
         self.init(name ?? command.name, command.arity, flags, keys: CommandKeys(of: command), summary) {
             (session, arguments) throws(RESPError) in
@@ -24,9 +31,15 @@ extension Command {
 
 extension CommandKeys {
     fileprivate init(of command: CollectionCommand) {
-        let use: Use = command.isWrite ? .readAndUpdate : .read
+        let use: Use = !command.isWrite ? .read : command.revealsContent ? .readAndUpdate : .update
         let uses: [Use] =
-            command.storesInFirstKey ? [.overwrite, .read] : command.mergesIntoFirstKey ? [use, .read] : [use]
+            if command.storesInFirstKey {
+                [.overwrite, .read]
+            } else if command.mergesIntoFirstKey {
+                [.readAndUpdate, .read]
+            } else {
+                command.isWrite && command.keyLayout == .firstTwo ? [.readAndDelete, .insert] : [use]
+            }
         switch command.keyLayout {
         case .first: self = .first(use)
         case .firstTwo: self.init(first: 1, last: 2, step: 1, uses: uses)

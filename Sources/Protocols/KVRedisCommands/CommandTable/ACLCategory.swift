@@ -1,6 +1,4 @@
-/// A category of Redis's ACL rules, as COMMAND reports it.
-///
-/// Access control does not use categories.
+/// A category of Redis's ACL rules; see `DescribedCommand.categories` for the commands that it covers.
 enum ACLCategory: String {
     case keyspace, string, hash, list, set, sortedset, bitmap
     case hyperloglog, geo, stream

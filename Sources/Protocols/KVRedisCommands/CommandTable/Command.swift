@@ -33,6 +33,11 @@ struct Command: Sendable {
         static let blocking = Flags(rawValue: 1 << 24)
     }
 
+    /// Which arguments name channels that the user needs permission for.
+    enum Channels {
+        case first, all, patterns
+    }
+
     /// Parses the arguments, then either replies or adds requests to the connection's batch.
     typealias Handler = @Sendable (RedisSession, Arguments) throws(RESPError) -> Void
 
@@ -42,6 +47,7 @@ struct Command: Sendable {
     let arity: Int
     let flags: Flags
     let keys: CommandKeys
+    let channels: Channels?
     /// The command's ACL categories, which default to the category of its command group.
     ///
     /// COMMAND also reports the categories that the command's flags imply.
@@ -65,6 +71,7 @@ struct Command: Sendable {
         _ arity: Int,
         _ flags: Flags,
         keys: CommandKeys = .none,
+        channels: Channels? = nil,
         categories: Set<ACLCategory> = [],
         routing: ClusterRouting? = nil,
         subcommands: [Subcommand] = [],
@@ -75,6 +82,7 @@ struct Command: Sendable {
         self.arity = arity
         self.flags = subcommands.isEmpty ? flags : flags.union(.container)
         self.keys = keys
+        self.channels = channels
         self.categories = categories
         self.routing = routing
         self.subcommands = subcommands
@@ -90,6 +98,13 @@ struct Command: Sendable {
     func nested(_ handler: @escaping Handler) -> Command {
         var command = self
         command.nestedHandler = handler
+        return command
+    }
+
+    /// Returns a copy of this command with these ACL categories instead of its group's.
+    func categorized(as categories: Set<ACLCategory>) -> Command {
+        var command = self
+        command.categories = categories
         return command
     }
 

@@ -62,6 +62,7 @@ enum DescribedCommand {
             found.formUnion(command.categories.union(part.categories))
             isHelp = part.name == Subcommand.help.name
         }
+        if found.contains(.fast) { found.remove(.slow) }
         if command.flags.contains(.blocking) { found.insert(.blocking) }
         if found.contains(where: \.isAboutData), !isHelp {
             if command.flags.contains(.write) { found.insert(.write) }

@@ -3,7 +3,7 @@ import KVBase
 import KVService
 import NIOCore
 
-// Users are managed with `kvctl user`. ACL shows them in Redis's notation, for administration tools.
+// ACL shows and changes the same users as `kvctl user`. docs/operations/acl.md
 
 extension CommandGroup {
     /// ACL, which COMMAND DOCS lists as a server command.
@@ -11,8 +11,13 @@ extension CommandGroup {
 }
 
 private let entries: [Command] = [
-    Command("acl", -2, [.loading], subcommands: subcommands, "Shows users and their permissions.") {
+    Command("acl", -2, [.loading], subcommands: subcommands, "Shows and changes users and their permissions.") {
         (session, arguments) throws(RESPError) in
+        try ACLCommands(session: session).acl(arguments)
+    }.nested { (session, arguments) throws(RESPError) in
+        guard !arguments.matches(1, "SETUSER"), !arguments.matches(1, "DELUSER") else {
+            throw .line("ERR users cannot be changed inside MULTI; send the command on its own, which is atomic")
+        }
         try ACLCommands(session: session).acl(arguments)
     }
 ]
@@ -21,6 +26,7 @@ private let restricted: Set<ACLCategory> = [.admin, .dangerous]
 
 private let subcommands: [Subcommand] = [
     Subcommand("cat", -2, "CAT [category]", "Lists the categories, or the commands of one."),
+    Subcommand("deluser", -3, categories: restricted, "DELUSER user …", "Removes users from the cluster."),
     Subcommand(
         "dryrun",
         -4,
@@ -38,14 +44,21 @@ private let subcommands: [Subcommand] = [
         "LOG [count | RESET]",
         "Returns or clears this node's latest failed logins and refused commands."
     ),
+    Subcommand("save", 2, categories: restricted, "SAVE", "Does nothing: every change of users is already durable."),
+    Subcommand(
+        "setuser",
+        -3,
+        categories: restricted,
+        "SETUSER user [rule …]",
+        "Creates or changes a user of the cluster."
+    ),
     Subcommand("users", 2, categories: restricted, "USERS", "Lists the names of the users."),
     Subcommand("whoami", 2, "WHOAMI", "Returns the user of this connection."),
     .help,
 ]
 
 private let refusals: [RefusedCommands] = [
-    RefusedCommands(of: "acl", "setuser deluser", "use kvctl user to manage users and permissions"),
-    RefusedCommands(of: "acl", "load save", "users are stored in the cluster; use kvctl user to manage them"),
+    RefusedCommands(of: "acl", "load", "users are stored in the cluster; load a file with kvctl user import")
 ]
 
 // MARK: Handlers
@@ -58,11 +71,14 @@ struct ACLCommands: CommandHandlers {
         if arguments.matches(1, "WHOAMI") { return reply { [name = service.name] output, _ in output.writeBulk(name) } }
         if arguments.matches(1, "CAT") { return try listCategories(arguments) }
         if arguments.matches(1, "GENPASS") { return try generatePassword(arguments) }
-        guard service.isAdministrator else { throw .line("NOPERM only administrators may inspect users") }
+        guard service.mayAdminister else { throw .line("NOPERM only administrators may inspect or change users") }
+        if arguments.matches(1, "SETUSER") { return try UserCommands(session: session).setUser(arguments) }
+        if arguments.matches(1, "DELUSER") { return try UserCommands(session: session).deleteUsers(arguments) }
+        if arguments.matches(1, "SAVE") { return replyOK() }
         if arguments.matches(1, "LOG") { return try showDenials(arguments) }
         let users = ACLUser.all(shared.authenticator?.control)
         if arguments.matches(1, "USERS") { return reply(users.map(\.name)) }
-        if arguments.matches(1, "LIST") { return reply(users.map(\.rules)) }
+        if arguments.matches(1, "LIST") { return reply { output, _ in output.writeBulks(users.map(\.line)) } }
         let user = users.first { $0.name == arguments.text(2) }
         if arguments.matches(1, "GETUSER") {
             return reply { output, isRESP3 in
@@ -93,7 +109,11 @@ struct ACLCommands: CommandHandlers {
     private func generatePassword(_ arguments: Arguments) throws(RESPError) {
         guard arguments.count <= 3 else { throw .syntax }
         let bits = arguments.count == 3 ? try arguments.integer(2) : 256
-        guard (1...4_096).contains(bits) else { throw .line("ERR ACL GENPASS argument must be 1 to 4096 bits") }
+        guard (1...4_096).contains(bits) else {
+            throw .line(
+                "ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096"
+            )
+        }
         // The system's generator is cryptographically secure.
         let digits = (0..<(bits + 3) / 4).map { _ in String(Int.random(in: 0..<16), radix: 16) }.joined()
         reply { output, _ in output.writeBulk(digits) }
@@ -113,8 +133,9 @@ struct ACLCommands: CommandHandlers {
             for entry in entries {
                 let age = Double(now - min(now, entry.updatedAt)) / 1_000
                 let texts = [
-                    ("reason", entry.reason.rawValue), ("context", "toplevel"), ("object", entry.object),
-                    ("username", entry.user), ("age-seconds", String(age)), ("client-info", entry.client),
+                    ("reason", entry.denial.reason.rawValue), ("context", entry.context.rawValue),
+                    ("object", entry.denial.object), ("username", entry.user), ("age-seconds", String(age)),
+                    ("client-info", entry.client),
                 ]
                 let numbers = [
                     ("count", UInt64(entry.count)), ("entry-id", entry.id), ("timestamp-created", entry.createdAt),
@@ -140,7 +161,15 @@ struct ACLCommands: CommandHandlers {
         }
         let command = shared.table.commands[index]
         guard command.accepts(argumentCount: arguments.count) else { throw .wrongArity(command.name) }
-        guard let principal = user.principal, !principal.isAdministrator else { return replyOK() }
+        guard let principal = shared.authenticator?.control.principal(user.name), !principal.isAdministrator else {
+            return replyOK()
+        }
+        if let permit = principal.permit {
+            guard let denial = RuleCheck.shared.denial(of: index, arguments, in: database, by: permit) else {
+                return replyOK()
+            }
+            return reply { output, _ in output.writeBulk(denial.explanation(for: user.name)) }
+        }
         let part = arguments.count > 1 ? command.subcommand(arguments[1]) : nil
         let denial: String
         if command.flags.contains(.admin) || part?.categories.contains(.admin) == true {

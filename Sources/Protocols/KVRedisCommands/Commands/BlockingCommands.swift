@@ -38,13 +38,13 @@ private let sortedSetEntries: [Command] = [
         .zmpop,
         "MIN",
         "Pops the lowest member of the first sorted set that has one, or waits for one."
-    ),
+    ).categorized(as: [.sortedset, .fast]),
     popping(
         "bzpopmax",
         .zmpop,
         "MAX",
         "Pops the highest member of the first sorted set that has one, or waits for one."
-    ),
+    ).categorized(as: [.sortedset, .fast]),
     poppingSeveral("bzmpop", .zmpop, "Pops members from the first sorted set that has any, or waits for one."),
 ]
 
@@ -128,7 +128,7 @@ struct BlockingCommands: CommandHandlers {
             session.blocking.addRequest(command, words([key]), to: &batch)
             return BlockingRequest.Source(key: key, batch)
         }
-        session.blocking.begin { session.blocking.wait($0, for: sources, milliseconds: milliseconds, write) }
+        session.blocking.begin(arguments) { session.blocking.wait($0, for: sources, milliseconds: milliseconds, write) }
     }
 
     /// BLMOVE and BRPOPLPUSH.
@@ -146,7 +146,7 @@ struct BlockingCommands: CommandHandlers {
         session.blocking.addRequest(.llen, [keys[0]], to: &batch)
         session.blocking.addRequest(.lmove, keys + ends, to: &batch, spans: spans)
         let source = BlockingRequest.Source(key: keys[0], batch)
-        session.blocking.begin {
+        session.blocking.begin(arguments) {
             session.blocking.wait($0, for: [source], milliseconds: milliseconds, Blocking.writeAsResult)
         }
     }

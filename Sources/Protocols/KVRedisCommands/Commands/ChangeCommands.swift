@@ -20,7 +20,13 @@ extension CommandGroup {
 }
 
 private let entries: [Command] = [
-    Command("kv.changes", -2, [.readOnly, .blocking, .alone], "Reads the changes after a position, or waits for one.") {
+    Command(
+        "kv.changes",
+        -2,
+        [.readOnly, .blocking, .alone],
+        categories: [.keyspace],
+        "Reads the changes after a position, or waits for one."
+    ) {
         (session, arguments) throws(RESPError) in
         ChangeCommands(session: session).readChanges(try ChangesRequest(arguments, in: session.database))
     }

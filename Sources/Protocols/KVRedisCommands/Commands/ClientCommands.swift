@@ -20,7 +20,7 @@ struct ClientCommands: CommandHandlers {
         let id = try arguments.integer(2)
         let target = shared.sessions.first { $0.info.id == id && $0.info.names.withLock(\.isBlocked) }
         // Ordinary users may unblock their own connections, because client libraries rely on that.
-        guard service.isAdministrator || target == nil || target?.service.name == service.name else {
+        guard service.mayAdminister || target == nil || target?.service.name == service.name else {
             throw .line("NOPERM only administrators may unblock the connections of other users")
         }
         target?.loop.eventLoop.execute {
@@ -31,7 +31,7 @@ struct ClientCommands: CommandHandlers {
 
     /// CLIENT PAUSE milliseconds [WRITE|ALL], and CLIENT UNPAUSE.
     private func pauseClients(_ arguments: Arguments) throws(RESPError) {
-        guard service.isAdministrator else { throw .line("NOPERM only administrators may pause clients") }
+        guard service.mayAdminister else { throw .line("NOPERM only administrators may pause clients") }
         if arguments.matches(1, "UNPAUSE") {
             shared.oversight.pause.end()
         } else {
@@ -80,7 +80,7 @@ struct ClientCommands: CommandHandlers {
         } else if arguments.matches(1, "INFO") {
             tell(of: [info])
         } else if arguments.matches(1, "LIST") || arguments.matches(1, "KILL") {
-            guard service.isAdministrator else {
+            guard service.mayAdminister else {
                 throw .line("NOPERM only administrators may list or close other connections")
             }
             if arguments.matches(1, "KILL") { session.auditor.audit(arguments) }
@@ -95,7 +95,7 @@ struct ClientCommands: CommandHandlers {
             // NO-EVICT and NO-TOUCH.
             guard arguments.matches(2, "ON") || arguments.matches(2, "OFF") else { throw .syntax }
             if arguments.matches(1, "NO-EVICT") {
-                session.memory.setEvictable(arguments.matches(2, "OFF") || !service.isAdministrator)
+                session.memory.setEvictable(arguments.matches(2, "OFF") || !service.mayAdminister)
             }
             replyOK()
         }

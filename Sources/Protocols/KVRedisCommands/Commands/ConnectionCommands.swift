@@ -1,6 +1,7 @@
 import KVAccess
 import KVBase
 import KVRequests
+import KVService
 import NIOCore
 
 extension CommandGroup {
@@ -79,7 +80,13 @@ private let clientSubcommands: [Subcommand] = [
         "LIST [TYPE normal|master|replica|pubsub | ID n …]",
         "Lists the connections; administrators only."
     ),
-    Subcommand("unblock", -3, "UNBLOCK id [TIMEOUT|ERROR]", "Ends the wait of a blocked client."),
+    Subcommand(
+        "unblock",
+        -3,
+        categories: [.admin, .dangerous],
+        "UNBLOCK id [TIMEOUT|ERROR]",
+        "Ends the wait of a blocked client."
+    ),
     Subcommand(
         "no-evict",
         3,
@@ -152,7 +159,7 @@ struct ConnectionCommands: CommandHandlers {
         session.monitoring.stopMonitoring()
         session.memory.setEvictable(true)
         session.transaction.reset()
-        service.begin(as: nil)
+        session.authorization.begin(as: nil)
         session.login.startTimeout()
         // Keep the client library's name and version.
         info.names.withLock { names in
@@ -172,6 +179,7 @@ struct ConnectionCommands: CommandHandlers {
                         + " is correct?"
                 )
             }
+            becomeDefault()
             return replyOK()
         }
         try session.login.prove(name, [UInt8](arguments[arguments.count - 1])) { output, _ in
@@ -184,7 +192,14 @@ struct ConnectionCommands: CommandHandlers {
     /// Programs that are configured with a password therefore work with a server that requires none.
     private var isDefaultOpen: Bool {
         guard let control = shared.authenticator?.control else { return true }
-        return !control.isRequired && control.user("default") == nil
+        // If that user has ACL rules and no login is required, then it has the rule `nopass`.
+        return !control.isRequired && control.user("default").map { $0.rules != nil } != false
+    }
+
+    private func becomeDefault() {
+        // Submit the pending commands first, so that they still run as the previous user.
+        session.pipeline.submitBatch()
+        session.login.become(nil)
     }
 
     /// HELLO [protocol [AUTH user password] [SETNAME name]].
@@ -216,12 +231,13 @@ struct ConnectionCommands: CommandHandlers {
             try session.login.prove(credentials.name, credentials.password) { [name] output, _ in
                 greet(&output, isRESP3: wanted, name)
             }
-        } else if service.isLocked {
+        } else if credentials == nil, service.isLocked {
             throw .line(
                 "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass>"
                     + " option can be used to authenticate the client and select the RESP protocol version at the same time"
             )
         } else {
+            if credentials != nil { becomeDefault() }
             session.isRESP3 = wanted
             reply { [name] output, _ in greet(&output, isRESP3: wanted, name) }
         }

@@ -134,8 +134,8 @@ private let entries: [Command] = [
     ) { (session, arguments) throws(RESPError) in
         try GenericCommands(session: session).object(arguments)
     },
-    Command(.sort),
-    Command(.sortRO),
+    Command(.sort).categorized(as: [.list, .set, .sortedset, .dangerous]),
+    Command(.sortRO).categorized(as: [.list, .set, .sortedset, .dangerous]),
     Command("scan", -2, [.readOnly, .waitsForWrites, .alone], routing: .special, "Goes through the keys page by page.")
     { (session, arguments) throws(RESPError) in
         try ScanCommands(session: session).scan(arguments)
@@ -158,7 +158,7 @@ private let entries: [Command] = [
         "wait",
         3,
         [.readOnly, .waitsForWrites, .alone, .allowedInScripts],
-        categories: [.connection],
+        categories: [.connection, .blocking],
         routing: .allShards(.min),
         "Waits for earlier writes; a majority has them."
     ) { (session, arguments) throws(RESPError) in

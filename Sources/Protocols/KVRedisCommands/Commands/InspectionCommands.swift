@@ -24,7 +24,16 @@ private let entries: [Command] = [
         "module",
         -2,
         [.loading],
-        subcommands: [Subcommand("list", 2, "LIST", "Returns an empty list: there are no modules."), .help],
+        subcommands: [
+            Subcommand(
+                "list",
+                2,
+                categories: [.admin, .dangerous],
+                "LIST",
+                "Returns an empty list: there are no modules."
+            ),
+            .help,
+        ],
         "Lists the modules."
     ) { (session, arguments) throws(RESPError) in
         InspectionCommands(session: session).listModules(arguments)

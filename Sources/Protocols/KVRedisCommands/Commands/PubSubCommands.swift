@@ -51,7 +51,8 @@ private let subcommands: [Subcommand] = [
 ]
 
 private func subscribing(_ name: String, _ kind: Subscription.Kind, _ summary: String) -> Command {
-    Command(name, -2, [.loading], summary) { (session, arguments) throws(RESPError) in
+    Command(name, -2, [.loading], channels: kind == .pattern ? .patterns : .all, summary) {
+        (session, arguments) throws(RESPError) in
         try session.subscriber.subscribe(kind, arguments)
     }.nested { (session, arguments) throws(RESPError) in
         session.subscriber.plan(try session.subscriber.subscriptions(toAdd: kind, arguments), kind, isOn: true)
@@ -67,7 +68,7 @@ private func unsubscribing(_ name: String, _ kind: Subscription.Kind, _ summary:
 }
 
 private func publishing(_ name: String, _ kind: Subscription.Kind, _ summary: String) -> Command {
-    Command(name, 3, [.fast, .loading, .allowedInScripts, .publishes], summary) {
+    Command(name, 3, [.fast, .loading, .allowedInScripts, .publishes], channels: .first, summary) {
         (session, arguments) throws(RESPError) in
         try PubSubCommands(session: session).publish(kind, arguments)
     }.nested { (session, arguments) throws(RESPError) in
@@ -82,7 +83,8 @@ struct PubSubCommands: CommandHandlers {
 
     private func checkMessage(_ arguments: Arguments) throws(RESPError) {
         try session.subscriber.checkLength(ofChannel: arguments[1])
-        guard service.mayWrite(arguments[1]) else { throw .channelDenied }
+        // A user's selectors have been checked already.
+        guard service.mayWrite(arguments[1]) || service.permit != nil else { throw .channelDenied }
         let limit = shared.limits.valueBytesMax
         guard arguments[2].count <= limit else {
             throw .line("ERR the message has \(arguments[2].count) bytes, but the limit is \(limit); send less")

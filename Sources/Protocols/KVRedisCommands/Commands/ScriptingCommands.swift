@@ -90,9 +90,23 @@ private let scriptSubcommands: [Subcommand] = [
 ]
 
 private let functionSubcommands: [Subcommand] = [
-    Subcommand("delete", 3, routing: .allShards(.allSucceeded), "DELETE library", "Removes a library."),
+    Subcommand(
+        "delete",
+        3,
+        categories: [.write],
+        routing: .allShards(.allSucceeded),
+        "DELETE library",
+        "Removes a library."
+    ),
     Subcommand("dump", 2, "DUMP", "Returns all libraries as a payload for RESTORE."),
-    Subcommand("flush", -2, routing: .allShards(.allSucceeded), "FLUSH [ASYNC|SYNC]", "Removes all libraries."),
+    Subcommand(
+        "flush",
+        -2,
+        categories: [.write],
+        routing: .allShards(.allSucceeded),
+        "FLUSH [ASYNC|SYNC]",
+        "Removes all libraries."
+    ),
     Subcommand(
         "kill",
         2,
@@ -104,6 +118,7 @@ private let functionSubcommands: [Subcommand] = [
     Subcommand(
         "load",
         -3,
+        categories: [.write],
         routing: .allShards(.allSucceeded),
         "LOAD [REPLACE] source",
         "Stores a library and returns its name."
@@ -111,6 +126,7 @@ private let functionSubcommands: [Subcommand] = [
     Subcommand(
         "restore",
         -3,
+        categories: [.write],
         routing: .allShards(.allSucceeded),
         "RESTORE payload [FLUSH|APPEND|REPLACE]",
         "Stores the libraries of a payload from DUMP."
@@ -251,7 +267,7 @@ struct ScriptingCommands: CommandHandlers {
         let isKnown = arguments.count == 2 || arguments.matches(2, "SYNC") || arguments.matches(2, "ASYNC")
         guard isKnown, arguments.count <= 3 else { throw .line("ERR SCRIPT FLUSH only support SYNC|ASYNC option") }
         // Only administrators may flush the script cache, because all users share it.
-        guard shared.authenticator?.control.isRequired != true || service.isAdministrator else {
+        guard service.mayAdminister else {
             throw .line("NOPERM only administrators may run this command")
         }
         session.auditor.audit(action: "SCRIPT FLUSH")

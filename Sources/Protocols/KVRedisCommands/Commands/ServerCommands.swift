@@ -35,7 +35,7 @@ private let entries: [Command] = [
         "dbsize",
         1,
         [.readOnly, .waitsForWrites, .alone],
-        categories: [.keyspace],
+        categories: [.keyspace, .fast],
         routing: .allShards(.sum),
         "Counts the keys of the selected database."
     ) { (session, arguments) throws(RESPError) in

@@ -115,6 +115,10 @@ struct SessionCommands: CommandHandlers {
         guard let index = table.find(inner[0]) else { throw .line("ERR unknown command '\(inner.text(0))'") }
         let command = table.commands[index]
         guard command.accepts(argumentCount: inner.count) else { throw .wrongArity(command.name) }
+        if let message = session.authorization.refusal(of: index, inner, .toplevel) {
+            if command.name == "exec" { session.transaction.reset() }
+            throw .line("NOPERM \(message)")
+        }
         if command.name == "exec" { return try session.transaction.exec(in: stamp) }
         guard !session.transaction.isOpen else {
             throw .line("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC")

@@ -38,7 +38,7 @@ private let entries: [Command] = [
     Command(
         "watch",
         -2,
-        [.readOnly, .transaction, .waitsForWatch, .waitsForWrites],
+        [.fast, .readOnly, .transaction, .waitsForWatch, .waitsForWrites],
         keys: .all(.inspect),
         "Makes the next EXEC fail if one of these keys changes."
     ) { (session, arguments) throws(RESPError) in

@@ -112,7 +112,7 @@ struct InProcessCommands: CommandRunner {
 
     /// Sets a new session up as if the client had sent HELLO, AUTH, SELECT and WATCH.
     private func prepare(_ session: RedisSession, for series: CommandSeries) {
-        session.service.begin(as: series.user)
+        session.authorization.begin(as: series.user)
         (session.isRESP3, session.database) = (true, series.database)
         session.transaction.restore(
             WatchedKeys(seen: series.watched.map { (series.database.stored($0.name), $0.version) })

@@ -11,13 +11,14 @@ struct Auditor: SessionPart {
     /// For a failed login, `user` is the user name that the client supplied.
     func noteDenial(_ reason: DenialLog.Reason, of command: Int, user: String? = nil) {
         let name = command < shared.table.commands.count ? shared.table.commands[command].name : ""
-        shared.oversight.denials.add(
-            reason,
-            reason == .auth ? "AUTH" : name,
-            user: user ?? service.name,
-            client: "id=\(info.id) addr=\(info.remoteAddress) laddr=\(info.localAddress)",
-            at: shared.settings.now()
-        )
+        note(Denial(reason: reason, object: reason == .auth ? "AUTH" : name), .toplevel, user: user)
+    }
+
+    func note(_ denial: Denial, _ context: DenialLog.Context, user: String? = nil) {
+        let now = shared.settings.now()
+        // A script at a leader or on the long-script thread has no connection to describe.
+        let client = info.id == 0 ? "user=\(service.name)" : info.line(now: now, shared.table)
+        shared.oversight.denials.add(denial, context, user: user ?? service.name, client: client, at: now)
     }
 
     /// Writes an audit line if an administrative command changes something.

@@ -3,15 +3,20 @@ import Synchronization
 /// The latest failed logins and refused commands of a node, for ACL LOG.
 final class DenialLog: Sendable {
     enum Reason: String {
-        case auth, command, key
+        case auth, command, key, channel
     }
 
-    /// Combines denials that have the same reason, command and user, and are less than a minute apart.
+    /// Whether the command came directly from a client, from a transaction or from a script.
+    enum Context: String {
+        case toplevel, multi, lua
+    }
+
+    /// Combines denials that have the same reason, object, context and user, and are less than a minute apart.
     struct Entry {
         let id: UInt64
-        let reason: Reason
-        /// The name of the denied command; key names are never logged.
-        let object: String
+        /// If a grant denied a key, the object is the command, because the key is not known here.
+        let denial: Denial
+        let context: Context
         let user: String
         var client: String
         var count = 1
@@ -26,10 +31,10 @@ final class DenialLog: Sendable {
 
     private let state = Mutex((entries: [Entry](), nextID: UInt64(0)))
 
-    func add(_ reason: Reason, _ object: String, user: String, client: String, at now: UInt64) {
+    func add(_ denial: Denial, _ context: Context, user: String, client: String, at now: UInt64) {
         state.withLock { state in
             let alike = state.entries.lastIndex {
-                $0.reason == reason && $0.object == object && $0.user == user
+                $0.denial == denial && $0.context == context && $0.user == user
                     && now < $0.updatedAt + Self.groupingMilliseconds
             }
             if let alike {
@@ -43,8 +48,8 @@ final class DenialLog: Sendable {
             state.entries.append(
                 Entry(
                     id: id,
-                    reason: reason,
-                    object: object,
+                    denial: denial,
+                    context: context,
                     user: user,
                     client: client,
                     createdAt: now,

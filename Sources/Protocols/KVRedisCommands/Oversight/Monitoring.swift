@@ -1,5 +1,6 @@
 import KVAccess
 import KVBase
+import KVService
 import Synchronization
 
 /// Shows a client's commands to the monitors, and makes the client a monitor if it sends MONITOR.
@@ -15,6 +16,7 @@ struct Monitoring: SessionPart {
     }
 
     var isMonitor: Bool { state.isMonitor }
+    var mayMonitor: Bool { service.isAdministrator || service.permit?.allows("monitor") == true }
 
     func monitor(_ arguments: Arguments) throws(RESPError) {
         session.destination.replyOK()
@@ -30,7 +32,7 @@ struct Monitoring: SessionPart {
     }
 
     func show(_ lines: [UInt8], hasOverflowed: Bool) {
-        guard service.isAdministrator else { return session.closeNow() }
+        guard mayMonitor else { return session.closeNow() }
         guard !hasOverflowed, session.backlog.unreadBytes + session.replies.stashedBytes <= Monitors.backlogBytesMax
         else {
             stopMonitoring()
@@ -74,6 +76,12 @@ struct Monitoring: SessionPart {
         // As in Redis, administrative commands stay hidden.
         let command = shared.table.commands[index]
         guard !command.flags.contains(.admin) || command.flags.contains(.write) else { return nil }
+        // ACL has no such flag, because anyone may run some of its subcommands. The others can carry passwords.
+        if command.name == "acl", arguments.count > 1,
+            command.subcommand(arguments[1])?.categories.contains(.admin) != false
+        {
+            return nil
+        }
         return MonitorLine.make(arguments, at: shared.settings.now(), database, from: source)
     }
 }

@@ -35,6 +35,7 @@ final class Listening {
 
     /// The user's permissions at the last check, kept to detect revoked ones.
     var readablePrefixes: [[UInt8]] = []
+    var permit: Permit?
     /// Whether later commands must wait until the other nodes have received the queued pub/sub updates.
     var holdsCommands = false
 }

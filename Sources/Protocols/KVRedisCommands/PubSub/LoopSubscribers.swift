@@ -127,20 +127,23 @@ final class LoopSubscribers: @unchecked Sendable {
             if audiences.count == 1, KeyspaceChannel.subject(of: name, message: nil) != nil {
                 run = (channel, audience)
             } else {
-                send(to: audience, about: KeyspaceChannel.subject(of: name, message: payload) ?? name)
+                send(to: audience, on: name, about: KeyspaceChannel.subject(of: name, message: payload) ?? name)
             }
         }
     }
 
     private func endRun() {
         guard let (channel, audience) = exchange(&run, with: nil) else { return }
-        channel.name.withUnsafeBytes { send(to: audience, about: KeyspaceChannel.subject(of: $0, message: nil) ?? $0) }
+        channel.name.withUnsafeBytes {
+            send(to: audience, on: $0, about: KeyspaceChannel.subject(of: $0, message: nil) ?? $0)
+        }
     }
 
-    /// Sends the encoded messages to each subscriber that may read `subject`, which is a key or a channel.
-    private func send(to audience: Audience, about subject: UnsafeRawBufferPointer) {
+    /// Sends the encoded messages to each subscriber that may receive them; `subject` is a key or the channel.
+    private func send(to audience: Audience, on channel: UnsafeRawBufferPointer, about subject: UnsafeRawBufferPointer)
+    {
         var count = 0
-        for share in audience.shares where share.member.service.mayRead(subject) {
+        for share in audience.shares where share.member.service.mayReceive(on: channel, about: subject) {
             share.member.pushes.push(encoded)
             count += encoded.count
         }

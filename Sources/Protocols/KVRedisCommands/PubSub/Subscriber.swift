@@ -5,11 +5,16 @@ import NIOCore
 import Synchronization
 
 extension RESPShared {
-    /// Rechecks all subscribers, tracking clients and monitors when users change or the node is cut off.
+    /// Rechecks subscribers, tracking clients, monitors and blocked clients when users change or the node is cut off.
     func superviseListeners() {
         let review: @Sendable () -> Void = { [weak self] in
             for sessions in Dictionary(grouping: self?.sessions ?? [], by: { ObjectIdentifier($0.loop) }).values {
-                sessions[0].loop.eventLoop.execute { for session in sessions { session.subscriber.reviewListener() } }
+                sessions[0].loop.eventLoop.execute {
+                    for session in sessions {
+                        session.subscriber.reviewListener()
+                        session.authorization.reviewBlockedCommand()
+                    }
+                }
             }
         }
         messages.hub.cutOffObservers.add(review)
@@ -41,14 +46,17 @@ struct Subscriber: CommandHandlers {
     /// Prepares the connection to receive push messages, which makes `isListening` true.
     func expectPushes() { _ = startListening() }
 
-    /// Records the key prefixes that the user may read, so that revoked permissions can be detected later.
-    func notePermissions() { state.listening?.readablePrefixes = service.readablePrefixes }
+    /// Records what the user may read, so that revoked permissions can be detected later.
+    func notePermissions() {
+        state.listening?.readablePrefixes = service.readablePrefixes
+        state.listening?.permit = service.permit
+    }
 
     private func startListening() -> Listening {
         if let listening = state.listening { return listening }
         let made = Listening()
-        made.readablePrefixes = service.readablePrefixes
         state.listening = made
+        notePermissions()
         return made
     }
 
@@ -204,18 +212,20 @@ struct Subscriber: CommandHandlers {
         }
         let pattern = try GlobPattern(argument: Array(name))
         guard
-            service.isAdministrator || pattern.mayMatch(prefix: KeyspaceChannel.stem)
-                || service.principal?.readablePrefixes.contains(where: pattern.mayMatch) == true
+            service.permit?.allows(channel: name, isPattern: true)
+                ?? (pattern.mayMatch(prefix: KeyspaceChannel.stem)
+                    || service.readablePrefixes.contains(where: pattern.mayMatch))
         else { throw .channelDenied }
         return Subscription(kind, Array(name))
     }
 
     /// Whether the user may subscribe to a channel.
     ///
-    /// Anyone may subscribe to a channel that publishes key names, because permissions are checked for each message on
-    /// delivery.
+    /// A user with grants may subscribe to any channel that publishes key names, because its permissions are checked
+    /// for each message on delivery.
     func maySee(channel: UnsafeRawBufferPointer) -> Bool {
-        channel.elementsEqual(Invalidation.channel.utf8)
+        if let permit = service.permit { return permit.allows(channel: channel) }
+        return channel.elementsEqual(Invalidation.channel.utf8)
             || KeyspaceChannel.subject(of: channel, message: nil).map(service.mayRead) ?? true
     }
 
@@ -252,7 +262,7 @@ struct Subscriber: CommandHandlers {
         guard !session.isClosing else { return }
         // Monitors stay connected when the node is cut off from the cluster. They see only this node's commands, so
         // they miss nothing.
-        if hasLostPermission || (session.monitoring.isMonitor && !service.isAdministrator) {
+        if hasLostPermission || (session.monitoring.isMonitor && !session.monitoring.mayMonitor) {
             shared.messages.revokedClients.add()
             session.abandon()
         } else if expectsPushes, shared.messages.hub.isCutOff {
@@ -265,6 +275,13 @@ struct Subscriber: CommandHandlers {
     private var hasLostPermission: Bool {
         guard let listening = state.listening, expectsPushes else { return false }
         if service.isLocked { return true }
+        if let permit = service.permit {
+            let readsAsMuch = listening.permit.map(permit.reads(allOf:)) ?? permit.readsAll
+            return (session.tracking.tracker != nil && !readsAsMuch)
+                || listening.subscriptions.all.contains {
+                    !permit.allows(channel: $0.name, isPattern: $0.kind == .pattern)
+                }
+        }
         let readable = service.readablePrefixes
         let lost = listening.readablePrefixes.filter { prefix in !readable.contains { prefix.starts(with: $0) } }
         guard !lost.isEmpty else { return false }

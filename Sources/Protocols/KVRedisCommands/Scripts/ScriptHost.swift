@@ -198,6 +198,9 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         guard table.entries[index].accepts(argumentCount: arguments.count) else {
             throw RESPError.line("ERR Wrong number of args calling Redis command from script")
         }
+        if let message = session.authorization.refusal(of: index, arguments, .lua) {
+            throw RESPError.line("ERR ACL failure in script: \(message)")
+        }
         if order.isReadOnly, table.entries[index].flags.contains(.write) {
             throw RESPError.line("ERR Write commands are not allowed from read-only scripts.")
         }
@@ -273,7 +276,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             throw .line("ERR Invalid command passed to redis.acl_check_cmd()")
         }
         let command = table.commands[index]
-        guard session.service.isAdministrator || !command.flags.contains(.admin) else { return false }
+        guard session.authorization.denial(of: index, arguments, in: session.database) == nil else { return false }
+        guard session.service.mayAdminister || !command.flags.contains(.admin) else { return false }
         guard command.reasonAgainstScripts == nil, command.accepts(argumentCount: arguments.count) else { return true }
         let database = session.database
         defer { session.database = database }

@@ -2,6 +2,7 @@ import KVAccess
 import KVBase
 import KVRequests
 import KVScript
+import KVService
 import NIOCore
 
 /// Runs scripts at a group's leader or at the coordinator, where no other write can change their keys during the run.
@@ -48,6 +49,12 @@ final class ScriptRunner: ProgramRunner {
     }
 
     private func run(_ program: ScriptProgram, on keys: any ProgramKeys) -> ScriptOutcome {
+        // If no login is required, an unknown user would otherwise get the rights of an anonymous client.
+        if let user = program.user, let control = shared.authenticator?.control, !control.isRequired,
+            control.renewed(user) == nil
+        {
+            return .failure("TRYAGAIN the node that runs the script does not know this login, so nothing was done")
+        }
         let session = RedisSession(detachedFrom: shared, loop, user: program.user)
         let (view, seed) = (LeaderKeys(keys, session.service, program.order), keys.seed)
         if let seed { session.destination.beginPass(PassInputs(time: keys.time, seed: seed)) }
@@ -114,13 +121,11 @@ private struct LeaderKeys: ScriptKeys {
 
     mutating func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws {
         guard !isOfOneSlot else { throw ScriptInterruption.crossSlot }
-        var (batch, byteCount) = (RequestBatch(), 0)
+        var byteCount = 0
         defer { handledBytes += byteCount }
         do {
             try keys.visitKeys(in: range) { [session] key, type in
-                batch.removeAll()
-                key.withUnsafeBytes { batch.head($0, tag: 0) }
-                guard session?.mayDo(batch) != false else { return body(key, nil) }
+                guard key.withUnsafeBytes({ session?.mayRead($0) }) != false else { return body(key, nil) }
                 byteCount += key.count
                 return body(key, type)
             }

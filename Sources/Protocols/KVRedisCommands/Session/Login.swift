@@ -5,7 +5,7 @@ import KVService
 import NIOCore
 import Synchronization
 
-/// Checks passwords, and restricts what a client may do before it has authenticated.
+/// Checks passwords, and closes connections that do not authenticate in time.
 struct Login: SessionPart {
     struct State {
         fileprivate var isAuthenticating = false
@@ -19,8 +19,6 @@ struct Login: SessionPart {
         nonmutating _modify { yield &session.loginState }
     }
 
-    private static let noAuthentication = "NOAUTH Authentication required."
-
     private static let wrongPassword = "WRONGPASS invalid username-password pair or user is disabled."
 
     /// Whether a password is being checked; later commands wait for the result.
@@ -32,22 +30,9 @@ struct Login: SessionPart {
         if state.isAuthenticating { startTimeout() } else if service.isLocked { session.closeNow() }
     }
 
-    /// The error if the client's user may not run the command, or nil.
-    func refusal(of entry: CommandTable.Entry) -> String? {
-        guard let control = shared.authenticator?.control, control.isRequired else { return nil }
-        if service.isLocked {
-            // Start the login timeout here too, in case the client had logged in but its user has since been removed.
-            startTimeout()
-            return entry.flags.contains(.open) ? nil : Self.noAuthentication
-        }
-        guard entry.flags.contains(.admin), !service.isAdministrator else { return nil }
-        return "NOPERM only administrators may run this command"
-    }
-
     /// Starts the timer that closes an unauthenticated connection, unless the timer is already running.
     func startTimeout() {
-        guard state.timer == nil, let control = shared.authenticator?.control, control.isRequired, service.isLocked
-        else { return }
+        guard state.timer == nil, service.isLocked else { return }
         let timeout = TimeAmount.nanoseconds(Int64(shared.settings.authenticationTimeout / .nanoseconds(1)))
         state.timer = loop.eventLoop.assumeIsolated().scheduleTask(in: timeout) { [weak session] in
             session?.login.timerFired()
@@ -86,6 +71,15 @@ struct Login: SessionPart {
         }
     }
 
+    /// Completes a login; nil makes the client the `default` user of a node that requires no login.
+    func become(_ principal: Principal?) {
+        session.authorization.begin(as: principal)
+        session.subscriber.notePermissions()
+        state.timer?.cancel()
+        state.timer = nil
+        info.names.withLock { $0.user = principal?.name ?? AccessUser.defaultName }
+    }
+
     private func settle(
         _ result: Result<Principal, ServiceError>,
         _ sequence: UInt64,
@@ -94,11 +88,7 @@ struct Login: SessionPart {
         state.isAuthenticating = false
         switch result {
         case .success(let principal):
-            service.begin(as: principal)
-            session.subscriber.notePermissions()
-            state.timer?.cancel()
-            state.timer = nil
-            info.names.withLock { $0.user = principal.name }
+            become(principal)
             session.replies.finish(sequence, .ok, answer)
         case .failure(let error):
             let line = error.code == .unauthenticated ? Self.wrongPassword : error.respLine

@@ -65,6 +65,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     var transactionState = Transaction.State()
     var databasesState = Databases.State()
     var loginState = Login.State()
+    var authorizationState = Authorization.State()
     var blockingState = Blocking.State()
     var subscriberState = Subscriber.State()
     var pushesState = PushQueue.State()
@@ -77,7 +78,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         self.shared = shared
         self.loop = loop
         self.info = info
-        service = ClientSession(shared.service, shared.authenticator?.control)
+        service = ClientSession(shared.service, shared.authenticator?.control, checksCommands: true)
         readerState = CommandReader.State(shared)
         pipelineState = Pipeline.State(shared)
         repliesState = ReplyQueue.State(shared.settings)
@@ -89,7 +90,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     /// It may be used on another thread.
     convenience init(detachedFrom shared: RESPShared, _ loop: LoopContext, user: Principal?) {
         self.init(shared, loop, ClientInfo(id: 0, remoteAddress: "", localAddress: "", connectedAt: 0, commandCount: 0))
-        service.begin(as: user)
+        authorization.begin(as: user)
     }
 
     package var eventLoop: any EventLoop { loop.eventLoop }

@@ -31,6 +31,7 @@ extension RedisSession {
     var replies: ReplyQueue { ReplyQueue(session: self) }
     var transaction: Transaction { Transaction(session: self) }
     var login: Login { Login(session: self) }
+    var authorization: Authorization { Authorization(session: self) }
     var auditor: Auditor { Auditor(session: self) }
     var memory: ClientMemory { ClientMemory(session: self) }
     var statistics: ClientStatistics { ClientStatistics(session: self) }

@@ -31,14 +31,20 @@ struct CommandQueue {
 
     mutating func append(_ index: Int, _ arguments: Arguments, mayWrite: Bool) {
         if mayWrite { onlyReads = false }
-        var queued = Queued(index: index, bytes: [], ranges: [])
-        for argument in 0..<arguments.count { queued.append(arguments[argument]) }
         byteCount += Self.size(arguments)
-        commands.append(queued)
+        commands.append(Queued(index, arguments))
     }
 
     /// The approximate memory that a queued command takes, including overhead.
     static func size(_ arguments: Arguments) -> Int {
         arguments.ranges.reduce(128) { $0 + $1.count + MemoryLayout<ArgumentRange>.size }
+    }
+}
+
+extension CommandQueue.Queued {
+    /// Copies a command out of the session's input.
+    init(_ index: Int, _ arguments: Arguments) {
+        self.init(index: index, bytes: [], ranges: [])
+        for argument in 0..<arguments.count { append(arguments[argument]) }
     }
 }

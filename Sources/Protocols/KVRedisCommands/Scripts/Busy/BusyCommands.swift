@@ -42,5 +42,5 @@ struct BusyCommands: CommandHandlers {
         return RunningFunction(name: name, command: command, milliseconds: elapsed.nanoseconds / 1_000_000)
     }
 
-    private func controls(_ script: WatchedScript) -> Bool { service.isAdministrator || service.name == script.user }
+    private func controls(_ script: WatchedScript) -> Bool { service.mayAdminister || service.name == script.user }
 }

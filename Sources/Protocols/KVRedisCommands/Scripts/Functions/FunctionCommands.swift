@@ -66,9 +66,9 @@ struct FunctionCommands: CommandHandlers {
 
     /// Authorizes and audits a change to the function libraries.
     ///
-    /// Only administrators may change the libraries, because all users share them.
+    /// Only administrators, and users whose ACL rules allow it, may change the libraries, because all users share them.
     private func permitChange(_ subcommand: String, _ subject: String = "") throws(RESPError) {
-        guard service.isAdministrator else { throw .line("NOPERM only administrators may change libraries") }
+        guard service.mayAdminister else { throw .line("NOPERM only administrators may change libraries") }
         if session.admission.lacksReplicas { throw ReplicaMinimum.refusal }
         session.auditor.audit(action: "FUNCTION \(subcommand)", subject: subject)
     }

@@ -67,11 +67,7 @@ struct Dispatcher: SessionPart {
         }
         let entry = table.entries[index]
         if isHeld { return false }
-        if let refusal = session.login.refusal(of: entry) {
-            if !service.isLocked { session.auditor.noteDenial(.command, of: index) }
-            reject(index, refusal)
-            return true
-        }
+        if session.authorization.refuses(index, entry, arguments) { return true }
         if entry.flags.contains(.container), let refusal = refusalOfPart(table.commands[index], arguments) {
             reject(index, refusal.text)
             return true

@@ -1,0 +1,144 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+package import KVRequests
+package import KVService
+
+/// Takes ACL SETUSER and DELUSER from any node to the leader of group 0, and carries them out there.
+///
+/// The leader raises the feature level only for a change that is valid and needs it. It answers once the nodes that it
+/// reaches have applied the change, so that a client can use a new user, or rely on a new restriction, on any node.
+///
+/// SENDABLE: touched on the home scheduler only.
+package final class RuleChanges: @unchecked Sendable {
+    package typealias Completion = @Sendable (Result<Int, ServiceError>) -> Void
+
+    private static let retryNanoseconds: UInt64 = 50_000_000
+    /// How long the answer waits for a node that is slow to apply the change.
+    private static let patienceNanoseconds: UInt64 = 1_000_000_000
+
+    private let settings: NodeSettings
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let controller: ControllerStateMachine
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+    private let controllerClient: ControllerClient
+    private let users: UserAdministration
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ controllerClient: ControllerClient,
+        _ users: UserAdministration
+    ) {
+        settings = context.settings
+        home = context.home
+        clock = context.clock
+        self.controller = controller
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.calls = calls
+        self.controllerClient = controllerClient
+        self.users = users
+    }
+
+    /// Has the leader apply a command, and reports by how many the number of users fell.
+    ///
+    /// Thread-safe.
+    package func submit(_ command: AccessCommand, completion: @escaping Completion) {
+        home.perform { [self] in
+            // The leader's configuration may differ from this node's.
+            if let refusal = users.lockOut(by: command) { return completion(.failure(refusal)) }
+            send(
+                command.encoded,
+                until: clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds,
+                completion
+            )
+        }
+    }
+
+    private func send(_ payload: [UInt8], until deadline: UInt64, _ completion: @escaping Completion) {
+        if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
+        // Without a reachable leader, ask this node, whose refusal says why.
+        let leader = cluster.controllerLeader.flatMap { calls.canCall($0) ? $0 : nil } ?? settings.node
+        let timeout = settings.group.requestTimeoutNanoseconds + 2 * Self.patienceNanoseconds
+        calls.call(leader, .userChange, payload, timeoutNanoseconds: timeout) { [self] answer in
+            do {
+                let count = try ByteReader.decode(answer.get()) { reader throws(DecodingError) in
+                    try reader.readVarint(as: Int.self)
+                }
+                completion(.success(count))
+            } catch {
+                let failure = error as? ServiceError ?? ServiceError(.unknownOutcome, "an unreadable answer: \(error)")
+                // A command that may have been applied is not repeated, because it would add its selectors again.
+                if [.timeout, .unavailable].contains(failure.code) {
+                    let text = "the users may or may not have been changed; check with ACL LIST (\(failure.message))"
+                    return completion(.failure(ServiceError(.unknownOutcome, text)))
+                }
+                guard [.notLeader, .noLeader, .overloaded].contains(failure.code),
+                    clock.monotonicNanoseconds < deadline, !lifecycle.isStopping
+                else { return completion(.failure(failure)) }
+                _ = home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
+                    send(payload, until: deadline, completion)
+                }
+            }
+        }
+    }
+
+    // MARK: At the leader
+
+    /// Logs a command in group 0, which this node must lead, and replies with the number of users that it removed.
+    func order(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
+        var command = try payload.withUnsafeBytes { try AccessCommand($0) }
+        let group = try controllerClient.controllerForOrders()
+        if let refusal = users.lockOut(by: command) { throw refusal }
+        var trial = controller.access
+        let outcome = trial.apply(command)
+        if case .refused(let error) = outcome { throw error }
+        let removed = controller.access.users.keys.filter { trial.users[$0] == nil }
+        var count: [UInt8] = []
+        count.append(varint: UInt64(removed.count))
+        guard outcome == .applied else { return reply(.success(count)) }
+        // Every feature level can remove one user.
+        if case .removeUsers = command, removed.count == 1 { command = .removeUser(removed[0]) }
+        if command.needsRules, controller.state.featureLevel < FeatureLevel.installations {
+            group.proposeControl(try cluster.rise(to: UInt32(FeatureLevel.installations), for: "ACL rules").encoded)
+        }
+        users.change(command) { [self, count] error in
+            if let error { return reply(.failure(error)) }
+            home.execute { [self] in awaitPeers { reply(.success(count)) } }
+        }
+    }
+
+    /// Calls `completion` once every connected node has applied what this node has, or has failed to say so in time.
+    private func awaitPeers(_ completion: @escaping @Sendable () -> Void) {
+        var index: [UInt8] = []
+        index.append(varint: controller.appliedIndex)
+        let peers = cluster.connected.keys.ordered()
+        guard !peers.isEmpty else { return completion() }
+        // SENDABLE: calls complete on the home scheduler.
+        nonisolated(unsafe) var remaining = peers.count
+        for peer in peers {
+            calls.call(peer, .usersApplied, index, timeoutNanoseconds: Self.patienceNanoseconds) { _ in
+                remaining -= 1
+                if remaining == 0 { completion() }
+            }
+        }
+    }
+
+    /// Replies once this node has applied group 0's log up to the index in `payload`.
+    func awaitIndex(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
+        let index = try ByteReader.decode(payload) { reader throws(DecodingError) in try reader.readVarint() }
+        lifecycle.wait(until: clock.monotonicNanoseconds + Self.patienceNanoseconds) { [self] in
+            controller.appliedIndex >= index
+        } then: {
+            reply(.success([]))
+        }
+    }
+}

@@ -1,0 +1,38 @@
+import KVRequests
+
+/// A compiled glob pattern for keys or channels.
+struct RulePattern: Sendable {
+    static let everything = [UInt8(ascii: "*")]
+
+    let text: [UInt8]
+    /// The literal prefix of every match.
+    let prefix: [UInt8]
+    /// Nil if the pattern matches every name that starts with `prefix`.
+    private let glob: GlobPattern?
+
+    /// Returns nil if the pattern is too long.
+    init?(_ text: [UInt8]) {
+        guard let glob = try? GlobPattern(text) else { return nil }
+        self.text = text
+        prefix = glob.prefix
+        self.glob = text == Self.text(forPrefix: glob.prefix) ? nil : glob
+    }
+
+    /// Whether the pattern matches every name that starts with `prefix`.
+    var isPrefix: Bool { glob == nil }
+
+    func matches(_ name: some Collection<UInt8>) -> Bool {
+        name.starts(with: prefix) && glob?.matches(Array(name)) != false
+    }
+
+    /// The pattern that matches the names with a prefix.
+    static func text(forPrefix prefix: [UInt8]) -> [UInt8] {
+        prefix.flatMap { "*?[]\\".utf8.contains($0) ? [UInt8(ascii: "\\"), $0] : [$0] } + everything
+    }
+
+    /// Whether a byte cannot be part of a rule, because it is white space or NUL.
+    static func isSeparator(_ byte: UInt8) -> Bool { byte == 0 || byte == 0x20 || (0x09...0x0d).contains(byte) }
+
+    /// A pattern as part of a rule; a separator, which only a grant's prefix can contain, becomes `?`.
+    static func shown(_ text: [UInt8]) -> [UInt8] { text.map { isSeparator($0) ? UInt8(ascii: "?") : $0 } }
+}
