@@ -4,6 +4,8 @@ node:
   data_dir: data/single
 resp:
   listen: 127.0.0.1:6400
+resp_sentinel:
+  listen: 127.0.0.1:6420
 http:
   listen: 127.0.0.1:8080
 grpc:

@@ -154,7 +154,7 @@ private func makeMetricsServer(
     )
 }
 
-/// The listener for Redis clients and, if configured, the one for Redis Cluster clients.
+/// The listener for Redis clients and, if configured, those for clients of Redis Cluster and of Redis Sentinel.
 private func makeRESPServices(
     _ configuration: NodeConfiguration,
     _ node: Node,
@@ -184,10 +184,17 @@ private func makeRESPServices(
     node.setProgramRunner(plain.makeScriptRunner(loop))
     // Scripts answer INFO from the latest status, even if this node has no Redis listener.
     plain.followStatus(on: loop)
-    var services = [RESPService(configuration.resp.listen, plain)]
+    var services = [RESPService("resp", configuration.resp.listen, plain)]
     if let listener = configuration.respCluster.listener {
         settings.isRedirecting = true
-        services.append(RESPService(listener.listen, makeServer(settings)))
+        services.append(RESPService("resp_cluster", listener.listen, makeServer(settings)))
+    }
+    if let listener = configuration.respSentinel.listener {
+        // These settings are not a copy, so CLIENT PAUSE and busy scripts do not hold the sentinel back.
+        var own = configuration.respSettings(buffers) { clock.wallMilliseconds }
+        own.replies = node.replyBudget
+        own.serve(as: SentinelListener.start(configuration.sentinelMasterName, node, dataServer: plain, metrics))
+        services.append(RESPService("resp_sentinel", listener.listen, makeServer(own)))
     }
     return services
 }

@@ -27,6 +27,7 @@ struct Security: Service {
         guard tls.isOn, let certificate = tls.certificate, let key = tls.key else { return nil }
         let listeners = [
             tls.isOnRESP ? configuration.resp : nil, tls.isOnRESP ? configuration.respCluster.listener : nil,
+            tls.isOnRESP ? configuration.respSentinel.listener : nil,
             tls.isOnHTTP ? configuration.http : nil, tls.isOnGRPC ? configuration.grpc : nil,
         ]
         let contexts = try TLSContexts(

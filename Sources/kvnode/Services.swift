@@ -88,10 +88,13 @@ struct ConsensusService: Service {
 }
 
 struct RESPService: Service {
+    /// The listener's section in the configuration.
+    private let name: String
     private let address: HostPort
     private let server: RESPServer
 
-    init(_ address: HostPort, _ server: RESPServer) {
+    init(_ name: String, _ address: HostPort, _ server: RESPServer) {
+        self.name = name
         self.address = address
         self.server = server
     }
@@ -105,7 +108,7 @@ struct RESPService: Service {
         do {
             try await server.start(on: group, host: address.host, port: address.port)
         } catch {
-            throw StartError("resp", address, error)
+            throw StartError(name, address, error)
         }
     }
 

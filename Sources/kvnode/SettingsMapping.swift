@@ -40,6 +40,7 @@ extension NodeConfiguration {
             "grpc": grpc.advertised.description, "peer": peer.advertised.description,
         ]
         settings.addresses["resp_redirect"] = respCluster.listener?.advertised.description
+        settings.addresses["resp_sentinel"] = respSentinel.listener?.advertised.description
         settings.softwareVersion = ProductVersion.text
         settings.demandsAuthentication = authentication.isRequired
         settings.slowRequestNanoseconds = logging.slowRequest.wholeNanoseconds

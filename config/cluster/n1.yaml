@@ -11,6 +11,8 @@ resp:
   listen: 127.0.0.1:6401
 resp_cluster:
   listen: 127.0.0.1:6411
+resp_sentinel:
+  listen: 127.0.0.1:6421
 http:
   listen: 127.0.0.1:8081
 grpc:

@@ -11,6 +11,8 @@ resp:
   listen: 127.0.0.1:6402
 resp_cluster:
   listen: 127.0.0.1:6412
+resp_sentinel:
+  listen: 127.0.0.1:6422
 http:
   listen: 127.0.0.1:8082
 grpc:

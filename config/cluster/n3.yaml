@@ -11,6 +11,8 @@ resp:
   listen: 127.0.0.1:6403
 resp_cluster:
   listen: 127.0.0.1:6413
+resp_sentinel:
+  listen: 127.0.0.1:6423
 http:
   listen: 127.0.0.1:8083
 grpc:

@@ -17,7 +17,7 @@ COPY --from=build /image /
 USER 65532:65532
 VOLUME /data
 # Redis protocol · HTTP: API, health, metrics · gRPC · other nodes
-EXPOSE 6400 8080 9080 7400
+EXPOSE 6400 6420 8080 9080 7400
 ENV PATH=/usr/bin
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 \
     CMD ["/usr/bin/kvnode", "--config", "/etc/kv/kvnode.yaml", "--probe", "livez"]

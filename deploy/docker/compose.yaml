@@ -2,8 +2,8 @@
 #   scripts/secrets compose
 #   docker build -f deploy/docker/Dockerfile -t kv .
 #   docker compose -f deploy/docker/compose.yaml up
-# Ports: Redis 6401-6403, HTTP 8081-8083, gRPC 9081-9083 (all with TLS), Prometheus 9090, Grafana 3000. The dashboards
-# need no login. The kv administrator's password is in deploy/secrets/compose/kv1/password.
+# Ports: Redis 6401-6403, Sentinel 6421-6423, HTTP 8081-8083, gRPC 9081-9083 (all with TLS), Prometheus 9090, Grafana 3000.
+# The dashboards need no login. The kv administrator's password is in deploy/secrets/compose/kv1/password.
 name: kv
 
 x-node: &node
@@ -19,6 +19,7 @@ x-node: &node
 
 x-cluster: &cluster
   KVNODE_CLUSTER_NODES: "1=kv1:7400,2=kv2:7400,3=kv3:7400"
+  KVNODE_RESP_SENTINEL_LISTEN: "0.0.0.0:6420"
   KVNODE_RESP_TLS: "true"
   KVNODE_HTTP_TLS: "true"
   KVNODE_GRPC_TLS: "true"
@@ -44,12 +45,13 @@ services:
       KVNODE_NODE_ID: "1"
       KVNODE_PEER_ADVERTISE: "kv1:7400"
       KVNODE_RESP_ADVERTISE: "127.0.0.1:6401"
+      KVNODE_RESP_SENTINEL_ADVERTISE: "127.0.0.1:6421"
       KVNODE_HTTP_ADVERTISE: "127.0.0.1:8081"
       KVNODE_GRPC_ADVERTISE: "127.0.0.1:9081"
     volumes:
       - kv1:/data
       - {type: bind, source: ../secrets/compose/kv1, target: /run/kv, read_only: true, bind: {create_host_path: false}}
-    ports: ["127.0.0.1:6401:6400", "127.0.0.1:8081:8080", "127.0.0.1:9081:9080"]
+    ports: ["127.0.0.1:6401:6400", "127.0.0.1:6421:6420", "127.0.0.1:8081:8080", "127.0.0.1:9081:9080"]
   kv2:
     <<: *node
     environment:
@@ -57,12 +59,13 @@ services:
       KVNODE_NODE_ID: "2"
       KVNODE_PEER_ADVERTISE: "kv2:7400"
       KVNODE_RESP_ADVERTISE: "127.0.0.1:6402"
+      KVNODE_RESP_SENTINEL_ADVERTISE: "127.0.0.1:6422"
       KVNODE_HTTP_ADVERTISE: "127.0.0.1:8082"
       KVNODE_GRPC_ADVERTISE: "127.0.0.1:9082"
     volumes:
       - kv2:/data
       - {type: bind, source: ../secrets/compose/kv2, target: /run/kv, read_only: true, bind: {create_host_path: false}}
-    ports: ["127.0.0.1:6402:6400", "127.0.0.1:8082:8080", "127.0.0.1:9082:9080"]
+    ports: ["127.0.0.1:6402:6400", "127.0.0.1:6422:6420", "127.0.0.1:8082:8080", "127.0.0.1:9082:9080"]
   kv3:
     <<: *node
     environment:
@@ -70,12 +73,13 @@ services:
       KVNODE_NODE_ID: "3"
       KVNODE_PEER_ADVERTISE: "kv3:7400"
       KVNODE_RESP_ADVERTISE: "127.0.0.1:6403"
+      KVNODE_RESP_SENTINEL_ADVERTISE: "127.0.0.1:6423"
       KVNODE_HTTP_ADVERTISE: "127.0.0.1:8083"
       KVNODE_GRPC_ADVERTISE: "127.0.0.1:9083"
     volumes:
       - kv3:/data
       - {type: bind, source: ../secrets/compose/kv3, target: /run/kv, read_only: true, bind: {create_host_path: false}}
-    ports: ["127.0.0.1:6403:6400", "127.0.0.1:8083:8080", "127.0.0.1:9083:9080"]
+    ports: ["127.0.0.1:6403:6400", "127.0.0.1:6423:6420", "127.0.0.1:8083:8080", "127.0.0.1:9083:9080"]
   # Creates the user for Prometheus and exits. If the user exists, it only reports that.
   users:
     <<: *node

@@ -14,6 +14,10 @@ resp:
   listen: 0.0.0.0:6400
   advertise: kv1.example.net:6400
   tls: true
+# For clients of Redis Sentinel (docs/use/sentinel.md). resp.tls applies here too.
+resp_sentinel:
+  listen: 0.0.0.0:6420
+  advertise: kv1.example.net:6420
 http:
   listen: 0.0.0.0:8080
   advertise: kv1.example.net:8080

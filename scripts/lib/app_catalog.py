@@ -42,6 +42,8 @@ class Framework:
     recovers_by_restart: bool = False
     # The Debian packages that it needs, separated by spaces. The first one gives its version.
     packages: str = ""
+    # The name of its Python package, if that differs from `name`.
+    package: str = ""
 
     def command_lines(self, url):
         program = [str(self.environment.folder / "bin/python3")] if self.environment else []
@@ -90,6 +92,13 @@ FRAMEWORKS = [
     Framework("rspamd", None, ["python3 -m rspamd_app"], "Bayes classifier",
               "recognizes every message that it reported as learned", 0, 0, packages="rspamd"),
 ]
+SENTINEL_FRAMEWORKS = [
+    Framework("redis-py", TESTS, ["-m redis_py_app", "-m redis_py_app worker"], "queue on the master, results from replicas",
+              "can repeat the running job and the one being sent", 0, 2, has_results=True, package="redis"),
+    *(framework for framework in FRAMEWORKS if framework.name in ("celery", "sidekiq")),
+    Framework("phpredis", None, ["php {apps}/phpredis_app.php", "php {apps}/phpredis_app.php worker"], "queue",
+              "can repeat the running job", 0, 1, packages="php-redis php-cli"),
+]
 
 
 def install(framework):
@@ -99,7 +108,7 @@ def install(framework):
         if not all(versions):
             raise ClusterError(f"{framework.name} is not installed; run `scripts/setup {framework.packages}`, or name the other frameworks")
         return versions[0]
-    return install_package(framework.environment, framework.name)
+    return install_package(framework.environment, framework.package or framework.name)
 
 
 def debian_version(package):

@@ -75,11 +75,12 @@ class Journal:
 class AppRun:
     """The producer never stops, because some frameworks recover jobs only while others arrive."""
 
-    def __init__(self, framework, url, folder, is_paced=True):
+    def __init__(self, framework, url, folder, is_paced=True, sentinels=""):
         folder.mkdir()
         self.framework = framework
         self.journal = Journal(folder / "journal")
         environment = {**os.environ, "PYTHONPATH": str(APPS), "PYTHONUNBUFFERED": "1", "APP_URL": url, "APP_JOURNAL": str(self.journal.path),
+                       "APP_SENTINELS": sentinels,
                        "APP_ROUND_JOBS": str(ROUND_JOBS if is_paced else UNPACED_ROUND_JOBS), "APP_ROUND_SECONDS": str(ROUND_SECONDS if is_paced else 0)}
         self.processes = [Process(command, folder / f"process-{index}.log", environment)
                           for index, command in enumerate(framework.command_lines(url))]

@@ -154,13 +154,15 @@ class Node:
         self.peer = record["peer"]
         # 0 if the node has no listener for clients of Redis Cluster.
         self.resp_cluster = record.get("resp_cluster", 0)
+        # 0 if the node has no listener for clients of Redis Sentinel.
+        self.resp_sentinel = record.get("resp_sentinel", 0)
         # Whether it came to a cluster that was there; it names all others when it starts, which it needs until it is a member.
         self.joins = record.get("joins", False)
         # Where in its log this start begins.
         self.log_start = 0
 
     def record(self):
-        return {key: getattr(self, key) for key in ("id", "config", "data", "resp", "http", "grpc", "peer", "resp_cluster", "joins")}
+        return {key: getattr(self, key) for key in ("id", "config", "data", "resp", "http", "grpc", "peer", "resp_cluster", "resp_sentinel", "joins")}
 
     @property
     def pid_file(self):
@@ -262,7 +264,7 @@ class Node:
             name, _, value = line.partition(":")
             if not line.startswith(" "):
                 section = name
-            elif name == "  listen" and section in ("resp", "http", "grpc", "peer"):
+            elif name == "  listen" and section in ("resp", "resp_sentinel", "http", "grpc", "peer"):
                 port = value.split("#")[0].strip().strip("\"'").rpartition(":")[2]
                 if port.isdigit():
                     setattr(self, section, int(port))
@@ -291,6 +293,7 @@ class LocalCluster:
         # The nodes are assigned to this many zones in turn; 0 for no zones.
         self.zones = 0
         self.has_cluster_listeners = False
+        self.has_sentinels = False
         # The kvnode program that the nodes run; None for the built one.
         self.program = None
         if self.description_file.exists():
@@ -301,6 +304,7 @@ class LocalCluster:
             self.settings = description.get("settings", {})
             self.zones = description.get("zones", 0)
             self.has_cluster_listeners = any(node.resp_cluster for node in self.nodes)
+            self.has_sentinels = any(node.resp_sentinel for node in self.nodes)
             self.founders = description.get("founders") or [
                 {"id": node.id, "peer": node.peer} for node in self.nodes if not node.joins]
 
@@ -314,8 +318,10 @@ class LocalCluster:
 
     # Making
 
-    def define(self, count=None, base_port=None, settings=None, zones=0, cluster_listeners=False):
-        """Settles what the cluster is made of; keeps what an earlier start settled unless something else is asked for."""
+    def define(self, count=None, base_port=None, settings=None, zones=0, cluster_listeners=False, sentinels=False):
+        """Settles what the cluster is made of; keeps what an earlier start settled unless something else is asked for.
+
+        `sentinels` applies only to a new cluster."""
         if self.nodes and base_port is None and not (settings or zones or cluster_listeners) and count in (None, len(self.nodes)):
             return
         if any(node.pid for node in self.nodes):
@@ -330,7 +336,9 @@ class LocalCluster:
         self.settings = {**self.settings, **(settings or {})}
         self.zones = zones or self.zones
         self.has_cluster_listeners |= cluster_listeners
-        if shipped.get(self.directory) == count and base_port is None and not (self.settings or self.zones or self.has_cluster_listeners):
+        self.has_sentinels = self.has_sentinels if self.nodes else sentinels
+        is_plain = self.has_sentinels and not (self.settings or self.zones or self.has_cluster_listeners)
+        if shipped.get(self.directory) == count and base_port is None and is_plain:
             records = self.shipped_records(count)
             self.founders = [{"id": record["id"], "peer": record["peer"]} for record in records]
         else:
@@ -342,9 +350,9 @@ class LocalCluster:
         """The nodes of config/, whose ports these are."""
         if count == 1:
             return [{"id": 1, "config": "config/single.yaml", "data": str(DEFAULT_DIRECTORY / "single"),
-                     "resp": 6400, "http": 8080, "grpc": 9080, "peer": 7400}]
+                     "resp": 6400, "resp_sentinel": 6420, "http": 8080, "grpc": 9080, "peer": 7400}]
         return [{"id": i, "config": f"config/cluster/n{i}.yaml", "data": str(self.directory / f"n{i}"),
-                 "resp": 6400 + i, "http": 8080 + i, "grpc": 9080 + i, "peer": 7400 + i} for i in range(1, count + 1)]
+                 "resp": 6400 + i, "resp_sentinel": 6420 + i, "http": 8080 + i, "grpc": 9080 + i, "peer": 7400 + i} for i in range(1, count + 1)]
 
     def written_records(self, count, base_port, settings):
         present = {node.id: node for node in self.nodes}
@@ -355,22 +363,24 @@ class LocalCluster:
             records.append({"id": number, "config": str(self.directory / f"n{number}.yaml"),
                             "data": old.data if old else str(self.directory / f"n{number}"),
                             "resp": resp, "http": http, "grpc": grpc, "peer": peer, "joins": bool(old and old.joins)})
-        self.add_cluster_listeners(records)
+        self.add_optional_listeners(records)
         self.founders = self.founders or [{"id": record["id"], "peer": record["peer"]} for record in records]
         for record in records:
             # A node that came later knows itself alone.
             self.write_configurations([record], [record] if record["joins"] else self.founders, settings)
         return records
 
-    def add_cluster_listeners(self, records):
-        """Gives each record a port for clients of Redis Cluster, if the cluster has such listeners."""
-        if not self.has_cluster_listeners:
+    def add_optional_listeners(self, records):
+        """Gives each record ports for clients of Redis Cluster and of Redis Sentinel, if the cluster has such listeners."""
+        offsets = {**({"resp_cluster": 50} if self.has_cluster_listeners else {}), **({"resp_sentinel": 75} if self.has_sentinels else {})}
+        if not offsets:
             return
         taken = {record[name] for record in records for name in ("resp", "http", "grpc", "peer")}
-        spare = [port for port in free_ports(len(taken) + len(records)) if port not in taken]
+        spare = [port for port in free_ports(len(taken) + len(offsets) * len(records)) if port not in taken]
         for record in records:
             is_fixed = self.base_port or record["resp"] == default_ports(record["id"])[0]
-            record["resp_cluster"] = record["resp"] + 50 if is_fixed else spare.pop()
+            for name, offset in offsets.items():
+                record[name] = record["resp"] + offset if is_fixed else spare.pop()
 
     def write_configurations(self, records, founders, settings):
         """The files of these nodes, which name the founders."""
@@ -386,8 +396,9 @@ class LocalCluster:
             }
             if self.zones:
                 tree["node"]["zone"] = "rack-" + chr(ord("a") + (record["id"] - 1) % self.zones)
-            if record.get("resp_cluster"):
-                tree["resp_cluster"] = {"listen": f'127.0.0.1:{record["resp_cluster"]}'}
+            for name in ("resp_cluster", "resp_sentinel"):
+                if record.get(name):
+                    tree[name] = {"listen": f'127.0.0.1:{record[name]}'}
             for path, value in settings.items():
                 branch = tree
                 *parents, leaf = path.split(".")
@@ -414,7 +425,7 @@ class LocalCluster:
                 # Back as a new one: what it had is refused for ever.
                 shutil.rmtree(record["data"], ignore_errors=True)
                 self.removed.remove(number)
-            self.add_cluster_listeners([record])
+            self.add_optional_listeners([record])
             self.write_configurations([record], [record], {**self.settings, **(settings or {})})
             known = Node(self, record)
             self.nodes.append(known)

@@ -16,7 +16,7 @@ import time
 
 from local_cluster import ROOT, ClusterError, find_program, free_ports
 
-PORTS = {"resp": 6400, "http": 8080, "grpc": 9080, "peer": 7400, "metrics": 9100}
+PORTS = {"resp": 6400, "resp_sentinel": 6420, "http": 8080, "grpc": 9080, "peer": 7400, "metrics": 9100}
 READY_SECONDS_MAX = 60
 
 

@@ -50,7 +50,8 @@ package enum ConfigurationWriter {
     }
 
     private static let examplePorts = [
-        ("resp_cluster", "6410"), ("resp", "6400"), ("http", "8080"), ("grpc", "9080"), ("metrics", "9100"),
+        ("resp_cluster", "6410"), ("resp_sentinel", "6420"), ("resp", "6400"), ("http", "8080"), ("grpc", "9080"),
+        ("metrics", "9100"),
     ]
     .map { (prefix: $0.0, port: $0.1) }
 

@@ -4,7 +4,7 @@ extension LoadedConfiguration {
     /// Finds values that are valid individually but contradict each other.
     func contradictions() -> [ConfigurationProblem] {
         memberContradictions() + listenerContradictions() + securityContradictions() + sizeContradictions()
-            + keyspaceContradictions()
+            + keyspaceContradictions() + sentinelContradictions()
     }
 
     /// Creates a problem that points to where `path` was set.
@@ -20,6 +20,15 @@ extension LoadedConfiguration {
         guard let text = configuration.respLimits.keyspaceEvents, KeyspaceFlags(letters: text) == nil else { return [] }
         let message = "\(text) has an unknown letter; expected letters from A\(KeyspaceFlags.letters)"
         return [problem("resp.notify_keyspace_events", message)]
+    }
+
+    /// The messages of `+switch-master` separate their fields with spaces, and the lines of INFO with commas.
+    private func sentinelContradictions() -> [ConfigurationProblem] {
+        let name = configuration.sentinelMasterName.utf8
+        guard name.isEmpty || name.contains(where: { $0 <= 0x20 || $0 == UInt8(ascii: ",") }) else { return [] }
+        return [
+            problem("resp_sentinel.master_name", "clients cannot parse this name; expected one word without commas")
+        ]
     }
 
     private func memberContradictions() -> [ConfigurationProblem] {
@@ -74,6 +83,7 @@ extension LoadedConfiguration {
             ("peer", configuration.peer),
         ]
         if let listener = configuration.respCluster.listener { listeners.append(("resp_cluster", listener)) }
+        if let listener = configuration.respSentinel.listener { listeners.append(("resp_sentinel", listener)) }
         // The metrics address is never advertised, so it may be a wildcard.
         let metrics = configuration.metrics.listen.map { NodeConfiguration.Listener(listen: $0) }
         if let metrics { listeners.append(("metrics", metrics)) }

@@ -288,7 +288,11 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var resp = Listener()
     /// The values of `resp_cluster.listen` and `resp_cluster.advertise`.
     package var respCluster = OptionalListener()
-    /// The other settings under `resp`, for both of its listeners.
+    /// The values of `resp_sentinel.listen` and `resp_sentinel.advertise`.
+    package var respSentinel = OptionalListener()
+    /// The value of `resp_sentinel.master_name`.
+    package var sentinelMasterName = ""
+    /// The other settings under `resp`, for all listeners of the Redis protocol.
     package var respLimits = RESPLimits()
     /// The values of `http.listen` and `http.advertise`.
     package var http = Listener()

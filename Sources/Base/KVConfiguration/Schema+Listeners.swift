@@ -59,6 +59,25 @@ extension Schema {
             "The same as resp_cluster.listen.",
             "The address given to clients, if it differs from the listen address."
         ),
+        .optionalAddress(
+            "resp_sentinel.listen",
+            \.respSentinel.listen,
+            "The listener is off.",
+            "The address to listen on. Port 0 picks a free port."
+        ),
+        .optionalAddress(
+            "resp_sentinel.advertise",
+            \.respSentinel.advertise,
+            "The same as resp_sentinel.listen.",
+            "The address given to clients, if it differs from the listen address."
+        ),
+        .text(
+            "resp_sentinel.master_name",
+            \.sentinelMasterName,
+            .text("mymaster"),
+            bytesMax: 128,
+            "The name under which clients ask for the master. Use the same value on all nodes."
+        ),
         .address("http.listen", \.http.listen, "127.0.0.1:8080", "The address to listen on. Port 0 picks a free port."),
         .optionalAddress(
             "http.advertise",

@@ -27,6 +27,11 @@ enum Schema {
             "resp_cluster",
             "The listener for Redis Cluster clients. It redirects them (MOVED) to the leader of a key's shard."
         ),
+        (
+            "resp_sentinel",
+            "The listener for clients of Redis Sentinel: docs/use/sentinel.md. Turn it on for every node. It uses "
+                + "the TLS setting and the timeouts of resp."
+        ),
         ("http", "The listener for HTTP: API, administration, metrics and health."),
         ("grpc", "The listener for gRPC: docs/use/grpc.md."),
         ("peer", "The listener for other nodes, and the connections to them."),

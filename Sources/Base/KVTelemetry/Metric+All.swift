@@ -40,6 +40,7 @@ extension Metric {
         .transactionFetchedBytesTotal, .lockedShards, .locksResolvedTotal, .lockWaitSeconds,
         .subscriptions, .messagesPublishedTotal, .messagesDeliveredTotal, .messageQueueBytes, .messageQueueDropsTotal,
         .trackedKeys, .invalidationsTotal,
+        .sentinelMasterID, .sentinelSwitchesTotal,
         .watches, .watchCompactedTotal, .watchEventsTotal, .watchReadsTotal, .watchTailBytes,
         .historyBytes, .historyOldestTime, .historyTrimsTotal,
         .diskFreeBytes, .diskSizeBytes, .memoryLimitBytes, .processMaxDescriptors, .processThreads,

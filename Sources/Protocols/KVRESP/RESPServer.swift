@@ -16,6 +16,8 @@ package final class RESPServer: Sendable {
     /// Adds TLS to a new connection.
     package typealias Securing = @Sendable (any Channel) throws -> Void
 
+    private static let cutOffPatience = TimeAmount.milliseconds(100)
+
     private let shared: RESPShared
     private let unexpectedTLS: UnexpectedTLS.Notice
     /// Nil if clients connect without TLS.
@@ -80,7 +82,10 @@ package final class RESPServer: Sendable {
         }
         if shared.settings.isRedirecting { followStatus(on: channel.eventLoop) }
         guard let address = channel.localAddress else { throw ChannelError.unknownLocalAddress }
-        shared.logger.info("serving the Redis protocol", metadata: .keys([.address: "\(address)"]))
+        shared.logger.info(
+            shared.settings.sentinel == nil ? "serving the Redis protocol" : "serving as a Redis sentinel",
+            metadata: .keys([.address: "\(address)"])
+        )
         return address
     }
 
@@ -108,6 +113,25 @@ package final class RESPServer: Sendable {
             for session in sessions {
                 session.eventLoop.execute { session.drain() }
                 session.eventLoop.scheduleTask(in: amount) { session.closeNow() }
+            }
+        }
+    }
+
+    /// Closes the clients' connections, so that they ask a sentinel for another node; the listener stays open.
+    package func dismissClients(_ dismissal: ClientDismissal) {
+        // Commands that were in flight when the node was cut off would keep their clients until they time out.
+        let patience = dismissal == .cutOff ? Self.cutOffPatience : TimeAmount(shared.settings.stopDeadline)
+        if dismissal != .stillCutOff {
+            shared.logger.notice(
+                "closing the connections of Redis clients, so that they ask a sentinel for another node",
+                metadata: ["reason": dismissal == .drained ? "this node is drained" : "this node reaches no leader"]
+            )
+        }
+        for session in shared.sessions {
+            session.eventLoop.execute { [shared] in
+                guard session.transport is RESPConnection, session.dismiss(dismissal) else { return }
+                shared.dismissals.add()
+                session.eventLoop.scheduleTask(in: patience) { [weak session] in session?.closeNow() }
             }
         }
     }

@@ -32,6 +32,8 @@ package struct RESPSettings: Sendable {
     package var softwareVersion: String
     /// Whether clients are redirected to the leader of a key's shard, as in Redis Cluster, instead of being proxied.
     package var isRedirecting = false
+    /// If set, the listener is a sentinel, and serves no data.
+    package var sentinel: Sentinel?
     /// How many bytes of commands a client may queue.
     package var queuedBytesMax = Limits.valueBytesMax
     /// The maximum total size of the arguments of a script or a collection command, in bytes.
@@ -118,6 +120,17 @@ package struct RESPSettings: Sendable {
         self.node = node
         self.softwareVersion = softwareVersion
         self.now = now
+    }
+
+    /// The value of the label `transport` in the listener's metrics.
+    var transportName: String { sentinel == nil ? "resp" : "resp_sentinel" }
+
+    /// Turns the listener into a sentinel, whose commands are all short.
+    package mutating func serve(as sentinel: Sentinel) {
+        self.sentinel = sentinel
+        commandBytesMax = unauthenticatedBytesMax
+        // A question may wait for the next master, which does not make it a slow request.
+        slowNanoseconds = 0
     }
 
     /// Raises the size limits for commands and transactions to match `limits.atomic_bytes`.

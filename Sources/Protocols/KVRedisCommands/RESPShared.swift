@@ -84,6 +84,8 @@ package final class RESPShared: Sendable {
     package let acceptFailures: Counter
     package let outputOverflows: Counter
     let inputOverflows: Counter
+    /// Connections that were closed so that their clients ask a sentinel for another node.
+    package let dismissals: Counter
     /// The budget for buffered commands that have not run yet.
     let heldBytes: ByteBudget
     /// The memory budget for replies that are queued because clients are not reading them.
@@ -139,40 +141,42 @@ package final class RESPShared: Sendable {
         pipelineBytes = settings.replies.map { ByteBudget(bytesMax: $0.bytesMax) }
         self.logger = logger
         limits = service.requestLimits
-        table = commandTable
-        messages = MessageCenter(service.messageHub ?? MessageHub(), settings, registry)
+        table = settings.sentinel.map { CommandTable(for: $0) } ?? commandTable
+        messages = MessageCenter(settings.sentinel?.hub ?? service.messageHub ?? MessageHub(), settings, registry)
         startedAt = settings.now()
         rates = TrafficRates(startedAt: startedAt)
         oversight = settings.oversight
         slowLog = SlowLog(lengthMax: settings.slowLogLengthDefault, microseconds: settings.slowLogMicrosecondsDefault)
         connectionsMax = Atomic(settings.connectionsMax)
+        let transport = settings.transportName
         operations = (table.commands.map(\.name) + ["other"]).map {
-            OperationMetrics(registry, transport: "resp", operation: $0)
+            OperationMetrics(registry, transport: transport, operation: $0)
         }
         isCounting = registry.countsRequests
-        receivedBytes = registry.counter(.receivedBytesTotal, "resp")
-        sentBytes = registry.counter(.sentBytesTotal, "resp")
-        protocolErrors = registry.counter(.rejectedTotal, "resp", "protocol_error")
-        foreignProtocols = registry.counter(.rejectedTotal, "resp", "cross_protocol")
-        scriptOverruns = registry.counter(.rejectedTotal, "resp", "script_limit")
-        dataLimitRefusals = registry.counter(.rejectedTotal, "resp", "maxmemory")
-        acceptFailures = registry.counter(.rejectedTotal, "resp", "accept")
-        outputOverflows = registry.counter(.rejectedTotal, "resp", "output_bound")
-        inputOverflows = registry.counter(.rejectedTotal, "resp", "input_bound")
+        receivedBytes = registry.counter(.receivedBytesTotal, transport)
+        sentBytes = registry.counter(.sentBytesTotal, transport)
+        protocolErrors = registry.counter(.rejectedTotal, transport, "protocol_error")
+        foreignProtocols = registry.counter(.rejectedTotal, transport, "cross_protocol")
+        scriptOverruns = registry.counter(.rejectedTotal, transport, "script_limit")
+        dataLimitRefusals = registry.counter(.rejectedTotal, transport, "maxmemory")
+        acceptFailures = registry.counter(.rejectedTotal, transport, "accept")
+        outputOverflows = registry.counter(.rejectedTotal, transport, "output_bound")
+        inputOverflows = registry.counter(.rejectedTotal, transport, "input_bound")
+        dismissals = registry.counter(.rejectedTotal, transport, "sent_to_sentinel")
         timeouts = Dictionary(
             uniqueKeysWithValues: ["idle", "slow_command", "slow_reader"].map {
-                ($0, registry.counter(.rejectedTotal, "resp", $0))
+                ($0, registry.counter(.rejectedTotal, transport, $0))
             }
         )
         rejects = Dictionary(
             uniqueKeysWithValues: ServiceError.Code.all.map {
-                ($0, registry.counter(.rejectedTotal, "resp", $0.rawValue))
+                ($0, registry.counter(.rejectedTotal, transport, $0.rawValue))
             }
         )
-        connectionGauge = registry.gauge(.connections, "resp")
+        connectionGauge = registry.gauge(.connections, transport)
         blocked = BlockedClients(registry)
-        connectionTotal = registry.counter(.connectionsTotal, "resp")
-        connectionRejects = registry.counter(.rejectedTotal, "resp", "too_many_connections")
+        connectionTotal = registry.counter(.connectionsTotal, transport)
+        connectionRejects = registry.counter(.rejectedTotal, transport, "too_many_connections")
         authenticator?.control.adopt(RuleCheck.shared.catalog)
         superviseListeners()
     }

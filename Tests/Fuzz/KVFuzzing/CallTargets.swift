@@ -22,6 +22,7 @@ enum CallTargets {
         roundTrip(payload, NodeReport.init(decoding:), \.encoded)
         roundTrip(payload, ClusterPlacement.init(decoding:), \.encoded)
         roundTrip(payload, NodeSummary.init(decoding:), \.encoded)
+        roundTrip(payload, SentinelNotice.init(decoding:), \.encoded)
         roundTrip(payload, WaitOrder.init(decoding:), \.encoded)
         roundTrip(payload, WaitAnswer.init(decoding:), \.encoded)
         roundTrip(payload, HistoryReport.init(decoding:), \.encoded)
@@ -45,6 +46,7 @@ enum CallTargets {
             LeaderClaims([GroupID(1): 2, GroupID(3): 400]).encoded,
             ShardQuery(scan: ScanRequest(start: [1], end: [2]), consistency: .linearizable, shards: shards).encoded,
             ShardFindings(shards, page: ScanPage(rows: [row, row], hasMore: true)).encoded,
+            SentinelNotice(availability: .ready, master: NodeID(300), hasClients: true).encoded,
             messageSeed(), [7, 3, 7, 10, 20, 100, 5],
         ] + placementSeeds() + waitSeeds() + ChangeFeedTargets.callSeeds()
     }

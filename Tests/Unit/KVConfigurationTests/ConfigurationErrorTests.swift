@@ -22,7 +22,16 @@ struct ConfigurationErrorTests {
         Case(
             least + "election_timeout: 5s",
             "f.yaml:2:1: unknown key \"election_timeout\"; expected one of insecure, node, cluster, placement, resp, "
-                + "resp_cluster, http, grpc, peer, tls, auth, raft, log, memory, storage, limits, request, threads, logging, metrics, alarms; nearest: raft.election_timeout"
+                + "resp_cluster, resp_sentinel, http, grpc, peer, tls, auth, raft, log, memory, storage, limits, request, threads, logging, metrics, alarms; nearest: raft.election_timeout"
+        ),
+        Case(
+            least + "resp_sentinel:\n  master_name: my master",
+            "f.yaml:3:16: resp_sentinel.master_name: clients cannot parse this name; expected one word without commas"
+        ),
+        Case(
+            least + "resp_sentinel:\n  listen: 10.0.0.1:26379",
+            "f.yaml:3:11: resp_sentinel.listen: 10.0.0.1:26379 can be reached by other machines, but resp.tls is off; "
+                + "expected resp.tls to be true, a loopback address, or `insecure: true` at the top of the file"
         ),
         Case(
             least + "raft:\n  heartbeat: 50ms\n  heartbeat: 60ms",

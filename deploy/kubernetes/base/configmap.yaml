@@ -20,6 +20,8 @@ data:
     resp:
       listen: 0.0.0.0:6400
       tls: true
+    resp_sentinel:
+      listen: 0.0.0.0:6420
     http:
       listen: 0.0.0.0:8080
       tls: true

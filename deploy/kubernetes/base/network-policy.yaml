@@ -1,5 +1,5 @@
-# Only kv nodes can reach port 7400. Clients can reach 6400, 8080 and 9080 from pods labelled kv-client=true, or through
-# the NodePort. Prometheus can connect from namespaces labelled kv-monitoring=true.
+# Only kv nodes can reach port 7400. Clients can reach 6400, 6420, 8080 and 9080 from pods labelled kv-client=true, or
+# through the NodePort. Prometheus can connect from namespaces labelled kv-monitoring=true.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -24,6 +24,7 @@ spec:
         - ipBlock: {cidr: 10.0.0.0/8}
       ports:
         - {protocol: TCP, port: 6400}
+        - {protocol: TCP, port: 6420}
         - {protocol: TCP, port: 8080}
         - {protocol: TCP, port: 9080}
     - from:

@@ -23,6 +23,7 @@ spec:
   selector: {app.kubernetes.io/name: kv}
   ports:
     - {name: resp, port: 6400, targetPort: resp}
+    - {name: sentinel, port: 6420, targetPort: sentinel}
     - {name: http, port: 8080, targetPort: http}
     - {name: grpc, port: 9080, targetPort: grpc}
 ---

@@ -63,6 +63,8 @@ spec:
               value: "$(POD_NAME).kv-peers.kv.svc.cluster.local:7400"
             - name: KVNODE_RESP_ADVERTISE
               value: "$(POD_NAME).kv-peers.kv.svc.cluster.local:6400"
+            - name: KVNODE_RESP_SENTINEL_ADVERTISE
+              value: "$(POD_NAME).kv-peers.kv.svc.cluster.local:6420"
             - name: KVNODE_HTTP_ADVERTISE
               value: "$(POD_NAME).kv-peers.kv.svc.cluster.local:8080"
             - name: KVNODE_GRPC_ADVERTISE
@@ -82,6 +84,7 @@ spec:
               value: admin
           ports:
             - {name: resp, containerPort: 6400}
+            - {name: sentinel, containerPort: 6420}
             - {name: http, containerPort: 8080}
             - {name: grpc, containerPort: 9080}
             - {name: peer, containerPort: 7400}

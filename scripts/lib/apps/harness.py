@@ -21,6 +21,9 @@ from collections.abc import Callable
 from typing import Any
 
 URL = os.environ["APP_URL"]
+# With sentinels, the host in the URL is the master's name.
+SENTINELS = [(host, int(port)) for host, _, port in (one.partition(":") for one in os.environ.get("APP_SENTINELS", "").split(",") if one)]
+MASTER_NAME, DATABASE = URL.split("/")[2], int(URL.split("/")[3])
 JOURNAL = os.environ["APP_JOURNAL"]
 ROUND_JOBS = int(os.environ["APP_ROUND_JOBS"])
 ROUND_SECONDS = float(os.environ["APP_ROUND_SECONDS"])

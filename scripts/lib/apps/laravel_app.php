@@ -3,17 +3,12 @@
 
 require 'Illuminate/Queue/autoload.php';
 require 'Illuminate/Events/autoload.php';
+require __DIR__ . '/journal.php';
 
 use Illuminate\Contracts\Debug\ExceptionHandler;
 use Illuminate\Events\Dispatcher;
 use Illuminate\Queue\{Capsule\Manager, Worker, WorkerOptions};
 use Illuminate\Redis\RedisManager;
-
-function note(string $event, int $job, string $detail = ''): void
-{
-    $detail = substr(preg_replace('/\s+/', ' ', $detail), 0, 300);
-    file_put_contents(getenv('APP_JOURNAL'), "$event $job $detail\n", FILE_APPEND);
-}
 
 class NoteJob
 {
@@ -44,20 +39,10 @@ if (($argv[1] ?? '') === 'worker') {
 }
 
 $queue = $capsule->getConnection();
-$roundJobs = (int) getenv('APP_ROUND_JOBS');
-for ($job = 0;; $job++) {
-    note('sent', $job);
-    try {
-        // On a busy machine, the worker would fall further and further behind.
-        while ($queue->size() > 4 * $roundJobs) {
-            usleep(200_000);
-        }
-        $job % 3 === 2 ? $queue->later(1, 'NoteJob', ['job' => $job]) : $queue->push('NoteJob', ['job' => $job]);
-        note('acknowledged', $job);
-    } catch (RedisException $error) {
-        note('error', $job, "RedisException: {$error->getMessage()}");
+produce(function (int $job) use ($queue) {
+    // On a busy machine, the worker would fall further and further behind.
+    while ($queue->size() > 4 * (int) getenv('APP_ROUND_JOBS')) {
+        usleep(200_000);
     }
-    if (($job + 1) % $roundJobs === 0) {
-        usleep((int) (1e6 * (float) getenv('APP_ROUND_SECONDS')));
-    }
-}
+    $job % 3 === 2 ? $queue->later(1, 'NoteJob', ['job' => $job]) : $queue->push('NoteJob', ['job' => $job]);
+});

@@ -2,9 +2,13 @@
 
 require "sidekiq"
 
-Sidekiq.configure_client { |config| config.redis = { url: ENV.fetch("APP_URL") } }
+sentinels = ENV.fetch("APP_SENTINELS", "").split(",").map { |address| address.split(":") }.map { |host, port| { host:, port: Integer(port) } }
+redis = { url: ENV.fetch("APP_URL") }
+redis.merge!(sentinels:, role: :master) if sentinels.any?
+
+Sidekiq.configure_client { |config| config.redis = redis }
 Sidekiq.configure_server do |config|
-  config.redis = { url: ENV.fetch("APP_URL") }
+  config.redis = redis
   config.options[:poll_interval_average] = 1
 end
 

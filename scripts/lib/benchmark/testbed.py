@@ -92,11 +92,12 @@ class Testbed(contextlib.ExitStack):
     def cluster(
         self, settings: Mapping[str, str] = QUIET, *, nodes: int = 3, zones: int = 0, program: str | None = None,
         folder: Path | None = None, before_start: Callable[[LocalCluster], None] = lambda cluster: None,
+        has_sentinels: bool = False,
     ) -> LocalCluster:
         cluster = LocalCluster(folder or self.new_folder("kv"))
         cluster.program = program
         self.callback(cluster.stop)
-        cluster.define(nodes, "auto", settings, zones)
+        cluster.define(nodes, "auto", settings, zones, sentinels=has_sentinels)
         before_start(cluster)
         cluster.start(timeout=90)
         return cluster

@@ -44,6 +44,8 @@ enum PeerTopic: UInt32 {
     case userChange = 84
     /// Asks a node to answer once it has applied group 0's log up to an index.
     case usersApplied = 85
+    /// A `SentinelNotice`, sent only to nodes that announce the address `resp_sentinel`.
+    case sentinel = 87
     /// Tells the receiver to fetch and run a request that is too long for one message.
     case longRequest = 90
     /// A request for one part of a long request or reply.

@@ -66,6 +66,12 @@ final class ClusterView: @unchecked Sendable {
         return controller.state.nodes.mapValues { $0.addresses["peer"] ?? "" }
     }
 
+    /// A node's advertised addresses by protocol; for a peer that is not connected, the last that group 0 has recorded.
+    func addresses(of id: NodeID) -> [String: String] {
+        if id == settings.node { return settings.addresses }
+        return connected[id]?.addresses ?? controller.state.nodes[id]?.addresses ?? [:]
+    }
+
     /// The nodes that vote in group 0, or all members if the voters are not known yet.
     var voterNodes: [NodeID] {
         guard let group = groups[.controller], !group.configuration.voters.isEmpty else {

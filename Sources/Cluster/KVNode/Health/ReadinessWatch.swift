@@ -44,6 +44,9 @@ final class ReadinessWatch: @unchecked Sendable {
             && completeGroups.allSatisfy { $0.stopReason == nil && $0.quarantine == nil && !cluster.isLeaderless($0) }
     }
 
+    /// Whether a replica that counts for readiness knows no leader.
+    var lacksLeader: Bool { completeGroups.contains(where: cluster.isLeaderless) }
+
     /// The replicas that count for readiness.
     ///
     /// Replicas that are being added or removed do not count, because other nodes serve their keys.
@@ -76,7 +79,7 @@ final class ReadinessWatch: @unchecked Sendable {
     func followReadiness(_ now: UInt64) {
         let isCutOff = readiness.note(isLeaderless: groups.sorted.contains(where: cluster.isLeaderless), at: now)
         if readiness.hasCaughtUp {
-            if isCutOff, completeGroups.contains(where: cluster.isLeaderless) {
+            if isCutOff, lacksLeader {
                 loseTouch("a group had no leader for a while")
             } else if let (group, shortfall) = ownShortfalls.first {
                 loseTouch("it lacks \(shortfall.text) of group \(group.id)")

@@ -72,7 +72,7 @@ final class StatusReporter: @unchecked Sendable {
                 NodeStatus.Peer(
                     id: id,
                     isConnected: cluster.isConnected(id),
-                    addresses: cluster.connected[id]?.addresses ?? controller.state.nodes[id]?.addresses ?? [:]
+                    addresses: cluster.addresses(of: id)
                 )
             },
             storage: storageCounters

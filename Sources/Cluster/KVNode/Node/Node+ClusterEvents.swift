@@ -45,6 +45,7 @@ extension Node {
         messageRelay.noteLeadersForTracking(of: changed)
         router.noteNewLeaders(of: changed)
         waits.leadersChanged()
+        sentinel.updateSoon()
         router.releaseFollowing()
         router.retryWaiting()
     }

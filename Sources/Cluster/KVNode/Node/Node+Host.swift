@@ -50,6 +50,7 @@ extension Node {
     /// latest.
     package func handOver(completion: @escaping @Sendable () -> Void) {
         leadership.handOver { [self] in
+            sentinel.updateSoon()
             // A former coordinator can still end its round through the new leaders.
             guard !coordinator.isIdle else { return completion() }
             lifecycle.wait(
@@ -59,6 +60,13 @@ extension Node {
             )
         }
     }
+
+    /// Starts the node's sentinel, for the listener `resp_sentinel`.
+    ///
+    /// Any thread may call this method.
+    package func startSentinel(_ observer: any SentinelObserver) { sentinel.start(observer) }
+
+    package var sentinelService: any SentinelService { sentinel }
 
     /// Changes the `placement.*` settings of the running node.
     ///

@@ -24,6 +24,7 @@ extension Node: PeerReceiver {
         noteClaims(LeaderClaims(), of: node)
         messageRelay.updateMessageLink(to: node)
         calls.failCalls(to: node)
+        sentinel.peerDisconnected(node)
         waitServer.dismissWaiters { $1 == node }
         for group in groups.sorted {
             if closedByPeer { group.leaderConnectionClosed(node) }
@@ -62,6 +63,7 @@ extension Node: PeerReceiver {
         case .leadership: leadership.handOverIfFit(try LeadershipRequest(decoding: payload))
         case .introduction: membership.meet(try Introduction(decoding: payload))
         case .summary: reply(.success(overview.makeSummary(version: payload.first ?? 0).encoded))
+        case .sentinel: sentinel.receive(try SentinelNotice(decoding: payload), from: node)
         case .report: reply(.success(reports.makeReport().encoded))
         case .placement: placementRunner.describePlacement(reply: reply)
         case .relay: adminRelay.receive(payload, from: node, reply: reply)

@@ -96,6 +96,7 @@ package final class Node: @unchecked Sendable {
     let slowLog: SlowLog
     let metrics: MetricsCollector
     let overview: Overview
+    let sentinel: SentinelRunner
 
     init(settings: NodeSettings, environment: NodeEnvironment, log: Logger, parts: NodeParts) {
         (self.settings, self.environment, self.log) = (settings, environment, log)
@@ -342,6 +343,7 @@ package final class Node: @unchecked Sendable {
             alarms,
             statusReporter
         )
+        sentinel = SentinelRunner(context, controller, lifecycle, cluster, calls, leaders, contactWatch, readinessWatch)
 
         calls.handler = { [weak self] in try self?.handle($0, $1, from: $2, reply: $3) }
         replicaKeeper.observer = self

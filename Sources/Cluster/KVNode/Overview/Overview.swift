@@ -113,8 +113,7 @@ final class Overview: @unchecked Sendable {
         )
         if member.contact == .up { member.summary = isOwn ? makeSummary() : known?.summary }
         member.zone = isOwn ? settings.zone : known?.summary?.zone ?? stored?.zone ?? ""
-        let addresses = isOwn ? settings.addresses : cluster.connected[id]?.addresses ?? stored?.addresses
-        member.httpAddress = addresses?["http"] ?? ""
+        member.httpAddress = cluster.addresses(of: id)["http"] ?? ""
         if let stored {
             member.change =
                 stored.isLeaving ? "leaving" : cluster.isAwaited(id) ? "awaited" : stored.isDraining ? "draining" : ""

@@ -20,6 +20,8 @@ struct Blocking: CommandHandlers {
         /// Whether the wait was ended early.
         fileprivate var isInterrupted = false
         fileprivate var errorLine: String?
+        /// Whether a wait that ends without an element gets no reply, because the connection closes instead.
+        fileprivate var endsSilently = false
         /// Set while KV.CHANGES waits.
         fileprivate var follower: ChangeFollower?
     }
@@ -123,6 +125,7 @@ struct Blocking: CommandHandlers {
             failWait(sequence, error == .repliesTooMuch ? ServiceError(.tooLarge, tooLong) : error)
         case .success(let reply?): finish(sequence) { write(reply, &$0, $1) }
         case .success(nil):
+            if state.endsSilently { return finish(sequence, .notFound) { _, _ in } }
             guard let line = state.errorLine else {
                 return finish(sequence, .notFound) { $0.writeNullArray(isRESP3: $1) }
             }
@@ -149,6 +152,12 @@ struct Blocking: CommandHandlers {
         if let claim = state.claim { service.withdraw(claim.client) }
         state.follower?.stop()
         return true
+    }
+
+    /// Interrupts the blocked command of a closing session, which gets a reply only if it has already popped an element.
+    func interruptSilently() {
+        state.endsSilently = true
+        interrupt(nil)
     }
 
     /// Adds a collection command to a batch.

@@ -12,6 +12,12 @@ struct ClientAddress: Sendable, Equatable, CustomStringConvertible {
         (self.host, self.port) = (String(host), port)
     }
 
+    /// Parses an announced address; if it has no port, the whole text is the host, and the port is 0.
+    init(orHost announced: String) {
+        let parsed = ClientAddress(announced)
+        (host, port) = (parsed?.host ?? announced, parsed?.port ?? 0)
+    }
+
     /// The address in Redis's format: IPv6 has no brackets (`::1:6379`), because clients split at the last colon.
     var description: String { "\(host):\(port)" }
 }

@@ -250,7 +250,8 @@ struct ConnectionCommands: CommandHandlers {
             names.isRESP3 = isRESP3
             if let name { names.name = name }
         }
-        output.writeMapHead(7, isRESP3: isRESP3)
+        let isSentinel = shared.settings.sentinel != nil
+        output.writeMapHead(isSentinel ? 6 : 7, isRESP3: isRESP3)
         output.writeBulk("server")
         output.writeBulk("redis")
         output.writeBulk("version")
@@ -260,10 +261,12 @@ struct ConnectionCommands: CommandHandlers {
         output.writeBulk("id")
         output.writeNumber(Int64(clamping: info.id))
         output.writeBulk("mode")
-        output.writeBulk(shared.settings.isRedirecting ? "cluster" : "standalone")
-        output.writeBulk("role")
-        // Redis uses the role name "replica" in the HELLO reply, but "slave" everywhere else.
-        output.writeBulk(shared.clusterMap.map { $0.own == nil } == true ? "replica" : "master")
+        output.writeBulk(isSentinel ? "sentinel" : shared.settings.isRedirecting ? "cluster" : "standalone")
+        if !isSentinel {
+            output.writeBulk("role")
+            // Redis uses the role name "replica" in the HELLO reply, but "slave" everywhere else.
+            output.writeBulk(shared.clusterMap.map { $0.own == nil } == true ? "replica" : "master")
+        }
         output.writeBulk("modules")
         output.writeArrayHead(0)
     }

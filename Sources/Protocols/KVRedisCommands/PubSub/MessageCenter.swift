@@ -6,6 +6,8 @@ import Synchronization
 /// The parts of pub/sub and CLIENT TRACKING that all connections of a listener share.
 final class MessageCenter: Sendable {
     let hub: MessageHub
+    /// Whether every user may read every channel, as on a sentinel, whose channels carry only addresses.
+    let isPublic: Bool
     let tracking: TrackingTotals
     let delivered: Counter
     let invalidations: Counter
@@ -18,12 +20,15 @@ final class MessageCenter: Sendable {
 
     init(_ hub: MessageHub, _ settings: RESPSettings, _ registry: MetricRegistry) {
         self.hub = hub
+        isPublic = settings.sentinel != nil
         tracking = TrackingTotals(settings, registry.gauge(.trackedKeys))
         delivered = registry.counter(.messagesDeliveredTotal)
         invalidations = registry.counter(.invalidationsTotal)
-        slowSubscribers = registry.counter(.rejectedTotal, "resp", "slow_subscriber")
-        cutOffClients = registry.counter(.rejectedTotal, "resp", "cut_off")
-        revokedClients = registry.counter(.rejectedTotal, "resp", "revoked")
+        slowSubscribers = registry.counter(.rejectedTotal, settings.transportName, "slow_subscriber")
+        cutOffClients = registry.counter(.rejectedTotal, settings.transportName, "cut_off")
+        revokedClients = registry.counter(.rejectedTotal, settings.transportName, "revoked")
+        // These metrics describe the node's hub, which a sentinel does not use.
+        guard settings.sentinel == nil else { return }
         registry.collect { registry in
             let statistics = hub.statistics
             for (kind, label) in [

@@ -207,12 +207,12 @@ struct Subscriber: CommandHandlers {
     ) throws(RESPError) -> Subscription {
         guard kind == .pattern else {
             try checkLength(ofChannel: name)
-            guard maySee(channel: name) else { throw .channelDenied }
+            guard shared.messages.isPublic || maySee(channel: name) else { throw .channelDenied }
             return Subscription(kind, Array(name))
         }
         let pattern = try GlobPattern(argument: Array(name))
         guard
-            service.permit?.allows(channel: name, isPattern: true)
+            shared.messages.isPublic || service.permit?.allows(channel: name, isPattern: true)
                 ?? (pattern.mayMatch(prefix: KeyspaceChannel.stem)
                     || service.readablePrefixes.contains(where: pattern.mayMatch))
         else { throw .channelDenied }
@@ -275,6 +275,7 @@ struct Subscriber: CommandHandlers {
     private var hasLostPermission: Bool {
         guard let listening = state.listening, expectsPushes else { return false }
         if service.isLocked { return true }
+        if shared.messages.isPublic { return false }
         if let permit = service.permit {
             let readsAsMuch = listening.permit.map(permit.reads(allOf:)) ?? permit.readsAll
             return (session.tracking.tracker != nil && !readsAsMuch)

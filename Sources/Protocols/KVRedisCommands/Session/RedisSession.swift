@@ -1,7 +1,7 @@
 import KVAccess
 import KVBase
 package import KVRequests
-import KVService
+package import KVService
 package import NIOCore
 
 /// One Redis client, without its socket: takes the bytes of commands, and passes the bytes of replies to a transport.
@@ -213,6 +213,17 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         blocking.interrupt("UNBLOCKED the node is stopping; connect to another node")
         pipeline.submitBatch()
         markDirty()
+    }
+
+    /// Closes the connection once its commands are answered, so that the client asks a sentinel for another node.
+    ///
+    /// A blocked client gets no error, because job queues reconnect after a closed connection but exit after an error.
+    /// - Returns: false if the client stays, because it reads stale data, which a node that is cut off still serves.
+    package func dismiss(_ dismissal: ClientDismissal) -> Bool {
+        guard !isClosed, dismissal == .drained || consistency != .stale else { return false }
+        blocking.interruptSilently()
+        drain()
+        return true
     }
 
     /// Passes no more output to the transport.

@@ -15,6 +15,8 @@ final class TestCluster: Sendable {
         let peer: Int
         /// The port for clients of Redis Cluster; 0 without the option `--cluster-listeners`.
         let respCluster: Int
+        /// The port for clients of Redis Sentinel; 0 unless the test asked for sentinels.
+        let respSentinel: Int
     }
 
     let folder: TemporaryFolder
@@ -36,6 +38,7 @@ final class TestCluster: Sendable {
         nodes count: Int = 3,
         settings: [String] = [],
         options: [String] = [],
+        hasSentinels: Bool = false,
         diskBytes: Int? = nil,
         _ body: (TestCluster) throws -> Void
     ) throws {
@@ -45,7 +48,7 @@ final class TestCluster: Sendable {
             try (1...count).map { try SmallDisk(at: folder.file("n\($0)"), bytes: bytes) }
         }
         defer { for disk in disks ?? [] { disk.remove() } }
-        let flags = options + settings.flatMap { ["--config-set", $0] }
+        let flags = options + (hasSentinels ? [] : ["--no-sentinels"]) + settings.flatMap { ["--config-set", $0] }
         let started = try script(
             folder,
             ["start", "--nodes", "\(count)", "--base-port", "auto", "--timeout", "60"] + flags,

@@ -156,6 +156,10 @@ struct Dispatcher: SessionPart {
 
     private func unknownCommandLine(_ arguments: Arguments) -> String {
         let name = arguments.shown(0, bytesMax: 128)
+        if let sentinel = shared.settings.sentinel {
+            return "ERR unknown command '\(name)': this port is a sentinel; connect to the address from "
+                + "SENTINEL GET-MASTER-ADDR-BY-NAME \(sentinel.masterName)"
+        }
         if let line = shared.table.unsupportedLine(name.lowercased()) {
             guard session.transaction.isOpen, ["save", "shutdown", "sync", "psync"].contains(name.lowercased()) else {
                 return line

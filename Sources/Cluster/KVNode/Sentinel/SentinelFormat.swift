@@ -1,0 +1,46 @@
+import KVBase
+
+// The encoding of a peer call whose topic is `sentinel`. See docs/formats/peer-call.md.
+
+/// Whether a node can take the clients of sentinels.
+///
+/// The raw values are part of the wire format.
+enum Availability: UInt8 {
+    case down = 0
+    case ready = 1
+    /// Not ready since a moment ago, as during an election; the node keeps its clients, but cannot become the master.
+    case unsure = 2
+    case drained = 3
+
+    var isUsable: Bool { self == .ready || self == .unsure }
+}
+
+/// What a sentinel regularly tells the other sentinels.
+struct SentinelNotice: Equatable {
+    var availability = Availability.down
+    /// The node that the sender names.
+    var master: NodeID?
+    /// Whether a client has asked the sender, or a sentinel that the sender has heard, for an address.
+    var hasClients = false
+
+    var encoded: [UInt8] {
+        var bytes = [availability.rawValue]
+        bytes.append(bits: hasClients)
+        bytes.append(optional: master?.rawValue)
+        return bytes
+    }
+}
+
+extension SentinelNotice {
+    init(decoding payload: [UInt8]) throws(DecodingError) {
+        self = try ByteReader.decode(payload) { reader throws(DecodingError) in
+            let code = try reader.readByte()
+            guard let availability = Availability(rawValue: code) else {
+                throw .invalid(offset: 0, what: "the availability \(code)")
+            }
+            let hasClients = try reader.readBits().0
+            let master = try reader.readOptional()
+            return SentinelNotice(availability: availability, master: master.map { NodeID($0) }, hasClients: hasClients)
+        }
+    }
+}

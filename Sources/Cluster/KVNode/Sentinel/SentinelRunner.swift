@@ -1,0 +1,180 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+import KVService
+import KVTransport
+import Logging
+
+/// Runs a node's sentinel: exchanges notices with the other sentinels, and carries out the decisions of `MasterChoice`
+/// and `OwnAvailability`.
+///
+/// It does nothing until `start` is called, so a node without the listener `resp_sentinel` has no extra work.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class SentinelRunner: SentinelService, @unchecked Sendable {
+    private static let tickNanoseconds: UInt64 = 100_000_000
+    /// An unchanged notice is repeated after this many ticks.
+    private static let ticksPerNotice = 2
+
+    private let settings: NodeSettings
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let log: Logger
+    private let controller: ControllerStateMachine
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+    private let leaders: LeaderDirectory
+    private let contactWatch: ContactWatch
+    private let readinessWatch: ReadinessWatch
+
+    private var observer: (any SentinelObserver)?
+    private var own: OwnAvailability
+    private var choice: MasterChoice
+    private var hasClients = false
+    private var currentView: SentinelView
+    private var sentNotice = SentinelNotice()
+    private var isUpdateDue = false
+    /// The questions that wait for the next master; the listener limits the commands in flight.
+    private var waiters: [@Sendable (SentinelView) -> Void] = []
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ leaders: LeaderDirectory,
+        _ contactWatch: ContactWatch,
+        _ readinessWatch: ReadinessWatch
+    ) {
+        settings = context.settings
+        home = context.home
+        clock = context.clock
+        log = context.log
+        self.controller = controller
+        self.lifecycle = lifecycle
+        self.cluster = cluster
+        self.calls = calls
+        self.leaders = leaders
+        self.contactWatch = contactWatch
+        self.readinessWatch = readinessWatch
+        // A node that is cut off notices within two election timeouts. The patience is longer, so that such a node is
+        // no longer ready when it finds the master silent, and does not name itself.
+        let election = UInt64(context.settings.group.electionTicks) * context.settings.group.tickNanoseconds
+        let patience = max(500_000_000, 2 * election) + 3 * Self.tickNanoseconds
+        own = OwnAvailability(patienceNanoseconds: patience)
+        choice = MasterChoice(own: context.settings.node, patienceNanoseconds: patience)
+        currentView = SentinelView(cluster: context.identity.cluster)
+        currentView.patienceMilliseconds = patience / 1_000_000
+    }
+
+    func start(_ observer: any SentinelObserver) {
+        home.perform { [self] in
+            self.observer = observer
+            tick(0)
+        }
+    }
+
+    func view(isForClient: Bool, completion: @escaping @Sendable (SentinelView) -> Void) {
+        home.perform { [self] in
+            if isForClient { hasClients = true }
+            waiters.append(completion)
+            update()
+        }
+    }
+
+    func receive(_ notice: SentinelNotice, from node: NodeID) {
+        if notice.hasClients { hasClients = true }
+        if choice.hear(notice, from: node, now: clock.monotonicNanoseconds) { updateSoon() }
+    }
+
+    func peerDisconnected(_ node: NodeID) {
+        choice.forget(node)
+        updateSoon()
+    }
+
+    /// Decides again after the current event, instead of at the next tick.
+    func updateSoon() {
+        guard observer != nil, !exchange(&isUpdateDue, with: true) else { return }
+        home.execute { [self] in
+            isUpdateDue = false
+            update()
+        }
+    }
+
+    private func tick(_ number: Int) {
+        update(repeatsNotice: number % Self.ticksPerNotice == 0)
+        guard !lifecycle.isStopping else { return }
+        _ = home.schedule(afterNanoseconds: Self.tickNanoseconds) { [weak self] in self?.tick(number + 1) }
+    }
+
+    private func update(repeatsNotice: Bool = false) {
+        let now = clock.monotonicNanoseconds
+        let addresses = sentinelAddresses
+        own.note(health, now: now)
+        choice.decide(members: addresses.map(\.id), leader: leader, ownAvailability: own.availability, now: now)
+
+        let notice = SentinelNotice(availability: own.availability, master: choice.master, hasClients: hasClients)
+        if exchange(&sentNotice, with: notice) != notice || repeatsNotice {
+            let payload = notice.encoded
+            for member in addresses where member.id != settings.node { calls.tell(member.id, .sentinel, payload) }
+        }
+        publishView(of: addresses)
+        if !choice.isChoosing || lifecycle.isStopping {
+            for waiter in exchange(&waiters, with: []) { waiter(currentView) }
+        }
+        if let dismissal = own.takeDismissal(knowsMaster: choice.master != nil, now: now), hasClients {
+            observer?.dismissClients(dismissal)
+        }
+    }
+
+    private func publishView(of addresses: [Addresses]) {
+        var view = currentView
+        (view.masterID, view.switchCount) = (choice.master, choice.switchCount)
+        view.members = addresses.map {
+            SentinelView.Member(
+                id: $0.id,
+                address: $0.resp,
+                sentinelAddress: $0.sentinel,
+                isUsable: choice.availability(of: $0.id).isUsable,
+                isHeard: choice.isHeard($0.id)
+            )
+        }
+        guard view != currentView else { return }
+        if view.masterID != currentView.masterID {
+            log.info("the sentinel's master changed", metadata: ["master": "\(view.masterID?.description ?? "none")"])
+        }
+        currentView = view
+        observer?.viewChanged(to: view)
+    }
+
+    // MARK: Inputs
+
+    private typealias Addresses = (id: NodeID, resp: String, sentinel: String)
+
+    /// The members that have a sentinel, in the order of their ids.
+    private var sentinelAddresses: [Addresses] {
+        cluster.members.keys.ordered().compactMap { id -> Addresses? in
+            let addresses = cluster.addresses(of: id)
+            guard let resp = addresses["resp"], let sentinel = addresses["resp_sentinel"] else { return nil }
+            return (id, resp, sentinel)
+        }
+    }
+
+    /// The leader of shard 0, which also coordinates the requests that span groups.
+    private var leader: NodeID? { leaders.reachableLeader(of: cluster.shardMap.owner(of: ShardID(0)).group) }
+
+    private var health: OwnAvailability.Health {
+        let stored = controller.state.nodes[settings.node]
+        let lacksLeader =
+            lifecycle.isRetired || !cluster.reachesController || readinessWatch.lacksLeader || contactWatch.isCutOff
+        return OwnAvailability.Health(
+            isReady: readinessWatch.isReady && !lacksLeader,
+            lacksLeader: lacksLeader,
+            isDrained: stored?.isDraining == true || stored?.isLeaving == true,
+            isStopping: lifecycle.shutdown.phase != .running
+        )
+    }
+}

@@ -1,0 +1,74 @@
+import KVBase
+package import KVService
+package import KVTelemetry
+import Synchronization
+
+/// The state of the listener `resp_sentinel`: the master's name, and the channels on which it announces changes.
+///
+/// Thread-safe.
+package final class Sentinel: Sendable {
+    let masterName: String
+    let service: any SentinelService
+    /// This hub has no peers, so the sentinel's channels and those of the store never mix.
+    let hub = MessageHub()
+    private let events: Mutex<SentinelEvents>
+    private let masterID: Gauge
+    private let switches: Counter
+
+    package init(masterName: String, service: any SentinelService, metrics: MetricRegistry) {
+        self.masterName = masterName
+        self.service = service
+        events = Mutex(SentinelEvents(masterName: masterName))
+        masterID = metrics.gauge(.sentinelMasterID)
+        switches = metrics.counter(.sentinelSwitchesTotal)
+    }
+
+    /// Updates the metrics, and tells subscribers what has changed since the previous view.
+    package func announce(_ view: SentinelView) {
+        masterID.set(Double(view.masterID?.rawValue ?? 0))
+        switches.set(view.switchCount)
+        for event in events.withLock({ $0.advance(to: view) }) {
+            Array(event.channel.utf8).withUnsafeBytes { channel in
+                Array(event.message.utf8).withUnsafeBytes { _ = hub.publish($0, on: channel, .channel) }
+            }
+        }
+    }
+}
+
+/// Turns a series of views into the messages that Redis Sentinel publishes.
+struct SentinelEvents {
+    struct Event: Equatable {
+        let channel: String
+        let message: String
+    }
+
+    private let masterName: String
+    /// The last view that had a master; clients act only on events that name one.
+    private var announced: SentinelView?
+
+    init(masterName: String) { self.masterName = masterName }
+
+    mutating func advance(to view: SentinelView) -> [Event] {
+        guard let master = view.master.map({ ClientAddress(orHost: $0.address) }) else { return [] }
+        let before = exchange(&announced, with: view)
+        let former = before?.master.map { ClientAddress(orHost: $0.address) }
+        var events: [Event] = []
+        // The first master is announced too, because a client may have subscribed while this sentinel knew none.
+        if former != master {
+            let message = "\(masterName) \((former ?? master).words) \(master.words)"
+            events.append(Event(channel: "+switch-master", message: message))
+        }
+        guard let before else { return events }
+        for replica in view.replicas
+        where replica.isUsable != before.members.contains(where: { $0.id == replica.id && $0.isUsable }) {
+            let address = ClientAddress(orHost: replica.address)
+            let message = "slave \(address) \(address.words) @ \(masterName) \(master.words)"
+            events.append(Event(channel: replica.isUsable ? "-sdown" : "+sdown", message: message))
+        }
+        return events
+    }
+}
+
+extension ClientAddress {
+    fileprivate var words: String { "\(host) \(port)" }
+}

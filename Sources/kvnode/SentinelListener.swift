@@ -1,0 +1,23 @@
+import KVNode
+import KVRESP
+import KVRedisCommands
+import KVService
+import KVTelemetry
+
+/// Connects the node's sentinel to the listener `resp_sentinel`, and to the listener `resp` to which it sends clients.
+struct SentinelListener: SentinelObserver {
+    private let sentinel: Sentinel
+    private let dataServer: RESPServer
+
+    /// Starts the node's sentinel, and returns it for the settings of its listener.
+    static func start(_ masterName: String, _ node: Node, dataServer: RESPServer, _ metrics: MetricRegistry) -> Sentinel
+    {
+        let sentinel = Sentinel(masterName: masterName, service: node.sentinelService, metrics: metrics)
+        node.startSentinel(SentinelListener(sentinel: sentinel, dataServer: dataServer))
+        return sentinel
+    }
+
+    func viewChanged(to view: SentinelView) { sentinel.announce(view) }
+
+    func dismissClients(_ dismissal: ClientDismissal) { dataServer.dismissClients(dismissal) }
+}
