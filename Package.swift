@@ -349,8 +349,8 @@ let tree: [[Module]] = [
             .test,
             [
                 "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVPlacement", "KVRaft",
-                "KVReplication", "KVRequests", "KVService", "KVSimulation", "KVStorage", "KVTestSupport", "KVTransport",
-                "Logging",
+                "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation", "KVStorage", "KVTestSupport",
+                "KVTransport", "Logging",
             ]
         ),
         Module(
@@ -377,8 +377,8 @@ let tree: [[Module]] = [
             "KVRedisCommandsTests",
             .test,
             [
-                "KVBase", "KVFakeService", "KVRedisCommands", "KVRequests", "KVTelemetry", "Logging", "NIOCore",
-                "NIOEmbedded",
+                "KVBase", "KVFakeService", "KVRedisCommands", "KVRequests", "KVService", "KVTelemetry", "Logging",
+                "NIOCore", "NIOEmbedded",
             ]
         ),
         Module("KVRedisFormatTests", .test, ["KVBase", "KVRedisFormat", "KVTestSupport"]),

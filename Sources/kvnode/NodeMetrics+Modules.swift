@@ -81,6 +81,7 @@ extension NodeMetrics {
         registry.counter(.blockCacheMissesTotal).set(storage.cacheMisses)
         registry.counter(.blockInlineReadsTotal).set(storage.inlineReads)
         registry.counter(.expiredKeysTotal).set(storage.expiredKeys)
+        registry.counter(.evictedKeysTotal).set(storage.evictedKeys)
         registry.gauge(.expiryDelaySeconds).set(Double(storage.expiryDelayMilliseconds) / 1_000)
         registry.gauge(.unindexedTables).set(Double(storage.unindexedTables))
         registry.gauge(.tableIndexBytes).set(Double(storage.indexBytes))

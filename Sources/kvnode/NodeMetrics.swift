@@ -25,7 +25,7 @@ final class NodeMetrics: Sendable {
         .raftIsLeader, .raftLeaderID, .raftCommittedIndex, .raftAppliedIndex, .raftLogSize, .raftLogBytes,
         .raftElectionsTotal, .raftLeaderChangesTotal, .raftMessagesRefusedTotal, .raftLeaseReadsTotal,
         .writeStallSecondsTotal, .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal,
-        .historyBytes, .historyOldestTime, .historyTrimsTotal, .groupLoop,
+        .historyBytes, .historyOldestTime, .historyTrimsTotal, .groupLoop, .evictionUsedBytes, .evictionLimitBytes,
     ]
 
     private let last = Mutex<Last?>(nil)
@@ -78,6 +78,14 @@ final class NodeMetrics: Sendable {
         showStorage(node, in: registry)
         showPlacement(node, in: registry)
         showWatches(node.changes, in: registry)
+        showEviction(node.eviction, in: registry)
+    }
+
+    private func showEviction(_ status: EvictionStatus, in registry: MetricRegistry) {
+        for (scope, rule) in status.rules.all {
+            registry.gauge(.evictionLimitBytes, "\(scope)").set(Double(rule.bytesMax))
+        }
+        for (scope, bytes) in status.bytes { registry.gauge(.evictionUsedBytes, "\(scope)").set(Double(bytes)) }
     }
 
     private func showWatches(_ counts: ChangeCounts, in registry: MetricRegistry) {

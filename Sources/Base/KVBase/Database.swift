@@ -10,6 +10,8 @@ package struct Database: Hashable, Comparable, Sendable {
     /// How many databases clients can select.
     package static let count = 16
     package static let first = Database(number: 0)
+    /// The databases that clients can select, in order.
+    package static let selectable = (0..<count).map { Database(number: $0) }
     /// Holds the cluster's own keys; no client can select it.
     package static let system = Database(number: count)
     /// The bytes with which all prefixes begin.
@@ -68,6 +70,9 @@ package struct DatabaseSet: Equatable, Sendable {
 
     package init(rawValue: UInt16) { self.rawValue = rawValue }
     package init(_ database: Database) { rawValue = UInt16(truncatingIfNeeded: 1 << database.number) }
+    package init(_ databases: [Database]) { rawValue = databases.reduce(0) { $0 | DatabaseSet($1).rawValue } }
+
+    package mutating func formUnion(_ other: DatabaseSet) { rawValue |= other.rawValue }
 
     package func contains(_ database: Database) -> Bool { Int(rawValue) >> database.number & 1 == 1 }
 }

@@ -174,6 +174,6 @@ package struct PlantedBugs: OptionSet, Sendable {
 
     /// A limit for one database also evicts the keys of other databases.
     package static let evictsProtectedDatabase = PlantedBugs(rawValue: 1 << 64)
-    /// An eviction removes its key even if the key was written after the leader chose it.
-    package static let evictsRewrittenKey = PlantedBugs(rawValue: 1 << 65)
+    /// A volatile policy also evicts keys that have no expiry.
+    package static let evictsKeyWithoutExpiry = PlantedBugs(rawValue: 1 << 65)
 }

@@ -34,6 +34,7 @@ extension Metric {
         .placementStepsTotal, .placementStepsUnderWay, .placementMovedBytesTotal, .placementUnmetSeconds,
         .placementUnderReplicatedGroups, .multiSlotRequestsTotal,
         .expiredKeysTotal, .expiryDelaySeconds, .unindexedTables,
+        .evictedKeysTotal, .evictionUsedBytes, .evictionLimitBytes,
         .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal, .largeWritePartsTotal,
         .blockedClients,
         .transactionJobsTotal, .transactionJobsWaiting, .transactionRoundsTotal, .transactionPassesTotal,

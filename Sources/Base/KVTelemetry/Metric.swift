@@ -36,6 +36,8 @@ package struct LabelName: Hashable, Sendable, RawRepresentable {
     package static let goal = LabelName("goal")
     /// The type of a key's value.
     package static let type = LabelName("type")
+    /// The databases under one eviction rule: `general`, or one database such as `db1`.
+    package static let scope = LabelName("scope")
     package static let alarm = LabelName("alarm")
     /// The role of a disk: `data` or `log`.
     package static let place = LabelName("place")

@@ -136,6 +136,10 @@ extension ControllerCommand {
         case .retentionSet(let milliseconds, let byteCount, let time):
             bytes.append(ControllerFormat.retentionSet)
             for number in [milliseconds, byteCount, time] { bytes.append(varint: number) }
+        case .evictionSet(let rules, let generation):
+            bytes.append(ControllerFormat.evictionSet)
+            rules.encode(into: &bytes)
+            bytes.append(varint: generation)
         }
         return bytes
     }
@@ -233,6 +237,8 @@ extension ControllerCommand {
         case ControllerFormat.retentionSet:
             let (milliseconds, byteCount) = (try reader.readVarint(), try reader.readVarint())
             self = .retentionSet(milliseconds: milliseconds, bytes: byteCount, atMilliseconds: try reader.readVarint())
+        case ControllerFormat.evictionSet:
+            self = .evictionSet(try EvictionRules(&reader), generation: try reader.readVarint())
         default: throw .invalid(offset: 0, what: "controller command \(number)")
         }
         try reader.expectEnd()

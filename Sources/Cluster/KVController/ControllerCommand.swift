@@ -82,6 +82,8 @@ package enum ControllerCommand: Sendable, Equatable {
     case moveGivenUp(ShardID, Epoch)
     /// Sets how much change history is kept; if both `milliseconds` and `bytes` are 0, the history is turned off.
     case retentionSet(milliseconds: UInt64, bytes: UInt64, atMilliseconds: UInt64)
+    /// Replaces the eviction rules; the generation must be higher than that of the present rules.
+    case evictionSet(EvictionRules, generation: UInt64)
     /// Enables placement permanently, or changes the number of replicas.
     case placementOn(replicas: Int)
 
@@ -135,7 +137,8 @@ package enum ControllerCommand: Sendable, Equatable {
     var requiresPlacement: Bool {
         switch self {
         case .initialize, .nodeAnnounced, .nodeAdded, .nodePromoted, .nodeRemoved, .nodeReplaced, .replicasGone,
-            .levelRaised, .groupAdded, .movesPlanned, .shardMoved, .moveGivenUp, .placementOn, .retentionSet:
+            .levelRaised, .groupAdded, .movesPlanned, .shardMoved, .moveGivenUp, .placementOn, .retentionSet,
+            .evictionSet:
             false
         default: true
         }

@@ -32,6 +32,7 @@ package enum ControllerFormat {
     static let shardsVersion: UInt8 = 1
     static let placementVersion: UInt8 = 1
     static let changesVersion: UInt8 = 1
+    static let evictionVersion: UInt8 = 1
     static let initialize: UInt8 = 1
     static let nodeAnnounced: UInt8 = 2
     static let nodeAdded: UInt8 = 3
@@ -63,6 +64,7 @@ package enum ControllerFormat {
     static let multiSlotUsed: UInt8 = 29
     static let groupRecovered: UInt8 = 30
     static let retentionSet: UInt8 = 31
+    static let evictionSet: UInt8 = 32
 
     enum Flag {
         static let hasIncarnation: UInt8 = 1

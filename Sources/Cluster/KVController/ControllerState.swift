@@ -86,6 +86,7 @@ package struct ControllerState: Sendable, Equatable {
 
     /// The limits on the change history that the shards keep.
     package internal(set) var retention = RetentionSetting()
+    package internal(set) var eviction = EvictionSetting()
     /// The placement policy, or nil if placement is off.
     ///
     /// Without placement, every group is on every node, and the properties below are empty.
@@ -196,6 +197,7 @@ package struct ControllerState: Sendable, Equatable {
         case .groupRecovered(let group, let survivor): recover(group, from: survivor)
         case .retentionSet(let milliseconds, let bytes, let time):
             setRetention(milliseconds: milliseconds, bytes: bytes, at: time)
+        case .evictionSet(let rules, let generation): setEviction(rules, generation: generation)
         }
     }
 

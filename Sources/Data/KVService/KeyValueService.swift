@@ -75,6 +75,9 @@ package protocol KeyValueService: ChangeService {
     /// If it is nil, each listener creates its own hub.
     var messageHub: MessageHub? { get }
 
+    /// Nil if the service cannot evict keys.
+    var eviction: (any EvictionService)? { get }
+
     /// The cluster's feature level as this node knows it.
     var featureLevel: UInt8 { get }
 
@@ -111,6 +114,7 @@ package protocol KeyValueService: ChangeService {
 extension KeyValueService {
     package var messageHub: MessageHub? { nil }
     package var ownScanPositions: ScanPositions? { nil }
+    package var eviction: (any EvictionService)? { nil }
     package var featureLevel: UInt8 { FeatureLevel.applications }
     package var shardLayout: ShardLayout { ShardLayout() }
     package func dismiss(_ claim: ClaimStamp, because error: ServiceError) { withdraw(claim.client) }

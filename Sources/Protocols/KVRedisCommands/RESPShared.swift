@@ -104,6 +104,7 @@ package final class RESPShared: Sendable {
     let errors = ErrorCounts()
     let totalsAtReset = Mutex<[CommandTotal]>([])
     let expiredKeysAtReset = Atomic<UInt64>(0)
+    let evictedKeysAtReset = Atomic<UInt64>(0)
     let messages: MessageCenter
     let rates: TrafficRates
     let oversight: Oversight
@@ -179,6 +180,7 @@ package final class RESPShared: Sendable {
         connectionRejects = registry.counter(.rejectedTotal, transport, "too_many_connections")
         authenticator?.control.adopt(RuleCheck.shared.catalog)
         superviseListeners()
+        service.eviction?.observe { [limit = oversight.dataLimit] in limit.follow($0) }
     }
 
     /// Counts a request that the service did not serve.

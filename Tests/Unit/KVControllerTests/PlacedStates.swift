@@ -69,6 +69,7 @@ extension ControllerState {
         try encodedShards?.withUnsafeBytes { try read.takeShards($0) }
         try encodedPlacement?.withUnsafeBytes { try read.takePlacement($0) }
         try retention.encoded?.withUnsafeBytes { try read.takeRetention($0) }
+        try eviction.encoded?.withUnsafeBytes { try read.takeEviction($0) }
         return read
     }
 }

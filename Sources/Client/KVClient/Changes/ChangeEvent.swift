@@ -2,7 +2,7 @@ import FoundationEssentials
 
 /// A change to one key, or a flush, which removes all of a database's keys in a range of hash slots.
 public struct ChangeEvent: Sendable, Equatable {
-    /// The kind of change: `set`, `expire`, `persist`, `del`, `expired` or `flush`.
+    /// The kind of change: `set`, `expire`, `persist`, `del`, `expired`, `evicted` or `flush`.
     ///
     /// `set` means a new value or a changed collection. `expire` and `persist` change only the expiry.
     public var kind: String

@@ -40,6 +40,10 @@ enum PeerTopic: UInt32 {
     case retention = 79
     /// Asks for a node's health and counters, which the console shows.
     case summary = 80
+    /// A `SizeReport` for the leader of group 0.
+    case sizes = 81
+    /// Asks the leader of group 0 to change the eviction rules.
+    case evictionRules = 82
     /// Asks the leader of group 0 to apply ACL SETUSER or DELUSER.
     case userChange = 84
     /// Asks a node to answer once it has applied group 0's log up to an index.

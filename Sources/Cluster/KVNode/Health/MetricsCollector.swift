@@ -19,6 +19,7 @@ final class MetricsCollector: @unchecked Sendable {
     private let coordinator: Coordinator
     private let lockResolver: LockResolver
     private let changeServer: ChangeServer
+    private let evictionKeeper: EvictionKeeper
     private let shardMover: ShardMover
     private let placementRunner: PlacementRunner
     private let alarms: Alarms
@@ -37,6 +38,7 @@ final class MetricsCollector: @unchecked Sendable {
         _ coordinator: Coordinator,
         _ lockResolver: LockResolver,
         _ changeServer: ChangeServer,
+        _ evictionKeeper: EvictionKeeper,
         _ shardMover: ShardMover,
         _ placementRunner: PlacementRunner,
         _ alarms: Alarms,
@@ -55,6 +57,7 @@ final class MetricsCollector: @unchecked Sendable {
         self.coordinator = coordinator
         self.lockResolver = lockResolver
         self.changeServer = changeServer
+        self.evictionKeeper = evictionKeeper
         self.shardMover = shardMover
         self.placementRunner = placementRunner
         self.alarms = alarms
@@ -79,6 +82,7 @@ final class MetricsCollector: @unchecked Sendable {
         found.moves = (controller.state.moves.count, shardMover.moving.finishedCount, shardMover.moving.givenUpCount)
         found.placement = placementRunner.placing.numbers
         found.changes = changeServer.changeCounts
+        found.eviction = evictionKeeper.status
         found.loops = groupLoops?.counters ?? [GroupLoops.Counters()]
         found.multiSlotRequests = router.multiSlotRequests.values.reduce(0, +)
         found.transactions = coordinator.counters
@@ -148,6 +152,7 @@ final class MetricsCollector: @unchecked Sendable {
         storage.cacheMisses = lookups.misses
         storage.inlineReads = shared.blockCache.inlineReads
         storage.expiredKeys = host.expiredKeys
+        storage.evictedKeys = host.evictedKeys
         storage.expiryDelayMilliseconds = groups.sorted.map(\.expiryDelayMilliseconds).max() ?? 0
         storage.unindexedTables = groups.sorted.flatMap(\.tablets).reduce(0) { $0 + $1.tablet.unindexedTableCount }
         storage.indexBytes = UInt64(shared.tableCache.bytes)

@@ -75,6 +75,7 @@ package struct NodeMeasurements: Sendable {
         package var inlineReads: UInt64 = 0
         /// Expired keys that were removed or replaced.
         package var expiredKeys: UInt64 = 0
+        package var evictedKeys: UInt64 = 0
         /// The largest delay in deleting expired rows among the groups that this node leads.
         package var expiryDelayMilliseconds: UInt64 = 0
         /// The number of SSTables whose expiry index has not been written to disk yet.
@@ -140,6 +141,7 @@ package struct NodeMeasurements: Sendable {
     package var locks: (shards: Int, resolved: UInt64) = (0, 0)
     /// The counters for queries of the change stream.
     package var changes = ChangeCounts()
+    package var eviction = EvictionStatus()
     /// The active alarms.
     package var alarms: Set<NodeAlarm>
     /// The groups, by id.

@@ -184,6 +184,7 @@ final class StatusReporter: @unchecked Sendable {
             }
         }
         storage.expiredKeys = host.expiredKeys
+        storage.evictedKeys = host.evictedKeys
         storage.logCuts = UInt64(host.log.segmentsDropped)
         storage.snapshotsInstalled = snapshots.installedCount
         return storage

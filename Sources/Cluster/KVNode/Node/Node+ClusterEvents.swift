@@ -12,6 +12,7 @@ extension Node {
             self?.replicaKeeper.syncGroups()
             self?.router.retryGate()
             self?.retentionKeeper.pursueRetention(trims: false)
+            self?.evictionKeeper.pursueRules()
         }
         reconciliation.pursueMembershipSoon()
         takeovers.noteRecoveries()

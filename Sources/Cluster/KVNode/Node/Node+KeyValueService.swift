@@ -6,6 +6,8 @@ package import KVService
 extension Node: KeyValueService {
     package var shardLayout: ShardLayout { cluster.shardLayout }
 
+    package var eviction: (any EvictionService)? { evictionOrders }
+
     package var featureLevel: UInt8 { cluster.featureLevel }
 
     package func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) { router.submit(batch, to: sink) }

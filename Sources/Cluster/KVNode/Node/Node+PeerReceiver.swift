@@ -69,6 +69,8 @@ extension Node: PeerReceiver {
         case .relay: adminRelay.receive(payload, from: node, reply: reply)
         case .histories: reply(.success(retentionKeeper.historyReport.encoded))
         case .retention: try retentionKeeper.orderRetention(payload, reply: reply)
+        case .sizes: evictionKeeper.answer(try SizeReport(decoding: payload), from: node, reply: reply)
+        case .evictionRules: try evictionOrders.obey(try RulesOrder(decoding: payload), reply: reply)
         case .wait: waitServer.takeWait(try WaitOrder(decoding: payload), from: node, reply: reply)
         case .withdraw: try waitServer.withdrawWait(payload)
         case .longRequest: try LongForwarding(router).serve(payload, from: node, reply: reply)

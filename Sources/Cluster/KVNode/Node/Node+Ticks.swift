@@ -76,6 +76,7 @@ extension Node {
         if span.isDue(every: .init(max(1, GroupReplica.sweepIntervalNanoseconds / settings.group.tickNanoseconds))) {
             for group in groups.sorted { group.sweepExpired() }
         }
+        if span.isDue(every: 20) || (span.isDue(every: 5) && evictionKeeper.isEvicting) { evictionKeeper.pursueRules() }
         founder.initializeController()
         shardMover.pursueMoves(isTimeToLook: span.isDue(every: 100))
         users.makeFirstAdministrator()

@@ -66,6 +66,8 @@ package final class Node: @unchecked Sendable {
     let changeReader: ChangeReader
     let changeServer: ChangeServer
     let retentionKeeper: RetentionKeeper
+    let evictionKeeper: EvictionKeeper
+    let evictionOrders: EvictionOrders
     let contactWatch: ContactWatch
     let scans: Scans
     let messageRelay: MessageRelay
@@ -183,6 +185,17 @@ package final class Node: @unchecked Sendable {
             calls,
             controllerClient,
             changeServer
+        )
+        evictionKeeper = EvictionKeeper(context, controller, groups, storage.shared, cluster, calls)
+        evictionOrders = EvictionOrders(
+            context,
+            host,
+            controller,
+            lifecycle,
+            cluster,
+            calls,
+            controllerClient,
+            evictionKeeper
         )
         contactWatch = ContactWatch(context, messages, lifecycle, cluster, leaders, waits, changeServer)
         scans = Scans(context, host, groups, memory, lifecycle, cluster, calls, leaders, router)
@@ -325,6 +338,7 @@ package final class Node: @unchecked Sendable {
             coordinator,
             lockResolver,
             changeServer,
+            evictionKeeper,
             shardMover,
             placementRunner,
             alarms,
@@ -350,6 +364,7 @@ package final class Node: @unchecked Sendable {
         replicaKeeper.onGroupLeft = { [weak self] in self?.leadersChanged(of: [$0]) }
         cluster.noteFeatureLevel()
         retentionKeeper.noteRetention()
+        evictionKeeper.publish()
         if let position = parts.recovered.tornTail {
             log.warning("truncated a torn write at the end of the log", metadata: ["at": "\(position)"])
         }

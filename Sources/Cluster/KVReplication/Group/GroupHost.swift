@@ -15,7 +15,7 @@ package final class GroupHost: @unchecked Sendable {
     package let readers: any WorkerPool
     /// Runs jobs that read many rows, so that they do not delay short reads.
     package let scanners: any WorkerPool
-    /// Runs the leaders' searches for expired rows.
+    /// Runs the leaders' searches for expired rows and for keys to evict.
     package let sweepers: any WorkerPool
     let largeReads = LargeReads()
     /// Limits how much reply data the `readers` and `scanners` may queue for the home scheduler.
@@ -40,6 +40,8 @@ package final class GroupHost: @unchecked Sendable {
 
     /// How many expired keys the replicas on this node have removed or replaced.
     package internal(set) var expiredKeys: UInt64 = 0
+    /// How many keys the replicas on this node have evicted.
+    package internal(set) var evictedKeys: UInt64 = 0
 
     /// The schedule of the node's ticks.
     package var pace = TickPace()

@@ -3,6 +3,7 @@ import KVEnvironment
 package import KVRaft
 import KVRequests
 import KVShard
+import KVStorage
 
 /// One group's replica on this node: drives the consensus core and carries out its decisions.
 ///
@@ -56,6 +57,8 @@ package final class GroupReplica: @unchecked Sendable {
     var pipeline = ApplyPipeline()
     var handover = ShardHandover()
     var expirySweep = ExpirySweep()
+    /// Nil unless this replica leads and the cluster has eviction rules.
+    package internal(set) var eviction: GroupEviction?
     var orphanSearch = OrphanSearch()
     var historyUpkeep = HistoryUpkeep()
 
@@ -138,7 +141,7 @@ package final class GroupReplica: @unchecked Sendable {
         let tablets = machine.activeTablets
         let local = StoragePressure.Local(
             isDiskFull: host.log.isDiskFull || tablets.contains { $0.tablet.isDiskFull },
-            isBehind: tablets.contains { $0.tablet.pressure >= 1 },
+            isBehind: tablets.contains { $0.tablet.pressure >= 1 } || Tablet.oweSpace(tablets.lazy.map(\.tablet)),
             isReadOnly: tablets.contains { if case .readOnly = $0.tablet.state { true } else { false } }
         )
         pressure.measured(local, in: core.peek { $0.configuration })

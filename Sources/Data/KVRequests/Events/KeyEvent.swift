@@ -12,6 +12,7 @@ package enum KeyEvent: UInt8, Sendable, CaseIterable {
     ///
     /// Each shard reports this event. Its key field holds a little-endian `DatabaseSet`.
     case flush = 18
+    case evicted = 19
     case set = 32
     case setrange, incrby, incrbyfloat, append, setbit, pfadd
     case lpush = 48
@@ -41,6 +42,7 @@ package enum KeyEvent: UInt8, Sendable, CaseIterable {
     package var eventClass: Character? {
         switch self {
         case .expired: "x"
+        case .evicted: "e"
         case .new: "n"
         case .flush: nil
         default: Array("g $lshzt")[Int(rawValue / 16)]

@@ -39,9 +39,6 @@ extension Database {
         let around = [KeyRange(start: [], end: others.start), KeyRange(start: others.end ?? [], end: nil)]
         return around.compactMap(range.intersection)
     }
-
-    /// The databases that clients can select, ascending.
-    package static let selectable = (0..<count).compactMap { Database($0) }
 }
 
 extension RequestLimits {

@@ -14,6 +14,7 @@ import KVBase
 /// | set range   | always        | counts as empty, never expires   | writes, keeps the expiry  |
 /// | add decimal | always        | counts as 0, never expires       | adds, keeps the expiry    |
 /// | sweep       | always        | removes if expired, same version | nothing                   |
+/// | evict       | always        | removes if it still qualifies    | nothing                   |
 ///
 /// 1. If it has a condition, keeps the expiry, or returns the previous value.
 /// 2. If it is not blind, has a condition, or returns the previous value.
@@ -62,7 +63,7 @@ package struct Decision {
     /// Whether the request's effect or answer depends on the row.
     package static func readsRow(_ request: Request) -> Bool {
         switch request.body {
-        case .get, .head, .expire, .increment, .append, .sweep, .setRange, .addDecimal: true
+        case .get, .head, .expire, .increment, .append, .sweep, .evict, .setRange, .addDecimal: true
         case .advanceTime, .rename, .check, .clear, .transaction, .inSession, .once, .openSession, .keepSession,
             .endSession, .sweepRecord, .shardOrder, .collection, .readOn, .program, .collect, .across, .claim, .settle,
             .clearDatabases, .rows, .history, .runParts, .allowance, .coordinated, .round:
@@ -78,7 +79,7 @@ package struct Decision {
     package static func readsValue(_ request: Request) -> Bool {
         switch request.body {
         case .put, .delete: request.flags.contains(.returnPrevious)
-        case .sweep: false
+        case .sweep, .evict: false
         default: readsRow(request)
         }
     }
@@ -130,6 +131,10 @@ package struct Decision {
             self.init(failing: .isCompound)
         case .sweep(let version):
             let goes = row.map { $0.version == version && $0.isExpired(at: time) } ?? false
+            self.init(change: goes ? .remove : .none, outcome: goes ? .done : .absent)
+        case .evict(let version, let needsExpiry):
+            let goes =
+                live.map { (version == 0 || $0.version == version) && (!needsExpiry || $0.expiresAt != 0) } ?? false
             self.init(change: goes ? .remove : .none, outcome: goes ? .done : .absent)
         }
     }

@@ -184,7 +184,8 @@ extension Request {
         // Ignore decoding errors here; a malformed request is refused when it is applied.
         guard let request = try? Request(bytes, from: .logged) else { return false }
         switch request.body {
-        case .delete, .clear, .sweep, .sweepRecord, .openSession, .keepSession, .endSession, .clearDatabases, .settle:
+        case .delete, .clear, .sweep, .evict, .sweepRecord, .openSession, .keepSession, .endSession, .clearDatabases,
+            .settle:
             return true
         case .collection(let collection): return collection.command.isRemoval || !collection.command.isWrite
         case .inSession(_, let inner), .once(_, _, let inner), .claim(_, let inner), .across(let inner):

@@ -43,6 +43,8 @@ package struct Request {
         case advanceTime
         /// Internal: removes the key if it has expired and still has this version.
         case sweep(version: UInt64)
+        /// Removes the key if it still has this version, or any version if this is 0.
+        case evict(version: UInt64, needsExpiry: Bool)
         /// Internal: removes an expired session or idempotency token.
         case sweepRecord
         /// Internal: one step in moving the shard to another group.
@@ -128,6 +130,7 @@ package struct Request {
         case .increment: body = .increment(try reader.readLittleEndian())
         case .append: body = .append(try Self.readValue(&reader))
         case .advanceTime: body = .advanceTime
+        case .evict: body = .evict(version: try reader.readVarint(), needsExpiry: try reader.readByte() != 0)
         case .sweep: body = .sweep(version: try reader.readVarint())
         case .collectionRead, .collectionWrite:
             let request = try CollectionRequest(&reader)

@@ -42,6 +42,7 @@ package import KVBase
 //   history      see HistoryOrder      internal: starts, trims or stops the shard's history of changes
 //   run parts    see LoggedParts       internal: runs the commands that earlier entries have stored in parts
 //   allowance    varint bytes · varint read bytes     internal: raises the limits of all commands of its entry
+//   evict        varint version (0: any) · u8 needs an expiry     internal: it has a key, like a sweep
 //
 //   kind         0 freeze · 1 resume, then varint since epoch · 2 release, then varint group ·
 //                3 adopt, then varint group · varint revision · u64 chained hash
@@ -128,6 +129,8 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case runParts = 71
     /// Internal: raises the size limits for all commands in the same entry, using the leader's settings.
     case allowance = 72
+    /// Internal: removes a key to keep a cache within its limit.
+    case evict = 73
 
     /// Whether the operation goes through the log.
     package var isWrite: Bool { rawValue >= 16 }
@@ -136,7 +139,7 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     package var isInternal: Bool { rawValue >= 64 }
 
     /// Whether applying the operation takes more than a single `Decision` about one key.
-    package var isCompound: Bool { rawValue >= 23 && rawValue < 64 || rawValue == 66 || rawValue >= 68 }
+    package var isCompound: Bool { rawValue >= 23 && rawValue < 64 || rawValue == 66 || (68...72).contains(rawValue) }
 
     /// Whether the request's key is empty, so that it is routed by its slot alone.
     var isKeyless: Bool { self == .readOn || self == .clear || (isCompound && rawValue >= Self.transaction.rawValue) }

@@ -44,6 +44,10 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     package var demand: EventDemand = []
     /// How many expired keys the last entry removed or replaced.
     package private(set) var expiredCount: UInt64 = 0
+    /// How many keys the last entry evicted.
+    package private(set) var evictedCount: UInt64 = 0
+    /// Receives all written batches while a leader measures its keys for eviction.
+    package var sizeChanges: SizeChangeLog?
     /// Whether the last entry locked or unlocked a shard.
     package private(set) var hasChangedLocks = false
     /// Whether a worker is preparing an entry that has an allowance, and may therefore exceed the built-in write
@@ -110,7 +114,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             }
             guard missing.isEmpty else { return .blocked(missing) }
             writtenCount = 0
-            (expiredCount, hasChangedLocks) = (0, false)
+            (expiredCount, evictedCount, hasChangedLocks) = (0, 0, false)
             workBytes = touched.reduce(0) { $0 + $1.batch.byteCount + $1.collections.workBytes }
             preparedIndex = entry.index
             for machine in touched { machine.announce(to: &prefetch) }
@@ -123,6 +127,11 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             guard touched[next].store.makeRoom(for: touched[next].batch) else { return .stalled }
             next += 1
         }
+        if let sizeChanges {
+            for machine in touched[writtenCount...] {
+                sizeChanges.record(machine.batch, in: machine.shard, after: machine.mark.revision)
+            }
+        }
         while writtenCount < touched.count {
             do {
                 try touched[writtenCount].commit()
@@ -132,6 +141,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
                 throw .storage(touched[writtenCount].shard, error)
             }
             expiredCount &+= touched[writtenCount].expiredCount
+            evictedCount &+= touched[writtenCount].evictedCount
             if touched[writtenCount].stagedLock != nil { hasChangedLocks = true }
             if !wantsReplies { touched[writtenCount].dropLargeArena() }
             writtenCount += 1

@@ -41,14 +41,7 @@ extension ShardStateMachine {
     private func rowRanges(of databases: DatabaseSet?) -> [(start: [UInt8], end: [UInt8])] {
         let (first, end) = ([TabletRows.userPrefix], [TabletRows.dataEnd(staged)])
         guard let databases else { return [(first, end)] }
-        func around(_ prefix: [UInt8], until end: [UInt8]) -> [(start: [UInt8], end: [UInt8])] {
-            [(first, first + prefix), ((first + prefix).successorOfPrefix, end)]
-        }
-        guard databases != .all else { return around(Database.system.prefix, until: end) }
-        return (0..<Database.count).compactMap { Database($0) }.filter(databases.contains).flatMap { database in
-            let start = first + database.prefix
-            return database == .first
-                ? around(Database.reserved, until: [TabletRows.userEnd]) : [(start, start.successorOfPrefix)]
-        }
+        guard databases != .all else { return TabletRows.ranges(around: Database.system.prefix, until: end) }
+        return Database.selectable.filter(databases.contains).flatMap(TabletRows.userRanges)
     }
 }

@@ -156,7 +156,9 @@ extension ShardStateMachine {
         case .collection(let collection): return try run(collection, request)
         case .clear: return clear(nil)
         case .clearDatabases(let databases): return clear(databases)
-        case .get, .head: return read(request, try row(request.key))
+        case .get, .head:
+            store.noteRead(of: request.key)
+            return read(request, try row(request.key))
         case .check(let condition):
             let row = try row(request.key)
             return answer(to: condition.holds(for: row.condition(isLive: isLive(row))) ? .done : .conditionFailed, row)

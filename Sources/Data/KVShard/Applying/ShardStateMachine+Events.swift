@@ -35,7 +35,7 @@ extension ShardStateMachine {
         let before = known[BorrowedKey(key)].flatMap { $0.state == .present || $0.state == .absent ? $0 : nil }
         if let before { noteIfExpired(key, before) }
         guard answer.version != 0 else {
-            if before.map(isLive) != false { events.append(.del, key) }
+            if before.map(isLive) != false { events.append(request.operation == .evict ? .evicted : .del, key) }
             return
         }
         if before.map(isLive) == false { events.append(.new, key) }

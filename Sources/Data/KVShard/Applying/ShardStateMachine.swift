@@ -84,6 +84,10 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var events = KeyEvents()
     /// How many expired keys this entry removes or replaces.
     var expiredCount: UInt64 = 0
+    /// How many keys this entry evicts.
+    ///
+    /// Evictions have entries of their own, which are neither rolled back nor prepared on a worker.
+    var evictedCount: UInt64 = 0
     /// This entry's changes, encoded for history rows.
     var recordedChanges: [UInt8] = []
     /// Scratch space for the header of a change-history row.
@@ -194,7 +198,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     func begin(_ entry: EntryStamp) {
         collections = CollectionStage()
         if !events.isEmpty { events = KeyEvents() }
-        expiredCount = 0
+        (expiredCount, evictedCount) = (0, 0)
         if !recordedChanges.isEmpty {
             recordedChanges.removeAll(keepingCapacity: recordedChanges.capacity <= Self.arenaBytesKept)
         }
@@ -439,6 +443,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             }
             stagedBytes += size
             write(key, row, &answer)
+            if operation == .evict { evictedCount += 1 }
             recordChange(
                 RecordedChange.Kind(operation, expiresAt: row.expiresAt),
                 key,

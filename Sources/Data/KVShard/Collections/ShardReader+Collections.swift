@@ -67,6 +67,7 @@ extension ShardReader {
                 body(Reply(.result, version: row.version, expiresAt: row.expiresAt, value: $0, type: row.kind.type))
             }
         }
+        if isAnswered { store.noteRead(of: key) }
         return isAnswered
     }
 
@@ -128,6 +129,7 @@ final class ReadRows<Store: RowStore>: CollectionRows {
         var row = try key.withUnsafeBytes { try reader.keyRow($0, memoryOnly: memoryOnly) }
         if row?.isExpired(at: clocks.logged) == true { row = nil }
         if row?.isExpired(at: clocks.wall) == true { throw Interruption.needsTime }
+        if row != nil { key.withUnsafeBytes(reader.store.noteRead) }
         if first == nil { first = (row?.version ?? 0, row?.expiresAt ?? 0, row?.kind.type ?? .string) }
         return row
     }

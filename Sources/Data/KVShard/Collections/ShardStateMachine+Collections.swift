@@ -7,6 +7,7 @@ import KVStorage
 
 extension ShardStateMachine {
     func run(_ collection: CollectionRequest, _ request: Request) throws(ApplyError) -> StagedReply {
+        if request.operation == .collectionRead { store.noteRead(of: request.key) }
         if let answer = editPacked(collection, request.key) { return answer }
         return try stage(outcomeFor: request.key) {
             try CollectionEngine.run(collection, in: request.slot, on: self, $0)

@@ -66,14 +66,31 @@ package struct EntryBuilder: Sendable {
     /// Adds a command that removes `key` if it still has `version` and has expired by the entry's time.
     @discardableResult
     package mutating func appendSweep(_ key: [UInt8], version: UInt64, shard: ShardID, epoch: Epoch) -> Int {
+        Self.request(.sweep, key, version: version).withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
+    }
+
+    /// Adds a command that evicts `key` if it still has `version`; version 0 matches any version.
+    package mutating func appendEviction(
+        _ key: [UInt8],
+        version: UInt64,
+        needsExpiry: Bool,
+        shard: ShardID,
+        epoch: Epoch
+    ) {
+        var request = Self.request(.evict, key, version: version)
+        request.append(needsExpiry ? 1 : 0)
+        _ = request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
+    }
+
+    private static func request(_ removal: Operation, _ key: [UInt8], version: UInt64) -> [UInt8] {
         var request: [UInt8] = []
         request.reserveCapacity(key.count + 24)
-        request.append(Operation.sweep.rawValue)
+        request.append(removal.rawValue)
         request.append(0)
         request.append(littleEndian: Slot(key: key).rawValue)
         request.append(lengthPrefixed: key)
         request.append(varint: version)
-        return request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
+        return request
     }
 
     /// Adds a command that removes a session or idempotency token if it has expired by the entry's time.

@@ -1,4 +1,3 @@
-import DequeModule
 package import KVBase
 package import KVStorage
 
@@ -53,17 +52,14 @@ package struct ExpirySweep {
     private var lastRoundTime: UInt64 = 0
     private var sweptThrough: UInt64?
     private var sweepers: [ShardID: Sweeper] = [:]
-    private var waiting: Deque<Removals.Batch> = []
-    private var logged: Deque<(index: LogIndex, hashes: [Removals.Hash], cost: Int)> = []
+    private var queue = RemovalQueue()
     private var purged: [Removals.Hash] = []
-    /// The total cost of all pending removals, whether they are waiting to be proposed or are already in the log.
-    private var cost = 0
     /// The recent peak of the total size of client writes in flight, in bytes.
     private var clientBytes = 0
 
     package init() {}
 
-    package var hasWork: Bool { isRoundDue || cost > 0 }
+    package var hasWork: Bool { isRoundDue || queue.cost > 0 }
 
     /// How far the search for expired rows lags behind the time that was last passed to `tick`.
     package var delayMilliseconds: UInt64 { time - min(time, sweptThrough ?? time) }
@@ -91,7 +87,7 @@ package struct ExpirySweep {
     package mutating func noteWrites(bytes: Int) { clientBytes = max(clientBytes, bytes) }
 
     package var wantsRound: Bool {
-        isRoundDue && !isRunning && cost < min(Self.windowMin + 2 * clientBytes, Self.windowMax)
+        isRoundDue && !isRunning && queue.cost < min(Self.windowMin + 2 * clientBytes, Self.windowMax)
     }
 
     /// Starts a sweep of the shards that contain expiring data; returns nil if there are no such shards.
@@ -119,24 +115,18 @@ package struct ExpirySweep {
         if !round.isComplete { isRoundDue = true }
         for sweeper in round.sweepers { sweepers[sweeper.shard] = sweeper }
         sweptThrough = round.sweepers.map(\.sweptThrough).min()
-        waiting += round.removals.batches
-        cost += round.removals.cost
+        queue.append(round.removals)
     }
 
-    package var nextPayload: [UInt8]? { waiting.first?.entry.payload }
+    package var nextPayload: [UInt8]? { queue.nextPayload }
 
     /// Records that `nextPayload` has been appended to the log at the given index.
-    package mutating func proposed(at index: LogIndex) {
-        let batch = waiting.removeFirst()
-        logged.append((index, batch.hashes, batch.cost))
-    }
+    package mutating func proposed(at index: LogIndex) { queue.proposed(at: index) }
 
     package mutating func applied(through index: LogIndex) {
-        while let first = logged.first, first.index <= index {
-            logged.removeFirst()
-            cost -= first.cost
-            purged += first.hashes
-            if first.hashes.contains(where: { !$0.isStuck }) { isRoundDue = true }
+        while let batch = queue.takeApplied(through: index) {
+            purged += batch.hashes
+            if batch.hashes.contains(where: { !$0.isStuck }) { isRoundDue = true }
         }
     }
 }

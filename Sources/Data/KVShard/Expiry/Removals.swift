@@ -1,6 +1,6 @@
 package import KVBase
 
-/// The commands that remove expired rows, split into entries that are quick to apply.
+/// The commands that remove expired rows or evict keys, split into entries that are quick to apply.
 ///
 /// A removal's *cost* estimates the work needed to apply it. The cost is expressed as the number of bytes of ordinary
 /// commands that would take the same work.
@@ -18,6 +18,8 @@ package struct Removals: Sendable {
         package var entry = EntryBuilder()
         package var hashes: [Hash] = []
         package var cost = 0
+        /// The size of the evicted keys.
+        package var freedBytes: UInt64 = 0
     }
 
     package static let batchCostMax = 32 << 10
@@ -32,10 +34,16 @@ package struct Removals: Sendable {
 
     package private(set) var batches: [Batch] = []
     package private(set) var cost = 0
+    package private(set) var freedBytes: UInt64 = 0
 
     package init() {}
 
-    mutating func add(_ hash: Hash? = nil, extraCost: Int = 0, _ append: (inout EntryBuilder) -> Void) {
+    mutating func add(
+        _ hash: Hash? = nil,
+        extraCost: Int = 0,
+        freeing bytes: UInt64 = 0,
+        _ append: (inout EntryBuilder) -> Void
+    ) {
         if batches.last?.cost ?? .max >= Self.batchCostMax { batches.append(Batch()) }
         let last = batches.count - 1
         let before = batches[last].entry.size
@@ -43,6 +51,8 @@ package struct Removals: Sendable {
         if let hash { batches[last].hashes.append(hash) }
         let added = batches[last].entry.size - before + extraCost
         batches[last].cost += added
+        batches[last].freedBytes += bytes
         cost += added
+        freedBytes += bytes
     }
 }

@@ -50,6 +50,8 @@ package struct RecordedChange {
         case expired = 4
         /// Databases were flushed; `key` holds a little-endian `DatabaseSet`.
         case flush = 5
+        /// The key was removed to keep a cache within its limit.
+        case evicted = 6
 
         package var leavesKey: Bool { rawValue < Self.del.rawValue }
 
@@ -61,6 +63,7 @@ package struct RecordedChange {
             case .del: .del
             case .expired: .expired
             case .flush: .flush
+            case .evicted: .evicted
             }
         }
     }

@@ -97,7 +97,7 @@ extension RecordedChange.Kind {
         if let expiresAt {
             self = operation != .expire ? .set : expiresAt == 0 ? .persist : .expire
         } else {
-            self = operation == .sweep ? .expired : .del
+            self = operation == .sweep ? .expired : operation == .evict ? .evicted : .del
         }
     }
 }

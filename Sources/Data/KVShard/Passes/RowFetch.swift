@@ -23,6 +23,9 @@ package struct RowFetch<Store: RowStore>: Sendable {
         millisecondsAhead: UInt64
     ) {
         (self.query, reader) = (query, machine.reader)
+        for key in query.rowKeys where key.first == TabletRows.userPrefix {
+            key.dropFirst().withUnsafeBytes(machine.store.noteRead)
+        }
         stamp = Grant.Stamp(
             group: group,
             index: machine.mark.appliedIndex,

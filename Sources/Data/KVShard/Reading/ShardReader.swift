@@ -107,7 +107,9 @@ package struct ShardReader<Store: RowStore>: Sendable {
         }
         if let damage { throw .damagedRow(shard, damage) }
         switch presence {
-        case .found: return progress
+        case .found:
+            store.noteRead(of: key)
+            return progress
         case .needsDisk: return .needsDisk
         case .absent:
             body(Reply(.absent))

@@ -55,6 +55,11 @@ package protocol RowStore: AnyObject, Sendable {
     /// Thread-safe.
     func recall(_ key: RememberedKey) -> [UInt8]?
 
+    /// Records that a client has read a user key, for the eviction policies that keep such keys.
+    ///
+    /// Thread-safe.
+    func noteRead(of key: UnsafeRawBufferPointer)
+
     /// Returns a consistent read view of the current rows.
     ///
     /// Thread-safe.
@@ -84,6 +89,8 @@ extension RowStore {
     package func remember(_ value: [UInt8]?, as key: RememberedKey) {}
 
     package func recall(_ key: RememberedKey) -> [UInt8]? { nil }
+
+    package func noteRead(of key: UnsafeRawBufferPointer) {}
 }
 
 package enum RowPresence: Sendable, Equatable {

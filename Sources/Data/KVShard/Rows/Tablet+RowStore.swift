@@ -19,6 +19,9 @@ extension Tablet: RowStore {
         }
     }
 
+    @inline(__always)
+    package func noteRead(of key: UnsafeRawBufferPointer) { options.shared.accesses.noteRead(of: key) }
+
     /// Returns a cursor over `snapshot`, or over the current data if `snapshot` is nil.
     ///
     /// The cursor does not fill the block cache, so it evicts nothing.

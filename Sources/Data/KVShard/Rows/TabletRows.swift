@@ -119,6 +119,19 @@ package enum TabletRows {
         return own == 0 || field == 0 ? max(own, field) : min(own, field)
     }
 
+    /// The ranges of row keys that hold a database's user rows.
+    static func userRanges(of database: Database) -> [(start: [UInt8], end: [UInt8])] {
+        guard database != .first else { return ranges(around: Database.reserved, until: [userEnd]) }
+        let start = [userPrefix] + database.prefix
+        return [(start, start.successorOfPrefix)]
+    }
+
+    /// The row keys from the first user row to `end`, without the user keys that begin with `prefix`.
+    static func ranges(around prefix: [UInt8], until end: [UInt8]) -> [(start: [UInt8], end: [UInt8])] {
+        let excluded = [userPrefix] + prefix
+        return [([userPrefix], excluded), (excluded.successorOfPrefix, end)]
+    }
+
     /// The exclusive upper bound of the key prefixes that hold user data, including any collection pages.
     static func dataEnd(_ mark: TabletMark) -> UInt8 {
         mark.flags.contains(.holdsCollections) ? CollectionFormat.end : userEnd

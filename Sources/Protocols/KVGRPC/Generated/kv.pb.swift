@@ -1467,7 +1467,7 @@ nonisolated struct Kv_V1_WatchResponse: Sendable {
     // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
     // methods supported on all messages.
 
-    /// "set" for any write to the value, "expire", "persist", "del", "expired" or "flush".
+    /// "set" for any write to the value, "expire", "persist", "del", "expired", "evicted" or "flush".
     var kind: String = String()
 
     /// Empty for a flush.

@@ -1,37 +1,51 @@
 import KVAccess
 import KVBase
 import KVRequests
+import KVService
+import Logging
+import NIOCore
 import Synchronization
 
 /// The handlers of CONFIG.
 struct ConfigCommands: CommandHandlers {
     let session: RedisSession
 
-    private static let dataLimitSetting = "maxmemory"
-
     private static let keyspaceSetting = "notify-keyspace-events"
 
     private static let trackingSetting = "tracking-table-max-keys"
 
-    /// Validates a value of `maxmemory`, and returns a closure that applies it.
-    private func dataLimitChange(to value: String) throws(RESPError) -> () -> Void {
-        guard let bytes = DataLimit.bytes(in: value) else {
-            throw .line(
-                "ERR CONFIG SET failed (possibly related to argument '\(Self.dataLimitSetting)')"
-                    + " - argument must be a memory value, such as 10gb, or 0 for no limit"
-            )
-        }
-        return { [shared, loop] in shared.oversight.dataLimit.set(bytes, for: shared, on: loop.eventLoop) }
-    }
-
-    /// Replies OK once the new limits have taken effect and cluster-wide settings have reached the other nodes.
-    private func replyWhenMeasured() {
-        let sequence = session.dispatcher.beginExclusive()
+    /// Sends OK once the new limits have taken effect and cluster-wide settings have reached the other nodes.
+    private func finishWhenMeasured(_ sequence: UInt64) {
         shared.service.status { status in
             shared.oversight.dataLimit.measure(status)
             shared.oversight.replicas.measure(status)
             shared.messages.hub.whenSettled {
                 loop.eventLoop.execute { session.dispatcher.endExclusive(sequence) { $0.writeSimple("OK") } }
+            }
+        }
+    }
+
+    /// Changes the cluster's eviction rules; the command's other `changes` take effect only if that succeeds.
+    private func changeRules(_ settings: EvictionSettings, then changes: [() -> Void]) throws(RESPError) {
+        guard let eviction = shared.service.eviction else { throw .line("ERR this server cannot evict keys") }
+        guard !session.destination.isCapturing else {
+            throw .line("ERR eviction rules cannot be changed inside MULTI or a script; send CONFIG SET by itself")
+        }
+        let (sequence, limit) = (session.dispatcher.beginExclusive(), shared.oversight.dataLimit)
+        let (changes, nodeBytesMax) = (NIOLoopBound(changes, eventLoop: loop.eventLoop), limit.nodeBytesMax)
+        eviction.changeRules {
+            settings.apply(to: &$0, nodeBytesMax: nodeBytesMax)
+        } completion: { error in
+            loop.eventLoop.execute {
+                if let error {
+                    let line = "ERR CONFIG SET failed to change the cluster's eviction rules - \(error.message)"
+                    return session.dispatcher.endExclusive(sequence, .failed) { $0.writeError(line) }
+                }
+                for change in changes.value { change() }
+                for scope in settings.scopes {
+                    shared.logger.notice("\(EvictionSettings.description(of: scope, limit.eviction.rules))")
+                }
+                finishWhenMeasured(sequence)
             }
         }
     }
@@ -72,7 +86,7 @@ struct ConfigCommands: CommandHandlers {
             if arguments.matches(1, "SET") { return try setConfiguration(arguments) }
             throw .line("ERR CONFIG REWRITE is not supported; edit the configuration file and restart the node")
         }
-        let values = configuration
+        let values = configuration(asked: (2..<arguments.count).map { arguments.text($0).lowercased() })
         let patterns = try (2..<arguments.count).map { (index) throws(RESPError) in
             try GlobPattern(argument: Array(arguments.text(index).lowercased().utf8))
         }
@@ -89,37 +103,42 @@ struct ConfigCommands: CommandHandlers {
     /// The settings that CONFIG GET reports.
     ///
     /// `appendfsync` is `always`, because every write is on a majority's disks before it is acknowledged.
-    var configuration: [(String, String)] {
-        [
+    func configuration(asked: [String] = []) -> [(String, String)] {
+        let limit = shared.oversight.dataLimit
+        let limits = EvictionSettings.values(limit.eviction.rules, nodeBytesMax: limit.nodeBytesMax, asked: asked)
+        return [
             ("appendfsync", "always"), ("appendonly", "yes"), ("bind", info.localHost),
             ("cluster-enabled", shared.settings.isRedirecting ? "yes" : "no"), ("daemonize", "no"),
             ("databases", String(shared.settings.isRedirecting ? 1 : Database.count)),
             ("maxclients", String(shared.connectionsMax.load(ordering: .relaxed))),
-            (Self.dataLimitSetting, String(shared.oversight.dataLimit.bytesMax)),
             (ClientMemoryLimit.setting, shared.oversight.clientMemory.text),
             (ReplicaMinimum.setting, String(shared.oversight.replicas.count)),
-            ("maxmemory-policy", "noeviction"), ("maxmemory-samples", "5"),
+            ("maxmemory-samples", "5"),
             ("port", info.localPort), ("replicaof", ""), ("slaveof", ""),
             ("proto-max-bulk-len", String(shared.limits.valueBytesMax)), ("save", ""),
             ("slowlog-log-slower-than", String(shared.slowLog.thresholdMicroseconds)),
             ("slowlog-max-len", String(shared.slowLog.lengthMax)),
             ("tcp-keepalive", String(shared.settings.keepAliveDelay.components.seconds)),
             ("timeout", String(shared.settings.idleTimeout.components.seconds)),
-        ] + shared.packing.values + messageSettings + shared.oversight.busy.settingValues
+        ] + limits + shared.packing.values + messageSettings + shared.oversight.busy.settingValues
     }
 
-    /// CONFIG SET: changes settings of this node until it restarts; a fixed setting accepts only its current value.
+    /// CONFIG SET: changes settings of this node until it restarts, or the cluster's eviction rules.
+    ///
+    /// A fixed setting accepts only its current value.
     private func setConfiguration(_ arguments: Arguments) throws(RESPError) {
         guard arguments.count % 2 == 0 else { throw .syntax }
         var changes: [() -> Void] = []
         var named: Set<String> = []
+        var limits = EvictionSettings()
         for word in stride(from: 2, to: arguments.count, by: 2).map(arguments.text)
         where !named.insert(word.lowercased()).inserted {
             throw .line("ERR CONFIG SET failed (possibly related to argument '\(word)') - duplicate parameter")
         }
-        let present = Dictionary(configuration) { first, _ in first }
+        let present = Dictionary(configuration()) { first, _ in first }
         for index in stride(from: 2, to: arguments.count, by: 2) {
             let (name, value) = (arguments.text(index).lowercased(), arguments.text(index + 1))
+            if try limits.take(name, value) { continue }
             let (slowLog, connectionsMax) = (shared.slowLog, shared.connectionsMaxChange)
             switch name {
             case "slowlog-log-slower-than":
@@ -134,7 +153,6 @@ struct ConfigCommands: CommandHandlers {
                 changes.append({ [number = try number(value, 1...Int64(shared.settings.connectionsMax), name)] in
                     connectionsMax(Int(number))
                 })
-            case Self.dataLimitSetting: changes.append(try dataLimitChange(to: value))
             case ClientMemoryLimit.setting:
                 changes.append({ [shared, limit = try ClientMemoryLimit.Value(value)] in
                     shared.oversight.clientMemory.set(limit)
@@ -165,12 +183,18 @@ struct ConfigCommands: CommandHandlers {
                 }
             }
         }
+        let rules = shared.oversight.dataLimit.eviction.rules
+        if let bytes = limits.nodeBytesMax(replacing: rules) {
+            changes.append { [shared, loop] in shared.oversight.dataLimit.set(bytes, for: shared, on: loop.eventLoop) }
+        }
+        let mayBeOutdated =
+            shared.service.featureLevel >= FeatureLevel.installations && !session.destination.isCapturing
+        if limits.concernsCluster(rules, mayBeOutdated: mayBeOutdated) { return try changeRules(limits, then: changes) }
         for change in changes { change() }
-        let needsMeasuring = named.contains(Self.dataLimitSetting) || named.contains(ReplicaMinimum.setting)
-        if needsMeasuring {
+        if named.contains(EvictionSettings.limitName) || named.contains(ReplicaMinimum.setting) {
             return session.destination.replyAfterWaiting(
                 { output, _ in output.writeSimple("OK") },
-                wait: replyWhenMeasured
+                wait: { finishWhenMeasured(session.dispatcher.beginExclusive()) }
             )
         }
         guard named.contains(Self.keyspaceSetting) else { return replyOK() }

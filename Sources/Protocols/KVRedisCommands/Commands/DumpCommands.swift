@@ -34,7 +34,7 @@ private func restoreCommand(_ name: String, _ summary: String) -> Command {
 
 private let busyKey = "BUSYKEY Target key name already exists."
 
-/// The options of RESTORE; IDLETIME and FREQ are only checked, because nothing is ever evicted.
+/// The options of RESTORE; IDLETIME and FREQ are only checked, and the key counts as newly written.
 private struct RestoreOptions {
     var replaces = false
     var isTimeAbsolute = false

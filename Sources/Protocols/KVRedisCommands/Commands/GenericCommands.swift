@@ -354,7 +354,7 @@ struct GenericCommands: CommandHandlers {
             batch.get(key, tag: expect(.references, .read), consistency: consistency)
         } else {
             // IDLETIME and FREQ.
-            throw .line("ERR no access times are kept: nothing is ever evicted")
+            throw .line("ERR kv does not report the idle time or the frequency of a key")
         }
     }
 

@@ -150,7 +150,7 @@ private let configSubcommands: [Subcommand] = [
         routing: .allNodes(.allSucceeded),
         isAudited: true,
         "SET name value …",
-        "Changes settings of this node until it restarts."
+        "Changes settings of this node until it restarts, or the cluster's eviction rules."
     ),
     .help,
 ]

@@ -9,8 +9,6 @@ struct Admission: SessionPart {
     /// It must match Redis's text exactly, because scripts check the text of the errors that they catch.
     static let shortDataLimitLine = "OOM command not allowed when used memory > 'maxmemory'."
 
-    private static let dataLimitLine = shortDataLimitLine + " Delete keys and run kvctl compact, or raise the limit."
-
     /// These writes are allowed even above `maxmemory`, because clients need them to delete data or drain a queue.
     private static let writesWithoutGrowth = Set(
         """
@@ -33,8 +31,11 @@ struct Admission: SessionPart {
         return true
     }
 
+    /// Whether `isRefusedByDataLimit` must be asked.
     @inline(__always)
-    var isOverDataLimit: Bool { shared.oversight.dataLimit.isExceeded }
+    var hasDataLimit: Bool { shared.oversight.dataLimit.mayRefuse }
+
+    var isOverDataLimit: Bool { shared.oversight.dataLimit.isExceeded(in: database) }
 
     func mayGrow(_ index: Int, _ arguments: Arguments) -> Bool {
         let command = shared.table.commands[index]
@@ -49,7 +50,7 @@ struct Admission: SessionPart {
     /// Increments the counter of commands refused by the data size limit, and returns the error to reply with.
     func dataLimitRefusal() -> RESPError {
         shared.dataLimitRefusals.add()
-        return .line(Self.dataLimitLine)
+        return .line("\(Self.shortDataLimitLine) \(shared.oversight.dataLimit.remedy(for: database))")
     }
 
     /// Throws if the command can add data.
@@ -59,10 +60,20 @@ struct Admission: SessionPart {
         if mayGrow(index, arguments) { throw dataLimitRefusal() }
     }
 
-    /// Refuses a command that can add data, and returns whether the command was refused.
+    /// Refuses a command that would add data above a limit, and returns whether the command was refused.
+    @inline(never)
     func isRefusedByDataLimit(_ index: Int, _ arguments: Arguments) -> Bool {
-        guard mayGrow(index, arguments) else { return false }
-        session.dispatcher.reject(index, dataLimitRefusal().text)
+        if isOverDataLimit, mayGrow(index, arguments) {
+            session.dispatcher.reject(index, dataLimitRefusal().text)
+            return true
+        }
+        // A value that can never fit would be evicted right after it was acknowledged.
+        let longest = arguments.ranges.dropFirst().reduce(0) { max($0, $1.count) }
+        guard let limit = shared.oversight.dataLimit.ruleLimit(below: longest, in: database), mayGrow(index, arguments)
+        else { return false }
+        shared.dataLimitRefusals.add()
+        let reason = "A value of \(longest) bytes exceeds the whole limit of \(limit) bytes; raise the limit."
+        session.dispatcher.reject(index, "\(Self.shortDataLimitLine) \(reason)")
         return true
     }
 

@@ -35,7 +35,9 @@ struct Auditor: SessionPart {
         var words = (0..<min(32, arguments.count)).map { arguments.shown($0, bytesMax: 128) }
         if arguments.matches(0, "CONFIG") {
             // A setting that only Redis has, such as requirepass, may carry a secret.
-            let known = Set(ConfigCommands(session: session).configuration.map(\.0))
+            let known = Set(
+                ConfigCommands(session: session).configuration(asked: words.map { $0.lowercased() }).map(\.0)
+            )
             for index in stride(from: 3, to: words.count, by: 2) where !known.contains(words[index - 1].lowercased()) {
                 words[index] = "(hidden)"
             }

@@ -55,7 +55,10 @@ extension RESPShared {
     func resetStatistics() {
         totalsAtReset.withLock { [totals = commandTotals] in $0 = totals }
         errors.removeAll()
-        service.status { self.expiredKeysAtReset.store($0.storage.expiredKeys, ordering: .relaxed) }
+        service.status {
+            self.expiredKeysAtReset.store($0.storage.expiredKeys, ordering: .relaxed)
+            self.evictedKeysAtReset.store($0.storage.evictedKeys, ordering: .relaxed)
+        }
         oversight.lazyFreeing.resetCount()
     }
 }

@@ -81,10 +81,8 @@ struct InfoWriter: Sendable {
             let sizes = (usage ?? []) + engines + data
             return sizes.map { ($0, String($1)) } + sizes.map { ("\($0)_human", human(bytes: $1)) }
                 + [("number_of_cached_scripts", String(shared.scriptCount))]
-                + [
-                    ("maxmemory_policy", "noeviction"),
-                    ("lazyfreed_objects", String(shared.oversight.lazyFreeing.freedCount)),
-                ]
+                + EvictionSettings.infoLines(shared.oversight.dataLimit.eviction)
+                + [("lazyfreed_objects", String(shared.oversight.lazyFreeing.freedCount))]
         case "persistence":
             return [
                 ("loading", status.isReady ? "0" : "1"), ("rdb_changes_since_last_save", "0"),
@@ -104,6 +102,9 @@ struct InfoWriter: Sendable {
             let (expired, expiredAtReset) = (
                 status.storage.expiredKeys, shared.expiredKeysAtReset.load(ordering: .relaxed)
             )
+            let (evicted, evictedAtReset) = (
+                status.storage.evictedKeys, shared.evictedKeysAtReset.load(ordering: .relaxed)
+            )
             return [
                 ("total_connections_received", String(shared.clientTotal)),
                 ("total_commands_processed", String(commands)),
@@ -113,7 +114,8 @@ struct InfoWriter: Sendable {
                 ("total_net_input_bytes", String(shared.receivedBytes.value)),
                 ("total_net_output_bytes", String(shared.sentBytes.value)),
                 ("total_error_replies", String(shared.errors.all.reduce(0) { $0 + $1.count })),
-                ("rejected_connections", String(shared.rejectedTotal)), ("evicted_keys", "0"),
+                ("rejected_connections", String(shared.rejectedTotal)),
+                ("evicted_keys", String(evicted - min(evicted, evictedAtReset))),
                 ("expired_keys", String(expired - min(expired, expiredAtReset))),
                 ("keyspace_hits", String(shared.reads(.ok))), ("keyspace_misses", String(shared.reads(.notFound))),
             ] + shared.messages.statisticLines

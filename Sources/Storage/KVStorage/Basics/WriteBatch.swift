@@ -104,6 +104,24 @@ package struct WriteBatch: Sendable {
     /// The encoded size of the staged operations; `Tablet.checkLength` enforces its limit.
     package var byteCount: Int { bytes.count }
 
+    /// One staged operation; its bytes are valid only inside `forEachMutation`.
+    package enum Mutation {
+        /// A put, or a deletion if the value is nil.
+        case row(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?)
+        case range(start: UnsafeRawBufferPointer, end: UnsafeRawBufferPointer)
+    }
+
+    package borrowing func forEachMutation(_ body: (Mutation) -> Void) {
+        bytes.withUnsafeBytes { bytes in
+            var cursor = WriteBatchCursor(ByteView(bytes))
+            func visit(_ kind: UInt8, _ key: ByteView, _ value: ByteView) {
+                guard kind != WriteKind.deleteRange else { return body(.range(start: key.buffer, end: value.buffer)) }
+                body(.row(key: key.buffer, value: kind == WriteKind.put ? value.buffer : nil))
+            }
+            while cursor.next(visit) {}
+        }
+    }
+
     /// Stages an operation's header and key; the caller must append the value next.
     private mutating func begin(
         _ kind: UInt8,

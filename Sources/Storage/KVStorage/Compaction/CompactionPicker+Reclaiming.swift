@@ -23,6 +23,18 @@ extension CompactionPicker {
         return planBelowZero(version, oldestSnapshot: oldestSnapshot) { isDense($0, share) }
     }
 
+    /// Whether level 0 has deletions, and is at least a third as large as the levels below it.
+    func wastesSpace(_ version: Version) -> Bool {
+        let top = version.levels[0]
+        return top.bytes >= max(options.reclaimBytesMin, version.bytesBelowLevelZero / 3)
+            && top.files.contains(where: \.metadata.hasDeletions)
+    }
+
+    /// Plans to compact level 0 early, if it `wastesSpace`.
+    func planSavingSpace(_ version: Version) -> CompactionPlan? {
+        wastesSpace(version) ? levelZero(version, targets(version).baseLevel, movesDeletions: false) : nil
+    }
+
     /// Plans a compaction that drops deletions, or moves them to a deeper level.
     ///
     /// It considers deletions with sequence numbers up to `sequence`.

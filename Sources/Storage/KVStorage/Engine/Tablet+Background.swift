@@ -92,7 +92,7 @@ extension Tablet {
             state.version,
             oldestSnapshot: snapshots.oldest,
             isQuiet: quietNanoseconds >= options.reclaimAgeNanoseconds
-        )
+        ) ?? (options.shared.savesSpace ? picker.planSavingSpace(state.version) : nil)
     }
 
     /// Reports a full disk if there is no space to compact level 0.

@@ -176,3 +176,7 @@ final class Level: @unchecked Sendable {
         files.filter { $0.metadata.overlaps(smallest: smallest, largest: largest) }
     }
 }
+
+extension Version {
+    var bytesBelowLevelZero: UInt64 { levels.dropFirst().reduce(0) { $0 + $1.bytes } }
+}

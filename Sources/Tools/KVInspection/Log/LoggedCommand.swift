@@ -57,7 +57,7 @@ struct LoggedCommand {
         case .append(let bytes): value = Array(bytes)
         case .expire(let expiry, _): note(expiry)
         case .increment(let amount): details.append(("amount", .text("\(amount)")))
-        case .sweep(let version): details.append(("version", .number(version)))
+        case .sweep(let version), .evict(let version, _): details.append(("version", .number(version)))
         case .collection(let collection): note(collection, request)
         case .collect(let fields):
             if let orphan = try? Collector.Orphan(fields, in: request.slot) { note(orphan) }

@@ -16,6 +16,7 @@ extension GroupReplica {
         dropAppliedTrial()
         if executor.holdsWrites { advanceExecutor() }
         if expirySweep.hasWork { continueSweep() }
+        eviction?.advance()
         // The core may now hand over the next page of entries, or leave a joint configuration.
         if core.peek({ $0.hasEffects }) { host.turnEnd.ask() }
     }
@@ -135,6 +136,7 @@ extension GroupReplica {
         if !origins.isEmpty, shards?.hasRefusedForSize == true { requestAllowances() }
         if shards?.hasChangedLocks == true { locks.noteChange() }
         host.expiredKeys += shards?.expiredCount ?? 0
+        host.evictedKeys += shards?.evictedCount ?? 0
         if !demand.isEmpty, let events = shards?.takeEvents(), !events.isEmpty { observer?.keysChanged(self, events) }
         return true
     }

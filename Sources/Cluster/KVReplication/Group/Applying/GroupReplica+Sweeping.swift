@@ -45,17 +45,26 @@ extension GroupReplica {
         }
     }
 
+    /// Proposes the expiries and evictions that have been found.
     func proposeRemovals() {
+        defer { eviction?.proposeEvictions() }
         while let payload = expirySweep.nextPayload, takesWrites, !mayBeReplaced {
-            let time = logTime
             // Replicas use the entry's timestamp to decide whether a row has expired. If that timestamp is earlier than
             // the time that the search used, the rows might not count as expired, so start the search over.
+            let time = logTime
             guard time >= expirySweep.time else { return expirySweep.reset() }
-            if locks.isActive, lockKeeper?.holds(.removals, payload: payload) == true { return }
-            guard let proposed = try? propose(.commands, payload, time: time) else { return }
-            expirySweep.proposed(at: proposed.index)
-            host.turnEnd.ask()
+            guard let index = propose(removals: payload, time: time) else { return }
+            expirySweep.proposed(at: index)
         }
+    }
+
+    /// Proposes an entry of expiries or evictions, and returns its index; nil if the entry must wait.
+    func propose(removals payload: [UInt8], time: UInt64? = nil) -> LogIndex? {
+        guard takesWrites, !mayBeReplaced else { return nil }
+        if locks.isActive, lockKeeper?.holds(.removals, payload: payload) == true { return nil }
+        guard let proposed = try? propose(.commands, payload, time: time) else { return nil }
+        host.turnEnd.ask()
+        return proposed.index
     }
 
     /// Searches part of a shard for orphaned collections, and counts keys by type; called about once a second.

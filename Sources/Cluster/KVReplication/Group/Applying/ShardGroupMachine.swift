@@ -99,6 +99,11 @@ package final class ShardGroupMachine: GroupStateMachine {
     func takeEvents() -> KeyEvents { applier.takeEvents() }
 
     var expiredCount: UInt64 { applier.expiredCount }
+    var evictedCount: UInt64 { applier.evictedCount }
+    var sizeChanges: SizeChangeLog? {
+        get { applier.sizeChanges }
+        set { applier.sizeChanges = newValue }
+    }
     var mayBeLarge: Bool { applier.mayBeLarge }
     var hasRefusedForSize: Bool { applier.hasRefusedForSize }
 

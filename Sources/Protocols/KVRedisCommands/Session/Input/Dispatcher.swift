@@ -79,7 +79,7 @@ struct Dispatcher: SessionPart {
         // EXEC runs commands such as DBSIZE without waiting for the client's earlier commands to finish. So wait for
         // the earlier commands here, before adding such a command to the transaction.
         if session.transaction.isOpen, !session.replies.isEmpty, session.transaction.isSurvey(index) { return false }
-        if entry.flags.contains(.write), session.admission.isOverDataLimit,
+        if entry.flags.contains(.write), session.admission.hasDataLimit,
             session.admission.isRefusedByDataLimit(index, arguments)
         {
             return true

@@ -22,6 +22,9 @@ struct Destination: SessionPart {
         nonmutating _modify { yield &session.destinationState }
     }
 
+    /// Whether the running command belongs to a transaction or a script, and so cannot wait.
+    var isCapturing: Bool { state.capture != nil }
+
     /// Whether one command is being captured on its own, as by a script, rather than as part of a transaction.
     var capturesOneCommand: Bool { state.capture?.isSingle == true }
 

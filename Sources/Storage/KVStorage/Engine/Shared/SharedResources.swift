@@ -5,6 +5,8 @@ import Synchronization
 package final class SharedResources: Sendable {
     package let blockCache: BlockCache
     package let tableCache: SSTableCache
+    /// The recent uses of keys; it takes a quarter of the block cache's size, once an eviction policy needs it.
+    package let accesses: AccessTable
     /// How many bytes all memtables may take before the larger ones are sealed early.
     package let memtableBytesMax: Int
     /// The optional disk reserve for flushes and compactions.
@@ -12,6 +14,7 @@ package final class SharedResources: Sendable {
     /// Whether the disk that holds the log is full; the data may be on a different disk.
     private let isLogFull = Atomic<Bool>(false)
     private let isDiscarding = Atomic<Bool>(false)
+    private let isSavingSpace = Atomic<Bool>(false)
     let scratches = ReadScratchPool()
     let memory: MemoryLedger
     private let tabletCount = Atomic<Int>(0)
@@ -28,6 +31,7 @@ package final class SharedResources: Sendable {
         reserve: DiskReserve? = nil
     ) {
         blockCache = BlockCache(bytesMax: blockCacheBytes)
+        accesses = AccessTable(bytesMax: blockCacheBytes / 4)
         tableCache = SSTableCache(
             openMax: tablesOpenMax,
             bytesMax: indexBytesMax ?? max(Self.tableBytesMin, blockCacheBytes / 2)
@@ -61,6 +65,12 @@ package final class SharedResources: Sendable {
     package var discardsReleased: Bool {
         get { isDiscarding.load(ordering: .relaxed) }
         set { isDiscarding.store(newValue, ordering: .relaxed) }
+    }
+
+    /// Whether tablets compact more often to stay near the size of their live data, as those of a cache should.
+    package var savesSpace: Bool {
+        get { isSavingSpace.load(ordering: .relaxed) }
+        set { isSavingSpace.store(newValue, ordering: .relaxed) }
     }
 
     /// Changes the capacity of the block cache.

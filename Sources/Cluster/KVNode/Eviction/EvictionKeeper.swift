@@ -1,0 +1,133 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVService
+import KVShard
+import KVStorage
+import Synchronization
+
+/// Hands the eviction rules to this node's leaders, and exchanges sizes with the leader of group 0.
+///
+/// A node's copy of the rules may be outdated, for example after a restart. Its leaders therefore evict only while the
+/// leader of group 0 has recently confirmed those rules.
+///
+/// SENDABLE: touched on the home scheduler only, except for `published`.
+final class EvictionKeeper: @unchecked Sendable {
+    /// How long a confirmation lasts, counted from the moment that it was asked for.
+    static let confirmationNanoseconds: UInt64 = 2_000_000_000
+
+    private struct Published {
+        var status = EvictionStatus()
+        var observers: [@Sendable (EvictionStatus) -> Void] = []
+    }
+
+    private let settings: NodeSettings
+    private let clock: any Clock
+    private let controller: ControllerStateMachine
+    private let groups: HostedGroups
+    private let storage: SharedResources
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+
+    private let published = Mutex(Published())
+    /// The latest totals for the present rules.
+    private var totals = SizeTotals(generation: 0)
+    private var confirmedUntil: UInt64 = 0
+    private var isReporting = false
+    /// Used only while this node leads group 0.
+    private(set) var board = SizeBoard()
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ storage: SharedResources,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls
+    ) {
+        (settings, clock) = (context.settings, context.clock)
+        (self.controller, self.groups, self.storage) = (controller, groups, storage)
+        (self.cluster, self.calls) = (cluster, calls)
+    }
+
+    private var setting: EvictionSetting { controller.state.eviction }
+
+    var status: EvictionStatus { published.withLock { $0.status } }
+
+    func observe(_ observer: @escaping @Sendable (EvictionStatus) -> Void) {
+        published.withLock { $0.observers.append(observer) }
+        observer(status)
+    }
+
+    /// Whether a scope is above its limit and can be evicted; sizes should then be exchanged more often.
+    var isEvicting: Bool {
+        totals.sizes.contains { scope, size in
+            setting.rules[scope].map { $0.bytesMax > 0 && size.bytes > $0.bytesMax && size.evictableBytes > 0 } ?? false
+        }
+    }
+
+    /// Enforces the rules and reports the sizes; call it several times a second, and when group 0's state changes.
+    func pursueRules() {
+        guard setting.generation > 0 else { return }
+        let accesses = storage.accesses
+        storage.savesSpace = setting.rules.all.contains { $0.rule.policy.evicts && $0.rule.bytesMax > 0 }
+        accesses.advance(toNanoseconds: clock.monotonicNanoseconds)
+        accesses.watchReads(setting.rules.all.contains(where: \.rule.policy.watchesReads))
+        for group in groups.data { group.enforce(setting.rules, accesses, shardCount: cluster.shardMap.shardCount) }
+        publish()
+        if !setting.rules.measured.isEmpty || totals.generation != setting.generation { report() }
+    }
+
+    /// Tells the protocol servers about the rules and the sizes.
+    func publish() {
+        var status = EvictionStatus()
+        status.rules = setting.rules
+        if totals.generation == setting.generation, clock.monotonicNanoseconds < confirmedUntil {
+            for (scope, rule) in setting.rules.measured {
+                let size = totals.sizes[scope] ?? ScopeSize()
+                status.bytes[scope] = size.bytes
+                if size.isFull(under: rule) { status.full.formUnion(setting.rules.databases(of: scope)) }
+            }
+        }
+        let observers = published.withLock { exchange(&$0.status, with: status) == status ? [] : $0.observers }
+        for observer in observers { observer(status) }
+    }
+
+    // MARK: Exchanging sizes
+
+    private func report() {
+        guard !isReporting, let leader = cluster.controllerLeader else { return }
+        isReporting = true
+        let reported = groups.data.compactMap { group in group.eviction.map { (group: group.id, sizes: $0.sizes) } }
+        let report = SizeReport(generation: setting.generation, sizes: reported.flatMap(\.sizes))
+        let until = clock.monotonicNanoseconds + Self.confirmationNanoseconds
+        calls.call(leader, .sizes, report.encoded, timeoutNanoseconds: Self.confirmationNanoseconds / 4) {
+            [weak self] answer in
+            guard let self else { return }
+            isReporting = false
+            guard report.generation == setting.generation else { return pursueRules() }
+            guard let answered = try? SizeTotals(decoding: answer.get()), answered.generation == report.generation
+            else { return }
+            (totals, confirmedUntil) = (answered, until)
+            for (group, sizes) in reported {
+                groups[group]?.eviction?.note(totals.sizes, reported: sizes, confirmedUntil: until)
+            }
+            publish()
+        }
+    }
+
+    /// Answers a node's report, once a majority has confirmed that this node still leads group 0.
+    func answer(_ report: SizeReport, from node: NodeID, reply: @escaping CallCompletion) {
+        guard let group = groups[.controller], group.isLeader else {
+            return reply(.failure(ServiceError(.notLeader, "node \(settings.node) does not lead group 0; try again")))
+        }
+        group.barrier { [weak self] error in
+            guard let self else { return }
+            if let error { return reply(.failure(error)) }
+            let totals = board.note(report, from: node, current: setting.generation, at: clock.monotonicNanoseconds)
+            reply(.success(totals.encoded))
+        }
+    }
+}

@@ -1,0 +1,114 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+import KVRequests
+import KVService
+
+/// Carries a change of the eviction rules to the leader of group 0, and logs it there.
+///
+/// SENDABLE: touched on the home scheduler only; the methods of `EvictionService` hop there.
+final class EvictionOrders: EvictionService, @unchecked Sendable {
+    private static let retryNanoseconds: UInt64 = 20_000_000
+    /// Longer than a confirmation lasts on a node whose clock runs 20 % slower.
+    private static let followNanoseconds = EvictionKeeper.confirmationNanoseconds / 4 * 5
+
+    private let context: NodeContext
+    private let host: GroupHost
+    private let controller: ControllerStateMachine
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+    private let controllerClient: ControllerClient
+    private let keeper: EvictionKeeper
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ controller: ControllerStateMachine,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ controllerClient: ControllerClient,
+        _ keeper: EvictionKeeper
+    ) {
+        (self.context, self.host, self.controller, self.lifecycle) = (context, host, controller, lifecycle)
+        (self.cluster, self.calls, self.controllerClient, self.keeper) = (cluster, calls, controllerClient, keeper)
+    }
+
+    private var now: UInt64 { context.clock.monotonicNanoseconds }
+    private var setting: EvictionSetting { controller.state.eviction }
+
+    func observe(_ observer: @escaping @Sendable (EvictionStatus) -> Void) { keeper.observe(observer) }
+
+    // MARK: At the client's node
+
+    func changeRules(
+        _ edit: @escaping @Sendable (inout EvictionRules) -> Void,
+        completion: @escaping @Sendable (ServiceError?) -> Void
+    ) {
+        context.home.perform { [self] in
+            send(edit, until: now + context.settings.group.requestTimeoutNanoseconds, completion)
+        }
+    }
+
+    private func send(
+        _ edit: @escaping @Sendable (inout EvictionRules) -> Void,
+        until deadline: UInt64,
+        _ completion: @escaping @Sendable (ServiceError?) -> Void
+    ) {
+        if let retirement = lifecycle.retirement { return completion(retirement) }
+        var order = RulesOrder(base: setting.generation, rules: setting.rules)
+        edit(&order.rules)
+        let patience = context.settings.group.requestTimeoutNanoseconds + Self.followNanoseconds
+        let leader = cluster.controllerLeader ?? context.settings.node
+        calls.call(leader, .evictionRules, order.encoded, timeoutNanoseconds: patience) { [self, order] answer in
+            switch answer {
+            case .success:
+                lifecycle.wait(until: now + patience) { [self] in
+                    setting.generation > order.base || setting.rules == order.rules
+                } then: { [self] in
+                    keeper.publish()
+                    completion(nil)
+                }
+            case .failure(let error):
+                guard error.isRetryable, now < deadline, !lifecycle.isStopping else { return completion(error) }
+                _ = context.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
+                    send(edit, until: deadline, completion)
+                }
+            }
+        }
+    }
+
+    // MARK: At the leader of group 0
+
+    func obey(_ order: RulesOrder, reply: @escaping CallCompletion) throws {
+        let control = try controllerClient.controllerForOrders()
+        guard order.base == setting.generation else {
+            throw ServiceError(.unavailable, "the eviction rules have changed meanwhile; try again")
+        }
+        guard order.rules != setting.rules else {
+            // Nothing is logged, so only the barrier shows that no other leader has changed the rules.
+            return control.barrier { [self] error in
+                if let error { reply(.failure(error)) } else { answerWhenFollowed(order.base, reply) }
+            }
+        }
+        if controller.state.featureLevel < FeatureLevel.installations {
+            control.proposeControl(try cluster.rise(to: UInt32(FeatureLevel.installations), for: "eviction").encoded)
+        }
+        let generation = max(setting.generation + 1, host.clock.wallMilliseconds)
+        controllerClient.order(.evictionSet(order.rules, generation: generation), control) { [self] error in
+            if let error { return reply(.failure(error)) }
+            context.home.perform { [self] in answerWhenFollowed(generation, reply) }
+        }
+    }
+
+    /// A member that does not report in time has lost its confirmation of the former rules by then.
+    private func answerWhenFollowed(_ generation: UInt64, _ reply: @escaping CallCompletion) {
+        lifecycle.wait(until: now + Self.followNanoseconds) { [self] in
+            keeper.board.isFollowed(generation, by: controller.state.nodes.keys)
+        } then: {
+            reply(.success([]))
+        }
+    }
+}

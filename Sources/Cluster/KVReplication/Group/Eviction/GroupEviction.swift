@@ -1,0 +1,151 @@
+package import KVBase
+import KVEnvironment
+import KVRaft
+package import KVShard
+package import KVStorage
+
+/// Runs a leader's `Evictor` on a worker, and logs the evictions that it chooses; it lasts for one term.
+///
+/// SENDABLE: touched on the home scheduler only.
+package final class GroupEviction: @unchecked Sendable {
+    /// The worker starts once this share of the smallest limit has been written, or this many rows.
+    private static let roundsPerLimit: UInt64 = 256
+    private static let rowsPerRound = 16_384
+    /// If the worker is so far behind, the changes are dropped and the group is measured again.
+    private static let pendingRowsMax = 1 << 20
+    /// The limit on the commands that wait or are in the log, in bytes; clients' writes queue behind them.
+    private static let windowBytes = 1 << 20
+
+    private unowned let group: GroupReplica
+    private let shards: ShardGroupMachine
+    private let accesses: AccessTable
+    private let shardCount: Int
+    private let term: Term
+    private let changes = SizeChangeLog()
+    private var evictor: Evictor
+    private var rules = EvictionRules()
+    private var bytesPerRound = 0
+    private var quotas: [EvictionScope: EvictionQuota] = [:]
+    /// The shards whose sizes the quotas take to be this group's; any other shard may still count for another group.
+    private var reportedShards: Set<ShardID> = []
+    /// The monotonic time until which the rules count as current, and evictions may be proposed.
+    private var confirmedUntil: UInt64 = 0
+    private var queues: [EvictionScope: RemovalQueue] = [:]
+    private var isRunning = false
+    private var isRoundDue = false
+    /// The sizes of this group's shards under the present rules, as of the last round.
+    package private(set) var sizes: [ShardSize] = []
+
+    fileprivate init(_ group: GroupReplica, _ shards: ShardGroupMachine, _ accesses: AccessTable, shardCount: Int) {
+        (self.group, self.shards, self.accesses, self.shardCount) = (group, shards, accesses, shardCount)
+        term = group.core.term
+        evictor = Evictor(accesses, shardCount: shardCount, plantedBugs: group.settings.plantedBugs)
+        shards.sizeChanges = changes
+    }
+
+    fileprivate var isCurrent: Bool {
+        group.isLeader && group.core.term == term && group.stopReason == nil && !group.isQuarantined
+            && shards.sizeChanges === changes
+    }
+
+    fileprivate func follow(_ next: EvictionRules) {
+        if exchange(&rules, with: next) != next {
+            (quotas, sizes) = ([:], [])
+            for scope in Array(queues.keys) { queues[scope]?.dropWaiting() }
+            // Only add databases here. The evictor still has its samples, and might need them for the next rules.
+            changes.databases.formUnion(rules.measuredDatabases)
+            bytesPerRound = Int(max(1, min((rules.smallestLimit ?? .max) / Self.roundsPerLimit, 64 << 20)))
+        }
+        isRoundDue = true
+        advance()
+    }
+
+    /// Takes the sizes of the whole cluster, which include the sizes that this group has `reported`.
+    package func note(_ totals: [EvictionScope: ScopeSize], reported: [ShardSize], confirmedUntil: UInt64) {
+        (self.confirmedUntil, reportedShards) = (confirmedUntil, Set(reported.map(\.shard)))
+        for (scope, rule) in rules.measured {
+            let own = reported.filter { $0.scope == scope }.reduce(ScopeSize()) { $0 + $1.size }
+            let quota = EvictionQuota(own: own, total: totals[scope] ?? own, rule)
+            quotas[scope] = quota
+            if quota.excessBytes(own: own, rule) > 0 { isRoundDue = true }
+        }
+        advance()
+    }
+
+    /// Proposes the chosen evictions, and starts the next round if one is due.
+    func advance() {
+        guard isCurrent else { return group.eviction === self ? group.endEviction() : () }
+        accesses.advance(toNanoseconds: group.host.clock.monotonicNanoseconds)
+        for scope in Array(queues.keys) {
+            while queues[scope]?.takeApplied(through: group.core.log.applied) != nil {}
+            if queues[scope]?.cost == 0 { queues[scope] = nil }
+        }
+        if !group.executor.holdsWrites { proposeEvictions() }
+        if changes.pending.count > Self.pendingRowsMax {
+            _ = changes.take()
+            evictor = Evictor(accesses, shardCount: shardCount, plantedBugs: group.settings.plantedBugs)
+        }
+        let hasRoom = queues.values.reduce(0) { $0 + $1.cost } < Self.windowBytes
+        let isDue = hasRoom && (isRoundDue || changes.pending.bytes >= bytesPerRound)
+        if !isRunning, isDue || changes.pending.count >= Self.rowsPerRound { beginRound(mayEvict: hasRoom) }
+    }
+
+    private var isConfirmed: Bool { group.host.clock.monotonicNanoseconds < confirmedUntil }
+
+    func proposeEvictions() {
+        guard !queues.isEmpty, isCurrent, isConfirmed else { return }
+        for scope in queues.keys.ordered() {
+            while let payload = queues[scope]?.nextPayload, let index = group.propose(removals: payload) {
+                queues[scope]?.proposed(at: index)
+            }
+        }
+    }
+
+    private func beginRound(mayEvict: Bool) {
+        (isRunning, isRoundDue) = (true, isRoundDue && !mayEvict)
+        let served = shards.pin().filter { shards.serves($0.shard, $0.mark.epoch) }
+        var round = Evictor.Round(rules, served, changes.take())
+        // The evictor forgets the other databases in this round, so their changes are no longer needed.
+        changes.databases = rules.measuredDatabases
+        if mayEvict, isConfirmed, reportedShards.isSuperset(of: served.map(\.shard)) { round.quotas = quotas }
+        round.evictingBytes = queues.mapValues(\.freedBytes)
+        group.host.sweepers.submit { [weak group, weak self, home = group.host.home, evictor, round] in
+            let outcome = evictor.run(round)
+            home.execute { [weak group, weak self, rules = round.rules] in
+                guard let group else { return }
+                withExtendedLifetime(group) { self?.endRound(outcome, under: rules) }
+            }
+        }
+    }
+
+    private func endRound(_ outcome: Evictor.Outcome, under used: EvictionRules) {
+        isRunning = false
+        if outcome.hasWorkLeft { isRoundDue = true }
+        if used == rules {
+            sizes = outcome.sizes
+            for (scope, removals) in outcome.removals where removals.cost > 0 {
+                queues[scope, default: RemovalQueue()].append(removals)
+                quotas[scope]?.spend(removals.freedBytes)
+            }
+        }
+        advance()
+    }
+}
+
+extension GroupReplica {
+    /// Starts, continues or ends the leader's eviction; call it several times a second, and when the rules change.
+    package func enforce(_ rules: EvictionRules, _ accesses: AccessTable, shardCount: Int) {
+        if eviction?.isCurrent == false { endEviction() }
+        // A leader that has not applied its predecessors' entries would judge keys by an outdated state.
+        guard !rules.measured.isEmpty, isLeader, hasAppliedItsTerm, stopReason == nil, !isQuarantined,
+            let shards = machine as? ShardGroupMachine
+        else { return endEviction() }
+        if eviction == nil { eviction = GroupEviction(self, shards, accesses, shardCount: shardCount) }
+        eviction?.follow(rules)
+    }
+
+    fileprivate func endEviction() {
+        guard eviction.take() != nil else { return }
+        (machine as? ShardGroupMachine)?.sizeChanges = nil
+    }
+}

@@ -1,0 +1,160 @@
+package import KVBase
+package import KVStorage
+
+/// Measures a group's keys and chooses those to evict, in bounded rounds on a worker.
+///
+/// It only proposes: replicas remove a key when they apply the logged eviction. See docs/design/eviction.md.
+///
+/// SENDABLE: the leader runs one round at a time, and does not touch the evictor meanwhile.
+package final class Evictor: @unchecked Sendable {
+    package struct Round: Sendable {
+        package var rules: EvictionRules
+        /// The served shards in ascending order, right after the last of `changes`.
+        package var shards: [PinnedShard<Tablet>]
+        package var changes: SizeChangeLog.Changes
+        /// A scope without a quota is only measured.
+        package var quotas: [EvictionScope: EvictionQuota] = [:]
+        /// The size of the keys whose evictions are not applied yet.
+        package var evictingBytes: [EvictionScope: UInt64] = [:]
+        /// The budget for measuring, and for each scope's search, in short rows.
+        package var workMax = 8_192
+
+        package init(_ rules: EvictionRules, _ shards: [PinnedShard<Tablet>], _ changes: SizeChangeLog.Changes) {
+            (self.rules, self.shards, self.changes) = (rules, shards, changes)
+        }
+    }
+
+    package struct Outcome: Sendable {
+        package var sizes: [ShardSize] = []
+        package var removals: [EvictionScope: Removals] = [:]
+        /// Whether another round should follow immediately.
+        package var hasWorkLeft = false
+    }
+
+    private struct Scope {
+        var rule: EvictionRule
+        let databases: DatabaseSet
+        var meters: [ShardID: ShardMeter] = [:]
+        var hand: EvictionHand
+    }
+
+    /// The rows that all shards together sample for one scope; the estimate's error is then about half a percent.
+    private static let sampledRows = 65_536
+
+    private let accesses: AccessTable
+    private let rowsPerShard: Int
+    private let plantedBugs: PlantedBugs
+    private var scopes: [EvictionScope: Scope] = [:]
+    private var shards: [ShardID: (epoch: Epoch, writes: WriteTimeline)] = [:]
+
+    /// `shardCount` is the number of shards in the whole cluster.
+    package init(_ accesses: AccessTable, shardCount: Int, plantedBugs: PlantedBugs = []) {
+        (self.accesses, self.plantedBugs) = (accesses, plantedBugs)
+        rowsPerShard = min(max(Self.sampledRows / shardCount, 512), 8_192)
+    }
+
+    package func run(_ round: Round) -> Outcome {
+        follow(round.shards)
+        follow(round.rules)
+        note(round.changes, round.rules)
+        var (outcome, budget) = (Outcome(), WorkBudget(rows: round.workMax))
+        for (id, _) in round.rules.measured {
+            guard var scope = scopes[id] else { continue }
+            let own = measure(id, scope, round, &budget, &outcome)
+            evict(from: id, &scope, own: own, round, &outcome)
+            scopes[id] = scope
+        }
+        return outcome
+    }
+
+    /// Forgets the shards that have left, and starts afresh with those that have arrived.
+    private func follow(_ pinned: [PinnedShard<Tablet>]) {
+        var known = exchange(&shards, with: [:])
+        for shard in pinned {
+            var state = known.removeValue(forKey: shard.shard)
+            if state?.epoch != shard.mark.epoch {
+                state = (shard.mark.epoch, WriteTimeline(revision: shard.mark.revision, at: accesses.now))
+                for id in Array(scopes.keys) { scopes[id]?.meters[shard.shard] = nil }
+            }
+            state?.writes.note(revision: shard.mark.revision, at: accesses.now)
+            shards[shard.shard] = state
+        }
+        for gone in known.keys { for id in Array(scopes.keys) { scopes[id]?.meters[gone] = nil } }
+    }
+
+    /// A scope keeps its samples if only its limit or its policy has changed.
+    private func follow(_ rules: EvictionRules) {
+        var known = exchange(&scopes, with: [:])
+        for (id, rule) in rules.measured {
+            let databases = rules.databases(of: id)
+            let kept = known.removeValue(forKey: id).flatMap { $0.databases == databases ? $0 : nil }
+            let walked = plantedBugs.contains(.evictsProtectedDatabase) ? .all : databases
+            var scope = kept ?? Scope(rule: rule, databases: databases, hand: EvictionHand(walked))
+            if exchange(&scope.rule, with: rule) != rule { scope.hand.ruleChanged() }
+            for shard in shards.keys where scope.meters[shard] == nil {
+                scope.meters[shard] = ShardMeter(databases, rowsMax: rowsPerShard)
+            }
+            scopes[id] = scope
+        }
+    }
+
+    private func note(_ changes: SizeChangeLog.Changes, _ rules: EvictionRules) {
+        let byDatabase = Database.selectable.map { scopes[rules.scope(of: $0)] }
+        let countsWrites = byDatabase.map { $0?.rule.policy.order == .leastFrequentlyUsed }
+        let meters = byDatabase.map { $0?.meters ?? [:] }
+        for (shard, database, change) in changes.items {
+            meters[database.number][shard]?.note(change, in: database)
+            if countsWrites[database.number], case .written(let key) = change { accesses.noteWrite(of: key.hash) }
+        }
+    }
+
+    private func measure(
+        _ id: EvictionScope,
+        _ scope: Scope,
+        _ round: Round,
+        _ budget: inout WorkBudget,
+        _ outcome: inout Outcome
+    ) -> ScopeSize {
+        var own = ScopeSize()
+        for shard in round.shards {
+            guard let meter = scope.meters[shard.shard] else { continue }
+            // After a read error, the next round tries again; the tablet reports lasting damage.
+            if (try? meter.measure(shard, &budget)) != nil, !meter.isComplete { outcome.hasWorkLeft = true }
+            let (policy, bytes) = (scope.rule.policy, meter.sample.bytes)
+            let evictable = policy.isVolatile ? meter.sample.volatileBytes : policy.evicts ? bytes : 0
+            let size = ScopeSize(bytes: bytes, evictableBytes: evictable)
+            outcome.sizes.append(ShardSize(shard.shard, id, size))
+            own = own + size
+        }
+        return own
+    }
+
+    private func evict(
+        from id: EvictionScope,
+        _ scope: inout Scope,
+        own: ScopeSize,
+        _ round: Round,
+        _ outcome: inout Outcome
+    ) {
+        // Until all shards are measured, the samples could lack the very keys that should go first.
+        guard let quota = round.quotas[id], scope.meters.values.allSatisfy(\.hasMeasuredOnce) else { return }
+        let (excess, evicting) = (quota.excessBytes(own: own, scope.rule), round.evictingBytes[id] ?? 0)
+        let wanted = quota.allowing(excess - min(excess, evicting))
+        guard wanted > 0 else { return scope.hand.rest() }
+        let seen = round.shards.compactMap { pinned -> EvictionHand.Shard? in
+            guard let meter = scope.meters[pinned.shard], let writes = shards[pinned.shard]?.writes else { return nil }
+            return EvictionHand.Shard(pinned: pinned, meter: meter, writes: writes)
+        }
+        let need = EvictionHand.Need(
+            bytes: wanted,
+            excessBytes: wanted + min(excess, evicting),
+            evictableBytes: own.evictableBytes
+        )
+        let ranking = { [accesses, plantedBugs, rule = scope.rule, now = accesses.now] salt in
+            KeyRanking(rule: rule, accesses: accesses, now: now, salt: salt, plantedBugs: plantedBugs)
+        }
+        var (removals, budget) = (Removals(), WorkBudget(rows: round.workMax))
+        if scope.hand.advance(over: seen, need, ranking, &budget, into: &removals) { outcome.hasWorkLeft = true }
+        outcome.removals[id] = removals
+    }
+}
