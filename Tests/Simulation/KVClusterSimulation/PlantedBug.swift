@@ -92,6 +92,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// A consumer whose position has been trimmed continues without getting `compacted`.
     case trimOvertakesReader = "trim-overtakes-reader"
 
+    /// A limit for one database also evicts the keys of other databases.
+    case evictsProtectedDatabase = "evicts-protected-database"
+    /// A volatile policy also evicts keys that have no expiry.
+    case evictsKeyWithoutExpiry = "evicts-key-without-expiry"
+
     /// A deposed coordinator's decision is accepted although its round is closed.
     case decidesInOldGeneration = "decides-in-old-generation"
     /// A round that only reads is answered without logging its decision.
@@ -205,6 +210,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .trimOvertakesReader:
             options.bugs.insert(.trimOvertakesReader)
             options.changes = true
+        case .evictsProtectedDatabase: options.plantWithEviction(.evictsProtectedDatabase)
+        case .evictsKeyWithoutExpiry: options.plantWithEviction(.evictsKeyWithoutExpiry)
         case .logsCollectionsEarly:
             options.plantWithCollections(.logsCollectionsEarly)
             options.upgrades = true
@@ -250,6 +257,11 @@ extension SimulationOptions {
     fileprivate mutating func plantWithApplications(_ bug: PlantedBugs) {
         bugs.insert(bug)
         useApplications()
+    }
+
+    fileprivate mutating func plantWithEviction(_ bug: PlantedBugs) {
+        bugs.insert(bug)
+        useEviction()
     }
 
     fileprivate mutating func plantWithCollections(_ bug: PlantedBugs) {

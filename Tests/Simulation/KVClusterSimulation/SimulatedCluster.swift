@@ -49,6 +49,8 @@ final class SimulatedCluster: @unchecked Sendable {
     let options: SimulationOptions
     /// Follows the rounds of transactions across groups, if the options ask for such transactions.
     let rounds: RoundLedger?
+    /// Follows the logged evictions, if the options ask for the `eviction` workload.
+    let evictions: EvictionLedger?
     /// Called for every entry that a node applies.
     var onApply: (NodeID, GroupID, AppliedEntry) -> Void
     /// Called after a node has opened its data, before it takes part in the cluster.
@@ -73,7 +75,11 @@ final class SimulatedCluster: @unchecked Sendable {
         network = SimulatedNetwork(world)
         network.comparesClocks = options.comparesClocks
         rounds = options.transactions ? RoundLedger(readsRows: options.faults.isDisjoint(with: .disk)) : nil
-        if let rounds { network.onEntries = rounds.sent }
+        evictions = options.eviction ? EvictionLedger() : nil
+        network.onEntries = { [rounds, evictions] group, entries in
+            rounds?.sent(in: group, entries)
+            evictions?.sent(in: group, entries)
+        }
         let randomness = world.randomness.split()
         self.randomness = randomness
         let founders = (1...options.nodes).map { NodeID(UInt64($0)) }
@@ -123,7 +129,9 @@ final class SimulatedCluster: @unchecked Sendable {
         settings.blockCacheBytes = options.usesLoops ? 0 : 256 * 1024
         settings.loopWorkMin = 1
         settings.group.asksQuickestForReads = options.usesLoops
-        if options.faults.contains(.moves), !options.collections, !options.changes { settings.featureLevel = 2 }
+        if options.faults.contains(.moves), !options.collections, !options.changes, !options.eviction {
+            settings.featureLevel = 2
+        }
         if options.transactions {
             (settings.group.atomicLimits.entryBytesMax, settings.group.atomicLimits.partBytes) = (600, 100)
         }
@@ -301,8 +309,9 @@ final class SimulatedCluster: @unchecked Sendable {
                 log: logger(of: host)
             )
             let apply = onApply
-            node.onApply = { [rounds] group, entry in
+            node.onApply = { [rounds, evictions] group, entry in
                 apply(host.id, group, entry)
+                evictions?.applied(entry, in: group)
                 if let rounds, let replica = host.node?.hostedReplica(of: group) {
                     rounds.applied(entry, by: replica, on: host)
                 }

@@ -62,7 +62,7 @@ package struct SimulationOptions: Sendable {
         return faultArguments
             + (transactions
                 ? " --transactions" : applications ? " --applications" : collections ? " --collections" : "")
-            + (changes ? " --changes" : "") + (usesLoops ? " --loops" : "")
+            + (changes ? " --changes" : "") + (eviction ? " --eviction" : "") + (usesLoops ? " --loops" : "")
     }
 
     private var faultArguments: String {
@@ -95,6 +95,12 @@ package struct SimulationOptions: Sendable {
         (transactions, clients, expiringClients) = (true, 2, 0)
     }
 
+    /// Adds the clients of `EvictionWorkload`; fewer other clients make a run last for several changes of the rules.
+    package mutating func useEviction() {
+        eviction = true
+        clients = min(clients, 3)
+    }
+
     /// The number of founding nodes; `PlacementRun` chooses its own, up to 12.
     package var nodes = 3
     /// The number of extra hosts that may join if `membership` or `placement` is on.
@@ -119,6 +125,8 @@ package struct SimulationOptions: Sendable {
     package var race: TransactionRace?
     /// Whether the change stream is on, with consumers that follow it.
     package var changes = false
+    /// Whether clients overfill caches while an operator changes the eviction rules.
+    package private(set) var eviction = false
     /// Whether the run is a `CollectionUpgradeRun`, which has no random faults.
     package var upgrades = false
     /// Whether the run is an `AtomicityRun`, which makes its own faults.

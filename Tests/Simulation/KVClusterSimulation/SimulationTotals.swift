@@ -92,6 +92,7 @@ package struct SimulationTotals: Sendable {
     var applications: [ApplicationCount: Int] = [:]
     var rounds: [RoundCount: Int] = [:]
     var changes: [ChangeCount: Int] = [:]
+    var eviction: [EvictionCount: Int] = [:]
 
     package init() {}
 
@@ -153,6 +154,7 @@ package struct SimulationTotals: Sendable {
         applications.merge(other.applications, uniquingKeysWith: +)
         rounds.merge(other.rounds, uniquingKeysWith: +)
         changes.merge(other.changes, uniquingKeysWith: +)
+        eviction.merge(other.eviction, uniquingKeysWith: +)
     }
 
     mutating func add(_ counts: [CollectionCount: Int]) { collections.merge(counts, uniquingKeysWith: +) }
@@ -165,6 +167,11 @@ package struct SimulationTotals: Sendable {
     /// The expected events that never happened in runs with the change stream.
     package var missingOfChanges: [String] {
         ChangeCount.allCases.filter { changes[$0, default: 0] == 0 }.map(\.rawValue)
+    }
+
+    /// The expected events that never happened in runs with eviction.
+    package var missingOfEviction: [String] {
+        EvictionCount.allCases.filter { eviction[$0, default: 0] == 0 }.map(\.rawValue)
     }
 
     /// The expected events that never happened in the `applications` workload.
@@ -260,7 +267,7 @@ package struct SimulationTotals: Sendable {
             ("writes without room", roomRefusals), ("bits flipped", bitsFlipped),
             ("nodes started anew after they stopped", restarts), ("nodes with a damaged log", refusals),
         ].map { "\($0.0): \($0.1)" }.joined(separator: "\n")
-            + rows(placement) + rows(collections) + rows(applications) + rows(rounds) + rows(changes)
+            + rows(placement) + rows(collections) + rows(applications) + rows(rounds) + rows(changes) + rows(eviction)
     }
 
     private func rows<Event: CaseIterable & RawRepresentable<String>>(_ counts: [Event: Int]) -> String {

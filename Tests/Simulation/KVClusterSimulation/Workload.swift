@@ -9,6 +9,7 @@ struct Workload {
     private var collections: CollectionWorkload?
     private(set) var applications: ApplicationWorkload?
     private(set) var changes: ChangeWorkload?
+    private var eviction: EvictionWorkload?
 
     /// Starts the clients; they pass each broken invariant to `report`.
     mutating func begin(_ cluster: SimulatedCluster, report: @escaping (String, String) -> Void) {
@@ -29,6 +30,7 @@ struct Workload {
         for client in expiringClients { client.next() }
         if options.applications { applications = ApplicationWorkload(cluster, report: report) }
         if options.changes { changes = ChangeWorkload(cluster, report: report) }
+        if let ledger = cluster.evictions { eviction = EvictionWorkload(cluster, ledger, report: report) }
     }
 
     /// Stops new requests; open requests still get their answers.
@@ -37,6 +39,7 @@ struct Workload {
         for client in expiringClients { client.isStopped = true }
         applications?.caller.isStopped = true
         changes?.caller.isStopped = true
+        eviction?.end()
     }
 
     /// How many operations have ended, with any outcome.
@@ -54,7 +57,7 @@ struct Workload {
     ///
     /// The caller must wait for the cluster to settle after each check.
     var audits: [(_ hosts: @escaping () -> [SimulatedCluster.Host], _ wait: ApplicationWorkload.Wait) throws -> Void] {
-        [applications?.audit, changes?.audit].compactMap { $0 }
+        [applications?.audit, eviction?.audit, changes?.audit].compactMap { $0 }
     }
 
     func checkHistory() throws {
@@ -77,6 +80,7 @@ struct Workload {
         totals.applications = applications?.caller.counts ?? [:]
         totals.rounds = applications?.caller.cluster.rounds?.counts ?? [:]
         totals.changes = changes?.counts ?? [:]
+        totals.eviction = eviction?.counts ?? [:]
         return totals
     }
 }

@@ -9,7 +9,7 @@ struct ShortSimulationTests {
     /// The options of `scripts/simulate`.
     enum Kind: CaseIterable {
         case usual, wipe, membership, moves, leases, loops, stuckDisk, disk, placement, collections, applications,
-            changes
+            changes, eviction
 
         var options: SimulationOptions {
             var options = SimulationOptions()
@@ -26,6 +26,7 @@ struct ShortSimulationTests {
             case .collections: options.collections = true
             case .applications: options.useApplications()
             case .changes: options.changes = true
+            case .eviction: options.useEviction()
             }
             return options
         }

@@ -63,6 +63,9 @@ struct KVSim: ParsableCommand {
     @Flag(help: "Follow the change stream with consumers that reconnect anywhere. Combine it with any scenario.")
     var changes = false
 
+    @Flag(help: "Overfill caches next to protected data while their rules change. Combine it with any scenario.")
+    var eviction = false
+
     @Flag(help: "Run groups on two loops, and read blocks from the page cache. Combine it with any scenario.")
     var loops = false
 
@@ -103,13 +106,13 @@ struct KVSim: ParsableCommand {
         if placement, hasOtherScenario || nodes != 3 {
             throw ValidationError("--placement chooses nodes and faults by seed; leave out --nodes and other scenarios")
         }
-        if upgrade, hasOtherScenario || placement || applications || changes {
+        if upgrade, hasOtherScenario || placement || applications || changes || eviction {
             throw ValidationError("--upgrade runs without faults; leave out the other scenarios")
         }
-        if atomicity, hasOtherScenario || placement || collections || applications || changes || upgrade {
+        if atomicity, hasOtherScenario || placement || collections || applications || changes || eviction || upgrade {
             throw ValidationError("--atomicity makes its own faults; leave out the other scenarios")
         }
-        if race != nil, hasOtherScenario || placement || transactions || upgrade || atomicity {
+        if race != nil, hasOtherScenario || placement || transactions || eviction || upgrade || atomicity {
             throw ValidationError("--race makes its own faults; leave out the other scenarios")
         }
         if transactions, upgrade || atomicity || nodes < 2 {
@@ -151,6 +154,7 @@ struct KVSim: ParsableCommand {
         options.collections = collections
         if applications { options.useApplications() }
         if transactions { options.useTransactions() }
+        if eviction { options.useEviction() }
         options.race = race
         options.changes = changes
         options.usesLoops = loops
@@ -204,12 +208,12 @@ struct KVSim: ParsableCommand {
             throw ExitCode(1)
         }
         if isVaried { for kind in 0..<UInt64(12) { faults.formUnion(varied(options, by: kind).faults) } }
-        let missing =
-            (upgrade || atomicity || race != nil ? [] : totals.missing(of: faults))
-            + (options.collections ? totals.missingOfCollections : [])
-            + (transactions ? totals.missingOfRounds(with: isVaried ? .moves : faults) : [])
-            + (options.applications ? totals.missingOfApplications(with: faults) : [])
-            + (changes ? totals.missingOfChanges : [])
+        var missing = upgrade || atomicity || race != nil ? [] : totals.missing(of: faults)
+        if options.collections { missing += totals.missingOfCollections }
+        if transactions { missing += totals.missingOfRounds(with: isVaried ? .moves : faults) }
+        if options.applications { missing += totals.missingOfApplications(with: faults) }
+        if changes { missing += totals.missingOfChanges }
+        if eviction { missing += totals.missingOfEviction }
         if !missing.isEmpty, seeds >= (isVaried || placement ? 240 : 20) {
             print("these events never happened, so they were not tested: \(missing.joined(separator: ", "))")
             throw ExitCode(1)

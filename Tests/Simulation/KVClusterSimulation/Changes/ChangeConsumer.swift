@@ -24,7 +24,7 @@ final class ChangeConsumer: @unchecked Sendable {
 
     func list() {
         let earlier = workload.ledger.writes
-        workload.ask { node, done in
+        workload.caller.ask { node, done in
             node.listingPosition(.linearizable, completion: done)
         } then: { [self] (result: Result<ChangePosition?, ServiceError>?) in
             guard let position = try? result?.get() else { return rest(then: list) }
@@ -58,7 +58,7 @@ final class ChangeConsumer: @unchecked Sendable {
             waitMilliseconds: isLast ? 0 : [0, 30, 400, 3_000][random.below(4)]
         )
         let endsAfter = random.chance(0.1) ? UInt64(random.below(50_000_000)) : nil
-        workload.ask { [world = workload.caller.cluster.world] node, done in
+        workload.caller.ask { [world = workload.caller.cluster.world] node, done in
             let wait = node.changes(query, completion: done)
             if let endsAfter, !isLast { world.after(endsAfter) { wait.end() } }
         } then: { [self] (result: Result<ChangePage, ChangeFailure>?) in

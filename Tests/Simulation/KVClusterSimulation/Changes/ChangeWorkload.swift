@@ -8,8 +8,6 @@ import KVSimulation
 /// Runs the `changes` workload: writers, change stream consumers, and an operator who changes the retention.
 // SENDABLE: the simulator runs in one thread.
 final class ChangeWorkload: @unchecked Sendable {
-    /// How long to wait for an answer, which must be longer than a query's own wait plus all of its retries.
-    private static let patienceNanoseconds: UInt64 = 30_000_000_000
     /// A database that no other workload uses, so this workload may flush it.
     private static let ownDatabase = Database.selectable[9]
 
@@ -82,32 +80,13 @@ final class ChangeWorkload: @unchecked Sendable {
 
     // MARK: Requests
 
-    /// Calls a random node; the answer is nil if that node has died.
-    func ask<Answer: Sendable>(
-        _ request: (Node, @escaping @Sendable (Answer) -> Void) -> Void,
-        then next: @escaping (Answer?) -> Void
-    ) {
-        let (host, open) = (random.pick(caller.hosts()), OpenRequest(next))
-        let (life, deadline) = (host?.life, world.now + Self.patienceNanoseconds)
-        func check() {
-            world.after(200_000_000) { [self] in
-                guard open.next != nil else { return }
-                guard host?.node != nil, host?.life == life else { return open.end(nil) }
-                if world.now < deadline { check() } else { caller.report("each query has an answer", "none for 30 s") }
-            }
-        }
-        check()
-        guard let node = host?.node else { return }
-        request(node) { [self] answer in world.after(UInt64(random.below(300_000))) { open.end(answer) } }
-    }
-
     /// Lists all keys in small pages, each from a random node.
     func list(
         from start: [UInt8] = [],
         after rows: [[UInt8]: ScanPage.Row] = [:],
         then next: @escaping ([[UInt8]: ScanPage.Row]) -> Void
     ) {
-        ask { node, done in
+        caller.ask { node, done in
             node.scan(ScanRequest(start: start, limit: 25), completion: done)
         } then: { [self] (result: Result<ScanPage, ServiceError>?) in
             guard let page = try? result?.get() else {
@@ -162,7 +141,7 @@ final class ChangeWorkload: @unchecked Sendable {
 
     private func keep(_ retention: ChangeRetention?, whileRunning: Bool = false, then next: @escaping () -> Void) {
         guard !whileRunning || !caller.isStopped else { return }
-        ask { node, done in
+        caller.ask { node, done in
             node.keepChanges(retention, completion: done)
         } then: { [self] (result: Result<ChangeStatus, ServiceError>?) in
             if case .success = result { return next() }
@@ -170,13 +149,4 @@ final class ChangeWorkload: @unchecked Sendable {
             world.after(100_000_000) { [self] in keep(retention, whileRunning: whileRunning, then: next) }
         }
     }
-}
-
-// SENDABLE: the simulator runs in one thread.
-private final class OpenRequest<Answer>: @unchecked Sendable {
-    private(set) var next: ((Answer?) -> Void)?
-
-    init(_ next: @escaping (Answer?) -> Void) { self.next = next }
-
-    func end(_ answer: Answer?) { next.take()?(answer) }
 }

@@ -11,12 +11,6 @@ import KVStorage
 /// It learns the entries from the network. If a group commits an entry without sending it, the checks end.
 // SENDABLE: the simulator runs in one thread.
 final class RoundLedger: @unchecked Sendable {
-    private struct Position: Hashable {
-        let group: GroupID
-        let index: LogIndex
-        let term: Term
-    }
-
     private struct Lock {
         var round = RoundID()
         var isHeld = false
@@ -36,8 +30,7 @@ final class RoundLedger: @unchecked Sendable {
     /// All logged steps, each with a slot of its shard.
     private(set) var steps: [(command: RoundCommand, slot: Slot)] = []
     private let readsRows: Bool
-    private var payloads: [Position: [UInt8]] = [:]
-    private var appliedIndexes: [GroupID: LogIndex] = [:]
+    private var entries = SentEntries()
     private var locks: [ShardID: Lock] = [:]
     private var decisions: [RoundID: [RoundCommand.Share]] = [:]
     /// The newest round that can no longer commit.
@@ -49,20 +42,12 @@ final class RoundLedger: @unchecked Sendable {
 
     func count(_ event: RoundCount) { counts[event, default: 0] += 1 }
 
-    func sent(in group: GroupID, _ entries: [Entry]) {
-        for entry in entries where group != .controller && entry.index > appliedIndexes[group, default: 0] {
-            payloads[Position(group: group, index: entry.index, term: entry.term)] = entry.payload
-        }
-    }
+    func sent(in group: GroupID, _ sent: [Entry]) { entries.sent(in: group, sent) }
 
     func applied(_ entry: AppliedEntry, by replica: GroupReplica, on host: SimulatedCluster.Host) {
         let group = replica.id
-        guard isEnabled, violation == nil, group != .controller, entry.hasCommands,
-            entry.index > appliedIndexes[group, default: 0]
-        else { return }
-        appliedIndexes[group] = entry.index
-        guard let payload = payloads.removeValue(forKey: Position(group: group, index: entry.index, term: entry.term))
-        else {
+        guard isEnabled, violation == nil, entries.isNew(entry, in: group) else { return }
+        guard let payload = entries.take(entry, in: group) else {
             isEnabled = false
             return
         }

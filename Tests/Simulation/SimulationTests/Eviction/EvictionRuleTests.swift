@@ -1,0 +1,114 @@
+import KVBase
+import KVController
+import KVNode
+import KVReplication
+import KVRequests
+import KVService
+import KVSimulation
+import Synchronization
+import Testing
+
+@testable import KVClusterSimulation
+
+@Suite struct `the eviction rules of a cluster` {
+    private let keys = CacheCluster.names("key", 60)
+
+    @Test func `survive a restart of all nodes`() throws {
+        let cache = try CacheCluster()
+        try cache.write(keys, in: .first)
+        try cache.set(.allKeysLFU)
+        try cache.write(CacheCluster.names("early", 30))
+        let nodes = cache.placed.running
+        for id in nodes { cache.placed.crash(id, .loseAll) }
+        for id in nodes { cache.placed.start(id) }
+        try cache.placed.run(for: .seconds(3))
+        for id in nodes {
+            let rule = try cache.status(at: id).rules[CacheCluster.scope]
+            #expect(rule == EvictionRule(.allKeysLFU, bytesMax: CacheCluster.limit))
+        }
+        // These keys exceed the limit only together with the earlier ones.
+        try cache.write(CacheCluster.names("late", 30))
+        try cache.expectFull()
+        #expect(try cache.names(in: .first) == keys)
+    }
+
+    @Test(arguments: [false, true]) func `evict nothing at a leader whose copy is outdated`(restarts: Bool) throws {
+        let cache = try CacheCluster()
+        let (placed, informed) = (cache.placed, try cache.placed.leader(of: .controller))
+        let outdated = try #require(placed.running.first { $0 != informed })
+        try cache.set(.allKeysLRU)
+        // Flushes make the node remember the rule across its restart.
+        try cache.write(CacheCluster.names("other", 200), in: .first)
+        try cache.makeLeader(restarts ? informed : outdated, of: GroupID(1))
+        placed.deafen(outdated, to: .controller, for: .seconds(60))
+        if restarts { placed.crash(outdated, .keepAll) }
+        try cache.set(.noEviction, limit: 0, at: informed)
+        if restarts {
+            placed.start(outdated)
+            try placed.run(for: .seconds(2))
+            try cache.makeLeader(outdated, of: GroupID(1))
+        }
+        try cache.write(keys, at: informed)
+        try placed.run(for: .seconds(3))
+        try #require(try placed.leader(of: GroupID(1)) == outdated)
+        try #require(try cache.status(at: outdated).rules[CacheCluster.scope]?.policy == .allKeysLRU)
+        #expect(try cache.names() == keys)
+    }
+
+    /// Two of five nodes are a majority of group 1, but not of group 0.
+    @Test func `are not confirmed by a deposed leader of group 0 that resumes after a pause`() throws {
+        let cache = try CacheCluster(nodes: 5)
+        let (placed, holders) = (cache.placed, cache.placed.state.nodes(of: GroupID(1)))
+        let (deposed, evictor) = (holders[0], holders[1])
+        try cache.makeLeader(deposed, of: .controller)
+        try cache.makeLeader(evictor, of: GroupID(1))
+        try cache.set(.allKeysLRU)
+        try placed.run(for: .milliseconds(500))
+        placed.pause(deposed)
+        placed.isolate([deposed, evictor])
+        try placed.wait("group 0 has a new leader") { placed.cluster.leader(of: .controller)?.id != deposed }
+        try cache.set(.noEviction, limit: 0, at: placed.leader(of: .controller))
+        placed.resume(deposed)
+        try placed.run(for: .milliseconds(900))
+        try cache.write(keys, at: evictor)
+        try placed.run(for: .seconds(3))
+        #expect(try cache.names() == keys)
+    }
+
+    @Test func `keep all changes that arrive together`() throws {
+        let cache = try CacheCluster()
+        let (answers, nodes) = (Answers(), cache.placed.running)
+        let rule = EvictionRule(.noEviction, bytesMax: 0)
+        for (id, database) in zip(nodes, Database.selectable) {
+            try cache.placed.node(id).eviction?.changeRules {
+                $0[EvictionScope(database)] = rule
+            } completion: { error in
+                answers.errors.withLock { $0.append(error) }
+            }
+        }
+        try cache.placed.wait("all changes are answered") { answers.errors.withLock { $0.count == 3 } }
+        #expect(answers.errors.withLock { $0.allSatisfy { $0 == nil } })
+        for id in nodes { #expect(try cache.status(at: id).rules.all.map { "\($0.scope)" } == ["db0", "db1", "db2"]) }
+    }
+
+    @Test func `are refused while a member is too old, with its name`() throws {
+        let cache = try CacheCluster()
+        let (placed, old) = (cache.placed, NodeID(3))
+        func restart(supporting level: UInt32) throws {
+            placed.crash(old)
+            placed.configure(old) { $0.featureLevel = level }
+            placed.start(old)
+            try placed.run(for: .seconds(3))
+        }
+        let level = placed.state.featureLevel
+        try restart(supporting: 8)
+        let refusal = #expect(throws: ServiceError.self) { try cache.set(.allKeysLRU) }
+        #expect(refusal?.message == "node 3 runs a version that does not support eviction: upgrade it first")
+        #expect(placed.state.featureLevel == level && placed.state.eviction.rules.isEmpty)
+        try restart(supporting: 9)
+        try cache.set(.allKeysLRU)
+        #expect(placed.state.featureLevel == 9)
+    }
+}
+
+private final class Answers: Sendable { let errors = Mutex<[ServiceError?]>([]) }
