@@ -22,9 +22,9 @@ struct CheckReport: InspectionReport {
 
     /// The commands with which Redis is run; kv has its own tools for these jobs.
     private static let administrative: Set<Substring> = [
-        "acl", "psync", "sync", "replconf", "replicaof", "slaveof", "failover", "cluster", "migrate", "trimslots",
-        "sentinel",
-        "save", "bgsave", "lastsave", "bgrewriteaof", "shutdown", "debug", "config", "module", "latency", "memory",
+        "acl", "bgrewriteaof", "bgsave", "cluster", "config", "debug", "failover", "lastsave", "latency", "memory",
+        "migrate", "module", "psync", "replconf", "replicaof", "save", "sentinel", "shutdown", "slaveof", "sync",
+        "trimslots",
     ]
 
     let source: String
