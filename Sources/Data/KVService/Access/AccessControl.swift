@@ -52,14 +52,15 @@ package final class AccessControl: Sendable {
             for id in user.tokens.keys { tokens[id] = name }
         }
         let byToken = tokens
+        // Start checking first, so that the first user with rules cannot log in before they are enforced.
+        if access.hasRules { hasSeenRules.store(true, ordering: .relaxed) }
+        let isRequired = isDemanded || access.requiresLogin
+        isCheckingClients.store(isRequired || hasSeenRules.load(ordering: .relaxed), ordering: .releasing)
         state.withLock { state in
             let before = state.access
             state.permits = state.permits.filter { access.users[$0.key]?.rules == before.users[$0.key]?.rules }
             (state.access, state.tokens) = (access, byToken)
         }
-        if access.hasRules { hasSeenRules.store(true, ordering: .relaxed) }
-        let isRequired = isDemanded || access.requiresLogin
-        isCheckingClients.store(isRequired || hasSeenRules.load(ordering: .relaxed), ordering: .releasing)
         isOn.store(isRequired, ordering: .releasing)
         generationNumber.wrappingAdd(1, ordering: .releasing)
         observers.notify()
