@@ -107,6 +107,20 @@ resp:
   # Default: The same as resp_cluster.listen.
   # advertise: "kv1.example.net:6410"
 
+# The listener for clients of Redis Sentinel: docs/use/sentinel.md. Turn it on for every node. It uses the TLS setting and the timeouts of resp.
+resp_sentinel:
+  # The address to listen on. Port 0 picks a free port.
+  # Takes host:port. Environment: KVNODE_RESP_SENTINEL_LISTEN.
+  # Default: The listener is off.
+  # listen: "kv1.example.net:6420"
+  # The address given to clients, if it differs from the listen address.
+  # Takes host:port. Environment: KVNODE_RESP_SENTINEL_ADVERTISE.
+  # Default: The same as resp_sentinel.listen.
+  # advertise: "kv1.example.net:6420"
+  # The name under which clients ask for the master. Use the same value on all nodes.
+  # Takes text of 1 to 128 bytes. Environment: KVNODE_RESP_SENTINEL_MASTER_NAME.
+  master_name: "mymaster"
+
 # The listener for HTTP: API, administration, metrics and health.
 http:
   # The address to listen on. Port 0 picks a free port.
