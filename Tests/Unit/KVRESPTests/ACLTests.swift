@@ -70,6 +70,8 @@ import Testing
         ("COPY r1 w1", true), ("COPY w1 b1", false), ("SUNIONSTORE w1 r1 b1", true), ("SUNIONSTORE b1 r1 w1", false),
         ("MSET w1 x b1 x", true), ("MSET w1 1 r1 1", false), ("GET b12", false), ("XGROUP DESTROY r1 g", false),
         ("OBJECT ENCODING x", false), ("BLPOP w1 1", false), ("XREAD STREAMS r1 w1 0 0", false),
+        ("SET w1 v IFEQ v", false), ("SET w1 v IFDNE 0", false), ("SET b1 v IFNE v", true), ("DELIFEQ w1 v", false),
+        ("MSETEX 2 w1 v b1 v EX 9", true), ("MSETEX 2 w1 v r1 v", false), ("HGETDEL w1 FIELDS 1 f", false),
     ])
     func `key patterns apply to each key as the command uses it`(_ line: String, _ isAllowed: Bool) throws {
         let client = try user("+@all %R~r* %W~w* ~b?")

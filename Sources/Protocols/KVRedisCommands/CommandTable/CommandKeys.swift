@@ -25,8 +25,8 @@ struct CommandKeys: Sendable {
     let step: Int
     /// How the keys are used: either a single entry that applies to all keys, or one entry per key.
     let uses: [Use]
-    /// The option that makes this write return the old value, such as GET in `SET key value GET`.
-    var readingOption: StaticString?
+    /// The options that make this write return or compare the old value, such as GET in `SET key value GET`.
+    var readingOptions: [StaticString] = []
     /// The command whose syntax locates the keys; set only if the key positions depend on the arguments.
     var movable: CollectionCommand?
     /// The number of leading arguments to skip before locating the keys, such as 1 for the timeout of BLMPOP.
@@ -39,8 +39,8 @@ struct CommandKeys: Sendable {
 
     static let none = CommandKeys(first: 0, last: 0, step: 0, uses: [])
 
-    static func first(_ use: Use, readsWith option: StaticString? = nil) -> CommandKeys {
-        CommandKeys(first: 1, last: 1, step: 1, uses: [use], readingOption: option)
+    static func first(_ use: Use, readsWith options: [StaticString] = []) -> CommandKeys {
+        CommandKeys(first: 1, last: 1, step: 1, uses: [use], readingOptions: options)
     }
 
     static func second(_ use: Use) -> CommandKeys {
@@ -61,9 +61,10 @@ struct CommandKeys: Sendable {
 
     /// How one call uses its keys, which can depend on its options.
     func uses(in arguments: Arguments) -> [Use] {
-        guard let readingOption else { return uses }
+        guard !readingOptions.isEmpty else { return uses }
         let options = (0..<arguments.count).dropFirst(last + 2)
-        return options.contains { arguments.matches($0, readingOption) } ? [.readAndUpdate] : uses
+        let reads = options.contains { index in readingOptions.contains { arguments.matches(index, $0) } }
+        return reads ? [.readAndUpdate] : uses
     }
 }
 

@@ -112,7 +112,7 @@ enum DescribedCommand {
         }
         guard keys.first > 0 else { return [] }
         let flags =
-            keys.readingOption == nil
+            keys.readingOptions.isEmpty
             ? keys.uses.map(\.flags) : [CommandKeys.Use.readAndUpdate.flags + ["variable_flags"]]
         guard flags.count == 1 else {
             var found = flags.enumerated().map { KeySpecification(flags: $0.element, index: keys.first + $0.offset) }

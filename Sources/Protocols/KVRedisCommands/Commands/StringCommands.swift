@@ -12,8 +12,13 @@ private let entries: [Command] = [
         (session, arguments) throws(RESPError) in
         try StringCommands(session: session).get(arguments)
     },
-    Command("set", -3, [.write], keys: .first(.overwrite, readsWith: "GET"), "Writes a value.") {
-        (session, arguments) throws(RESPError) in
+    Command(
+        "set",
+        -3,
+        [.write],
+        keys: .first(.overwrite, readsWith: ["GET", "IFEQ", "IFNE", "IFDEQ", "IFDNE"]),
+        "Writes a value."
+    ) { (session, arguments) throws(RESPError) in
         try StringCommands(session: session).set(arguments)
     },
     Command("setnx", 3, [.write, .fast], keys: .first(.create), "Writes a value if the key is absent.") {
