@@ -58,7 +58,8 @@ package final class FakeService: KeyValueService {
     package let hub = MessageHub()
     package var messageHub: MessageHub? { hub }
     let state = Mutex(State())
-    /// Kept outside `state`, because scripts read it while that is locked.
+    // Scripts read the clock and the feature level while `state` is locked.
+    private let clock = Atomic(State().now)
     private let level = Atomic(FeatureLevel.installations)
     private let scanPositions: ScanPositions
     /// Simulates another node's scan cursors.
@@ -100,10 +101,10 @@ package final class FakeService: KeyValueService {
     }
 
     /// The clock, in milliseconds since 1970.
-    package var now: UInt64 { state.withLock { $0.now } }
+    package var now: UInt64 { clock.load(ordering: .relaxed) }
 
     package func advance(milliseconds: UInt64) {
-        state.withLock { $0.now += milliseconds }
+        state.withLock { $0.now = clock.add(milliseconds, ordering: .relaxed).newValue }
     }
 
     /// Makes every later request fail with `error`; pass nil to stop.
