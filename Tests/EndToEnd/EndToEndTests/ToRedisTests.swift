@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 extension EndToEnd {
-    struct `the way back to redis` {
+    @Suite struct `the way back to redis` {
         private static let library = "#!lua name=greetings\nredis.register_function('hi', function() return 7 end)"
 
         @Test func `an RDB export of two groups is imported again`() throws {

@@ -43,20 +43,16 @@ struct RDBExportTests {
     }
 
     @Test func `a stream keeps its groups, consumers and pending entries`() throws {
-        let entries = (1...300).map { StreamItem.entry(StreamID($0, 1), fields: [[0x66], [UInt8($0 % 200)]]) }
+        let entries = (1...300).map { (id: UInt64) in
+            StreamItem.entry(StreamID(id, 1), fields: [[0x66], [UInt8(id % 200)]])
+        }
         var items = entries + [.state(lastID: StreamID(400, 0), lastDeletedID: StreamID(0, 5), addedCount: 305)]
         for group in [[0x61], [0x62]] as [ArraySlice<UInt8>] {
             items.append(.group(group, lastID: StreamID(9, 1), readCount: group == [0x61] ? 9 : nil))
             for name in [1, 2] as [UInt8] {
                 items.append(.consumer([name], group: group, seenAt: 900, activeAt: 800))
-                items += [0, 2].map {
-                    .pending(
-                        StreamID($0 + UInt64(name), 1),
-                        group: group,
-                        consumer: [name],
-                        deliveredAt: 7,
-                        deliveries: 3
-                    )
+                for id in [name, name + 2].map({ StreamID(UInt64($0), 1) }) {
+                    items.append(.pending(id, group: group, consumer: [name], deliveredAt: 7, deliveries: 3))
                 }
             }
         }
@@ -112,7 +108,8 @@ struct RDBExportTests {
         #expect(throws: BackupError.self) { try export(from: folder.path) }
         try saved.addLog(11...16)
         #expect(try export(from: folder.path).parts.map(\.name).sorted() == SavedBackup.keys(through: 13).sorted())
-        #expect(try folder.verify() == [] && saved.disk.list("/scratch") == [])
+        #expect(try folder.verify() == [])
+        #expect(try saved.disk.list("/scratch") == [])
     }
 
     @Test func `a damaged table fails the export`() throws {
@@ -121,7 +118,8 @@ struct RDBExportTests {
         var bytes = try saved.disk.readAll(table)
         bytes[20] ^= 1
         try saved.disk.replace(table, with: bytes)
-        #expect(#expect(throws: BackupError.self) { try export(from: SavedBackup.path) }?.kind == .damage)
+        let error = #expect(throws: BackupError.self) { try export(from: SavedBackup.path) }
+        #expect(error?.kind == .damage)
     }
 
     @Test func `a staged file replaces the old one only when it is committed, and survives a crash`() throws {
@@ -129,7 +127,8 @@ struct RDBExportTests {
         try disk.replace("/backups/dump", with: [1])
         let abandoned = try ScratchFolder(disk, "/backups/work")
         try StagedFile(disk, in: abandoned).append([2])
-        #expect(#expect(throws: FileError.self) { try ScratchFolder(disk, abandoned.path) }?.reason == .locked)
+        let error = #expect(throws: FileError.self) { try ScratchFolder(disk, abandoned.path) }
+        #expect(error?.reason == .locked)
         disk.crash(.loseAll)
         #expect(try disk.readAll("/backups/dump") == [1])
         let file = try StagedFile(disk, in: ScratchFolder(disk, abandoned.path))

@@ -131,13 +131,15 @@ struct RDBWriterTests {
         mutating func value(_ type: RedisType) -> DumpPayload {
             guard type != .stream else { return RDBWriterTests.stream(streamItems()) }
             let expires = type == .hash && pick([true, false])
-            let elements = (0..<(type == .string ? 1 : pick([1, 2, 63, 64]))).map { _ in
-                RedisElement(
-                    bytes(),
-                    value: type == .hash ? bytes() : [],
-                    score: type == .sortedSet ? pick([0, 1 / 3, -1e300, .infinity, -.infinity]) : 0,
-                    expiresAt: expires ? pick([0, 1, 1_900_000_000_000, (1 << 46) - 1]) : 0
-                )
+            let scores: [Double] = [0, 0.1, -1e300, .infinity, -.infinity]
+            let expiries: [UInt64] = [0, 1, 1_900_000_000_000, (1 << 46) - 1]
+            var elements: [RedisElement] = []
+            for _ in 0..<(type == .string ? 1 : pick([1, 2, 63, 64])) {
+                var element = RedisElement(bytes())
+                if type == .hash { element.value = bytes() }
+                if type == .sortedSet { element.score = pick(scores) }
+                if expires { element.expiresAt = pick(expiries) }
+                elements.append(element)
             }
             return DumpPayload(type, elements)
         }
@@ -146,8 +148,8 @@ struct RDBWriterTests {
         private mutating func streamItems() -> [StreamItem] {
             var (id, items) = (StreamID.zero, [StreamItem]())
             for _ in 0..<pick([0, 1, 100, 250]) {
-                let step: UInt64 = pick([1, 127, 128, 4_096, 1 << 15, 1 << 31, 1 << 50])
-                id = StreamID(id.milliseconds + step, pick([0, 5, 4_096, 4_097, 1 << 15, 1 << 33, .max]))
+                let step: UInt64 = pick([1, 127, 128, 4_096, 0x8000, 0x8000_0000, 0x100_0000_0000])
+                id = StreamID(id.milliseconds + step, pick([0, 5, 4_096, 4_097, 0x8000, 0x2_0000_0000, UInt64.max]))
                 let names: [ArraySlice<UInt8>] = pick([[[1]], [[1]], [[2]], [[1], [1]]])
                 items.append(.entry(id, fields: names.flatMap { [$0, bytes()[...]] }))
             }
