@@ -25,6 +25,8 @@ import Testing
         let control = AccessControl()
         let authenticator = Authenticator(control, hasher: NoHasher(), key: [1], now: { 0 }, pool: { $0() })
         harness = try RESPHarness(authenticator: authenticator) { settings in
+            // The fake's own clock cannot be read while it runs a script, which is when ACL LOG reads it.
+            settings.now = { 1 }
             settings.changeUsers = { command, completion in
                 var state = control.current
                 let count = state.users.count
@@ -69,6 +71,7 @@ import Testing
         ("LPUSH w1 a", true), ("LPOP w1", false), ("LMOVE b1 w1 LEFT LEFT", true), ("LMOVE w1 b1 LEFT LEFT", false),
         ("COPY r1 w1", true), ("COPY w1 b1", false), ("SUNIONSTORE w1 r1 b1", true), ("SUNIONSTORE b1 r1 w1", false),
         ("MSET w1 x b1 x", true), ("MSET w1 1 r1 1", false), ("GET b12", false), ("XGROUP DESTROY r1 g", false),
+        ("MSETEX 2 w1 x b1 x", true), ("MSETEX 2 w1 x r1 x", false), ("HGETDEL w1 FIELDS 1 f", false),
         ("OBJECT ENCODING x", false), ("BLPOP w1 1", false), ("XREAD STREAMS r1 w1 0 0", false),
         ("SET w1 v IFEQ v", false), ("SET w1 v IFDNE 0", false), ("SET b1 v IFNE v", true), ("DELIFEQ w1 v", false),
         ("MSETEX 2 w1 v b1 v EX 9", true), ("MSETEX 2 w1 v r1 v", false), ("HGETDEL w1 FIELDS 1 f", false),
@@ -130,11 +133,14 @@ import Testing
 
     @Test func `a blocked command ends when its user loses the command`() throws {
         let client = try user("+@all ~q")
-        #expect(try client.ask("SELECT 2;BLPOP q 0") == "+OK")
+        harness.service.hold()
+        #expect(try client.ask("SELECT 2;XREAD BLOCK 0 STREAMS q 0") == "+OK")
         try admin.ask("ACL SETUSER u -get")
-        #expect(try client.heard() == "")
+        #expect(try client.connection.session.blocking.isBlocked)
         try admin.ask("ACL SETUSER u -@blocking")
-        #expect(try client.heard() == commandDenied("blpop"))
+        #expect(try client.heard() == "")
+        harness.service.release()
+        #expect(try client.heard() == commandDenied("xread"))
     }
 
     @Test func `channels are separate from keys`() throws {
@@ -200,7 +206,7 @@ import Testing
     }
 
     @Test func `every command that uses a key says how`() {
-        for command in commandTable.commands where command.keys.first > 0 || command.keys.movable != nil {
+        for command in commandTable.commands where command.keys.first > 0 || command.keys.areMovable {
             #expect(!command.keys.uses.isEmpty, "\(command.name)")
         }
     }

@@ -34,7 +34,7 @@ struct Command: Sendable {
     }
 
     /// Which arguments name channels that the user needs permission for.
-    enum Channels {
+    enum PubSubArguments {
         case first, all, patterns
     }
 
@@ -47,7 +47,7 @@ struct Command: Sendable {
     let arity: Int
     let flags: Flags
     let keys: CommandKeys
-    let channels: Channels?
+    let channels: PubSubArguments?
     /// The command's ACL categories, which default to the category of its command group.
     ///
     /// COMMAND also reports the categories that the command's flags imply.
@@ -71,7 +71,7 @@ struct Command: Sendable {
         _ arity: Int,
         _ flags: Flags,
         keys: CommandKeys = .none,
-        channels: Channels? = nil,
+        channels: PubSubArguments? = nil,
         categories: Set<ACLCategory> = [],
         routing: ClusterRouting? = nil,
         subcommands: [Subcommand] = [],
