@@ -149,6 +149,15 @@ extension AccessState.Outcome {
         #expect(text.hasSuffix(" -dbsize -del") && state.users["app"]?.grants == [])
     }
 
+    @Test func `grants next to one for all keys are shown as rules that can be imported`() throws {
+        var state = AccessState()
+        let grants = [AccessGrant(.all, prefix: []), AccessGrant(.read, prefix: Array("x:".utf8))]
+        _ = state.apply(.addUser("app", isAdministrator: false, passwordHash: "h", grants: grants))
+        #expect(state.text("app")?.hasPrefix("on ~* &* +@all -@admin ") == true)
+        try state.set("merged %R~* ~a %W~*")
+        #expect(state.text("merged") == "off sanitize-payload ~* resetchannels -@all")
+    }
+
     @Test func `grant, revoke and passwd change a user with rules`() throws {
         var state = AccessState()
         try state.set("app on >password ~old* +get")

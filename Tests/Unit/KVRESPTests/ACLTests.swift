@@ -105,7 +105,8 @@ import Testing
         let client = try user("+@all ~*:ok %W~w*")
         try admin.ask("MSET a:ok 1 a:no 1 w 1")
         #expect(try client.ask("KEYS *;SCAN 0;RANDOMKEY") == "*1 a:ok *2 0 *1 a:ok a:ok")
-        #expect(try eval("return redis.call('KEYS', '*')", "1", "a:ok", on: client) == "*1\r\n$4\r\na:ok\r\n")
+        #expect(try eval("return redis.call('KEYS', '*')", "0", on: client) == "*1\r\n$4\r\na:ok\r\n")
+        #expect(try eval("return redis.call('DBSIZE')", "0", on: client) == ":3\r\n")
     }
 
     @Test func `a transaction is refused whole, also if the rules change before EXEC`() throws {

@@ -304,7 +304,9 @@ final class ScriptCall: @unchecked Sendable {
         }
         var batch = RequestBatch()
         do throws(RESPError) {
-            let named = keys.isEmpty ? [key] : keys
+            // DBSIZE and `KEYS *` name no key. Selectors decide about them, and the script keeps its brief limits.
+            let namesNoKey = session.service.permit != nil && Database.name(of: key).isEmpty
+            let named = keys.isEmpty && !namesNoKey ? [key] : keys
             let program = try session.scripts.program(order, using: named, withSource: hasSource, answerBytesMax: offer)
             key.withUnsafeBytes { batch.program(program, key: $0, tag: 0) }
         } catch {

@@ -78,7 +78,9 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         self.shared = shared
         self.loop = loop
         self.info = info
-        service = ClientSession(shared.service, shared.authenticator?.control, checksCommands: true)
+        // Selectors do not apply to a sentinel's commands, so they cannot have allowed an administrative one.
+        let checksCommands = shared.settings.sentinel == nil
+        service = ClientSession(shared.service, shared.authenticator?.control, checksCommands: checksCommands)
         readerState = CommandReader.State(shared)
         pipelineState = Pipeline.State(shared)
         repliesState = ReplyQueue.State(shared.settings)

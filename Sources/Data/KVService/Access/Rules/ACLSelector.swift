@@ -61,8 +61,15 @@ package struct ACLSelector: Sendable, Equatable {
         }
     }
 
-    package var keyWords: [[UInt8]] { keys.map { PermissionRule.keys($0).word } }
-    package var channelWords: [[UInt8]] { channels.map { PermissionRule.channels($0).word } }
+    // Patterns next to `*` are left out, because they add nothing and `apply` would refuse to read them back.
+
+    package var keyWords: [[UInt8]] {
+        (keys.contains(.all) ? [KeyRule.all] : keys).map { PermissionRule.keys($0).word }
+    }
+
+    package var channelWords: [[UInt8]] {
+        (hasAllChannels ? [RulePattern.everything] : channels).map { PermissionRule.channels($0).word }
+    }
 
     /// The rules that build this selector, in the order of ACL LIST.
     var words: [[UInt8]] {
@@ -77,7 +84,9 @@ extension ACLSelector {
         "function|kill", "function|load", "function|restore",
     ]
 
-    /// The selector that comes closest to a user's grants without allowing more.
+    /// The selector that comes closest to a user's grants.
+    ///
+    /// It allows no further key, channel or administrative command. However, `%W` reveals more about a key than `w`.
     init(_ grants: [AccessGrant]) {
         let readsAll = grants.contains { $0.prefix.isEmpty && $0.permissions.contains(.read) }
         let forbidden = Self.forbiddenWithGrants + (readsAll ? [] : ["dbsize"])
