@@ -111,7 +111,7 @@ import Testing
         ("TOUCH a b", ":0\r\n"),
         ("RANDOMKEY", "$-1\r\n"),
         ("OBJECT ENCODING none", "$-1\r\n"),
-        ("OBJECT FREQ none", "-ERR no access times are kept: nothing is ever evicted\r\n"),
+        ("OBJECT FREQ none", "-ERR kv does not report the idle time or the frequency of a key\r\n"),
         ("MEMORY USAGE none", "$-1\r\n"),
         ("FLUSHALL", "+OK\r\n"),
         ("FLUSHDB ASYNC", "+OK\r\n"),

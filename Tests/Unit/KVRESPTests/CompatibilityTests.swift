@@ -128,7 +128,7 @@ private let expected: Set<String> = [
         "SORT": [("RPUSH l a B; SORT l ALPHA", "*2\r\n$1\r\nB")],
         "SORT_RO": [("RPUSH l a B; SORT_RO l ALPHA", "*2\r\n$1\r\nB")],
         "OBJECT": [
-            ("OBJECT FREQ k", "-ERR no access times are kept"), ("OBJECT IDLETIME k", "-ERR no access times are kept"),
+            ("OBJECT FREQ k", "-ERR kv does not report"), ("OBJECT IDLETIME k", "-ERR kv does not report"),
         ],
         "RANDOMKEY": [("RANDOMKEY", "$-1")],
         "SCAN": [("SCAN 123456", "-ERR cursor expired, start again at 0")],
