@@ -150,10 +150,17 @@ private func makeView(master: UInt64?, down: UInt64? = nil) -> SentinelView {
         #expect(metrics.gauge(.sentinelMasterID).value == 3)
     }
 
-    @Test func `it needs a login, after which a user without grants may ask and subscribe`() throws {
+    @Test(arguments: [false, true])
+    func `it needs a login, after which a user without permissions may ask and subscribe`(hasRules: Bool) throws {
         var state = AccessState()
         _ = state.apply(.bootstrap("root", hash: "rootroot", isRecovery: false))
-        _ = state.apply(.addUser("finder", isAdministrator: false, passwordHash: "findfind", grants: []))
+        if hasRules {
+            let words = ["on", ">findfind", "+get", "~app*"].map { Array($0.utf8) }
+            let edit = try UserEdit.parse("finder", words: words, RuleCheck.shared.catalog)
+            _ = state.apply(.setUsers([edit], isLoginDemanded: true))
+        } else {
+            _ = state.apply(.addUser("finder", isAdministrator: false, passwordHash: "findfind", grants: []))
+        }
         let control = AccessControl(isDemanded: true)
         control.update(state)
         let authenticator = Authenticator(control, hasher: PlainHasher(), key: [1], now: { 0 }, pool: { $0() })
@@ -163,6 +170,7 @@ private func makeView(master: UInt64?, down: UInt64? = nil) -> SentinelView {
         }
         #expect(try secured.call("AUTH", "finder", "findfind") == "+OK\r\n")
         #expect(words(try secured.call("SENTINEL", "get-master-addr-by-name", "jobs")) == "*2 kv2 6400")
+        #expect(try secured.call("CLIENT", "KILL", "TYPE", "pubsub").hasPrefix("-NOPERM "))
         #expect(words(try secured.call("SUBSCRIBE", "+switch-master")) == "*3 subscribe +switch-master :1")
         #expect(words(try secured.call("PSUBSCRIBE", "+sw*")) == "*3 psubscribe +sw* :2")
         sentinel.announce(makeView(master: 1))

@@ -46,7 +46,8 @@ struct Authorization: SessionPart {
         case .free: state = State(generation: generation, role: .free)
         case .locked: state = State(generation: generation, role: .locked)
         case .limited(let principal):
-            let permit = principal.permit
+            // Selectors describe the commands of the store. Any user may run those of a sentinel.
+            let permit = shared.settings.sentinel == nil ? principal.permit : nil
             state = State(generation: generation, role: permit == nil ? .grants : .selectors, permit: permit)
         }
     }
