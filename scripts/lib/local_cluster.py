@@ -217,8 +217,14 @@ class Node:
         """Whether this very node is ready: another cluster's may answer on its port."""
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:{self.http}/readyz", timeout=1) as answer:
-                return answer.status == 200 and f"incarnation: {(self.status() or {}).get('incarnation')}" in self.identity()
-        except (OSError, urllib.error.URLError):
+                if answer.status != 200:
+                    return False
+            with urllib.request.urlopen(f"http://127.0.0.1:{self.http}/status", timeout=1) as answer:
+                return f"incarnation: {json.loads(answer.read()).get('incarnation')}" in self.identity()
+        except urllib.error.HTTPError as error:
+            # A cluster that requires a login shows no incarnation. A node whose port is taken exits, so it has no pid.
+            return error.code in (401, 403) and bool(self.pid)
+        except (OSError, ValueError, urllib.error.URLError):
             return False
 
     def status(self, timeout=1.0):
