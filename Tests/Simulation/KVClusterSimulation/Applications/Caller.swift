@@ -50,9 +50,11 @@ final class Caller: ReplySink, @unchecked Sendable {
 
     /// Calls `next` after a random pause of up to `factor` times the usual maximum, unless the clients are stopped.
     func pause(times factor: Int = 1, then next: @escaping () -> Void) {
-        cluster.world.after(UInt64(random.below(factor * cluster.options.clientPauseNanosecondsMax))) { [self] in
-            if !isStopped { next() }
-        }
+        pause(nanosecondsMax: factor * cluster.options.clientPauseNanosecondsMax, then: next)
+    }
+
+    func pause(nanosecondsMax: Int, then next: @escaping () -> Void) {
+        cluster.world.after(UInt64(random.below(nanosecondsMax))) { [self] in if !isStopped { next() } }
     }
 
     /// Sends a batch of one request to a random node.

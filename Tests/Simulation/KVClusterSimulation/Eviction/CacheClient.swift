@@ -22,6 +22,8 @@ final class CacheClient {
     /// Longer than any run, even after the clocks have jumped.
     private static let longLife = Expiry.after(milliseconds: 86_400_000)
     private static let elementsMax = 16
+    /// Short in every scenario, so that the caches overflow before the faults end.
+    private static let pauseNanosecondsMax = 20_000_000
 
     let database: Database
     /// The keys that have no expiry from some version on.
@@ -38,7 +40,7 @@ final class CacheClient {
 
     /// Sends random requests, one at a time, until the clients are stopped.
     func work() {
-        caller.pause { [self] in
+        caller.pause(nanosecondsMax: Self.pauseNanosecondsMax) { [self] in
             let choice = random.below(200)
             if choice == 0 { return flush() }
             guard choice >= 90, !keys.isEmpty else { return choice % 6 == 0 ? createList() : createString() }

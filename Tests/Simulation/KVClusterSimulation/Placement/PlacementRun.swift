@@ -36,7 +36,8 @@ struct PlacementRun {
         let shardsPerGroup = [0, 0, 2][choice.below(3)]
         let shardCount = [4, 4, 6][choice.below(3)]
         // Sometimes keep the driver from splitting groups, so that the operator can add groups instead.
-        let divide: PlacementSettings.Divide = choice.chance(0.3) ? .never : options.applications ? .auto : .ask
+        let spansSlots = options.applications || options.eviction
+        let divide: PlacementSettings.Divide = choice.chance(0.3) ? .never : spansSlots ? .auto : .ask
         let repairSeconds = UInt64(2 + choice.below(3))
         killsHost = choice.chance(0.4)
         placed = try PlacedCluster(seed: seed, options) {

@@ -30,11 +30,9 @@ struct CacheCluster {
         var options = SimulationOptions()
         (options.faults, options.nodes, options.spareNodes) = (.placement, nodes, 0)
         (options.collections, options.diskBytes) = (runsScripts, diskBytes)
-        placed = try PlacedCluster(seed: 1, options) { settings in
-            settings.placement.divide = .never
-            configure(&settings)
-        }
+        placed = try PlacedCluster(seed: 1, options, configure: configure)
         try placed.waitForRest()
+        guard placed.state.placement != nil else { return }
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
     }
 
@@ -86,7 +84,8 @@ struct CacheCluster {
     func expectFull(slack: UInt64 = 1, sourceLocation: SourceLocation = #_sourceLocation) throws {
         try placed.run(for: .seconds(2))
         let bytes = try keys().bytes
-        #expect(bytes <= Self.limit && bytes >= Self.limit - slack * 520, sourceLocation: sourceLocation)
+        #expect(bytes <= Self.limit, sourceLocation: sourceLocation)
+        #expect(bytes >= Self.limit - slack * 520, sourceLocation: sourceLocation)
     }
 
     // MARK: Groups
@@ -98,6 +97,7 @@ struct CacheCluster {
     }
 
     func makeLeader(_ id: NodeID, of group: GroupID) throws {
+        guard try placed.leader(of: group) != id else { return }
         _ = try placed.ask(placed.leader(of: group)) { $0.transferLeadership(of: group, to: id, completion: $1) }.get()
         try placed.wait("node \(id) leads group \(group)", seconds: 5) { placed.cluster.leader(of: group)?.id == id }
     }

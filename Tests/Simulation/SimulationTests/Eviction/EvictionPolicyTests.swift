@@ -84,6 +84,7 @@ import Testing
         let (cache, small) = (try CacheCluster(), CacheCluster.names("small", 10))
         try cache.set(.allKeysLRU)
         try cache.write(small)
+        try cache.placed.run(for: .milliseconds(500))
         let push = request(.collection(.rpush, ["{queue}", String(repeating: "x", count: 200)]))
         let clients = try repeating(push, in: cache)
         try cache.placed.wait("ten times the limit is pushed") { clients.answered >= 1_000 }

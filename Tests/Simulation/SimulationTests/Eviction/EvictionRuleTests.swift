@@ -33,7 +33,8 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func `evict nothing at a leader whose copy is outdated`(restarts: Bool) throws {
-        let cache = try CacheCluster()
+        // With placement, a leader without contact to group 0 might stop serving, which would hide a fault.
+        let cache = try CacheCluster { $0.placement.replicas = .all }
         let (placed, informed) = (cache.placed, try cache.placed.leader(of: .controller))
         let outdated = try #require(placed.running.first { $0 != informed })
         try cache.set(.allKeysLRU)
@@ -55,24 +56,17 @@ import Testing
         #expect(try cache.names() == keys)
     }
 
-    /// Two of five nodes are a majority of group 1, but not of group 0.
-    @Test func `are not confirmed by a deposed leader of group 0 that resumes after a pause`() throws {
-        let cache = try CacheCluster(nodes: 5)
-        let (placed, holders) = (cache.placed, cache.placed.state.nodes(of: GroupID(1)))
-        let (deposed, evictor) = (holders[0], holders[1])
-        try cache.makeLeader(deposed, of: .controller)
-        try cache.makeLeader(evictor, of: GroupID(1))
-        try cache.set(.allKeysLRU)
-        try placed.run(for: .milliseconds(500))
+    @Test func `are not taken to be unchanged by a deposed leader of group 0`() throws {
+        let cache = try CacheCluster()
+        let (placed, deposed) = (cache.placed, try cache.placed.leader(of: .controller))
+        try cache.set(.noEviction, limit: 0)
         placed.pause(deposed)
-        placed.isolate([deposed, evictor])
+        placed.deafen(deposed, to: .controller, for: .seconds(60))
         try placed.wait("group 0 has a new leader") { placed.cluster.leader(of: .controller)?.id != deposed }
-        try cache.set(.noEviction, limit: 0, at: placed.leader(of: .controller))
+        try cache.set(.allKeysLRU, at: placed.leader(of: .controller))
         placed.resume(deposed)
-        try placed.run(for: .milliseconds(900))
-        try cache.write(keys, at: evictor)
-        try placed.run(for: .seconds(3))
-        #expect(try cache.names() == keys)
+        try #require(try placed.node(deposed).hostedReplica(of: .controller)?.isLeader == true)
+        #expect(throws: ServiceError.self) { try cache.set(.noEviction, limit: 0, at: deposed) }
     }
 
     @Test func `keep all changes that arrive together`() throws {
@@ -92,20 +86,16 @@ import Testing
     }
 
     @Test func `are refused while a member is too old, with its name`() throws {
-        let cache = try CacheCluster()
-        let (placed, old) = (cache.placed, NodeID(3))
-        func restart(supporting level: UInt32) throws {
-            placed.crash(old)
-            placed.configure(old) { $0.featureLevel = level }
-            placed.start(old)
-            try placed.run(for: .seconds(3))
-        }
-        let level = placed.state.featureLevel
-        try restart(supporting: 8)
+        let old = NodeID(3)
+        let cache = try CacheCluster { if $0.node == old { $0.featureLevel = 8 } }
+        let (placed, level) = (cache.placed, cache.placed.state.featureLevel)
         let refusal = #expect(throws: ServiceError.self) { try cache.set(.allKeysLRU) }
         #expect(refusal?.message == "node 3 runs a version that does not support eviction: upgrade it first")
         #expect(placed.state.featureLevel == level && placed.state.eviction.rules.isEmpty)
-        try restart(supporting: 9)
+        placed.crash(old)
+        placed.configure(old) { $0.featureLevel = 9 }
+        placed.start(old)
+        try placed.run(for: .seconds(3))
         try cache.set(.allKeysLRU)
         #expect(placed.state.featureLevel == 9)
     }
