@@ -18,6 +18,13 @@ package struct ScopeSize: Equatable, Sendable {
         ScopeSize(bytes: a.bytes + b.bytes, evictableBytes: a.evictableBytes + b.evictableBytes)
     }
 
+    /// The size after evicting as much of `amount` as possible, which is deducted from `amount`.
+    func evicting(_ amount: inout UInt64) -> ScopeSize {
+        let evicted = min(amount, evictableBytes)
+        amount -= evicted
+        return ScopeSize(bytes: bytes - evicted, evictableBytes: evictableBytes - evicted)
+    }
+
     /// Whether the limit would be exceeded even after all possible evictions.
     package func isFull(under rule: EvictionRule) -> Bool {
         rule.bytesMax > 0 && bytes - evictableBytes > rule.bytesMax
@@ -43,7 +50,7 @@ package struct EvictionQuota: Equatable, Sendable {
     /// Each exchange of sizes hands out only this fraction of the excess.
     ///
     /// The other groups' sizes are slightly out of date, so the groups together would otherwise evict too much.
-    private static let damping = 1.0 / 3
+    private static let damping = 0.25
 
     /// The size of the scope in the other groups.
     private let othersBytes: UInt64

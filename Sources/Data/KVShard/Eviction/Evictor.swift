@@ -25,6 +25,7 @@ package final class Evictor: @unchecked Sendable {
     }
 
     package struct Outcome: Sendable {
+        /// The sizes without the keys that are being evicted, so that no other group evicts in their place.
         package var sizes: [ShardSize] = []
         package var removals: [EvictionScope: Removals] = [:]
         /// Whether another round should follow immediately.
@@ -60,8 +61,10 @@ package final class Evictor: @unchecked Sendable {
         var (outcome, budget) = (Outcome(), WorkBudget(rows: round.workMax))
         for (id, _) in round.rules.measured {
             guard var scope = scopes[id] else { continue }
-            let own = measure(id, scope, round, &budget, &outcome)
-            evict(from: id, &scope, own: own, round, &outcome)
+            let sizes = measure(id, scope, round, &budget, &outcome)
+            evict(from: id, &scope, own: sizes.reduce(ScopeSize()) { $0 + $1.size }, round, &outcome)
+            var leaving = (round.evictingBytes[id] ?? 0) + (outcome.removals[id]?.freedBytes ?? 0)
+            outcome.sizes += sizes.map { ShardSize($0.shard, id, $0.size.evicting(&leaving)) }
             scopes[id] = scope
         }
         return outcome
@@ -114,19 +117,17 @@ package final class Evictor: @unchecked Sendable {
         _ round: Round,
         _ budget: inout WorkBudget,
         _ outcome: inout Outcome
-    ) -> ScopeSize {
-        var own = ScopeSize()
+    ) -> [ShardSize] {
+        var sizes: [ShardSize] = []
         for shard in round.shards {
             guard let meter = scope.meters[shard.shard] else { continue }
             // After a read error, the next round tries again; the tablet reports lasting damage.
             if (try? meter.measure(shard, &budget)) != nil, !meter.isComplete { outcome.hasWorkLeft = true }
             let (policy, bytes) = (scope.rule.policy, meter.sample.bytes)
             let evictable = policy.isVolatile ? meter.sample.volatileBytes : policy.evicts ? bytes : 0
-            let size = ScopeSize(bytes: bytes, evictableBytes: evictable)
-            outcome.sizes.append(ShardSize(shard.shard, id, size))
-            own = own + size
+            sizes.append(ShardSize(shard.shard, id, ScopeSize(bytes: bytes, evictableBytes: evictable)))
         }
-        return own
+        return sizes
     }
 
     private func evict(

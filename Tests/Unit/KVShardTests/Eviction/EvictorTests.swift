@@ -123,10 +123,10 @@ import Testing
         #expect(events == ["evicted b"])
     }
 
-    @Test func `groups share a third of the excess by their sizes`() {
+    @Test func `groups share a quarter of the excess by their sizes`() {
         let (own, rule) = (ScopeSize(bytes: 300, evictableBytes: 300), EvictionRule(.allKeysLRU, bytesMax: 600))
         var quota = EvictionQuota(own: own, total: ScopeSize(bytes: 1_200, evictableBytes: 1_200), rule)
-        #expect(quota.allowing(quota.excessBytes(own: own, rule)) == 50)
+        #expect(quota.allowing(quota.excessBytes(own: own, rule)) == 38)
         quota.spend(70)
         #expect(quota.allowing(300) == 0)
         let alone = EvictionQuota(own: own, total: ScopeSize(bytes: 800, evictableBytes: 300), rule)
