@@ -174,6 +174,10 @@ struct ConfigCommands: CommandHandlers {
                     [packing = shared.packing, number = try number(value, Int64(Int32.min)...Int64.max, name)] in
                     packing.set(name, to: number)
                 })
+            case "requirepass":
+                throw .line(
+                    "ERR CONFIG SET 'requirepass' is not supported; use ACL SETUSER default resetpass >PASSWORD"
+                )
             default:
                 guard let fixed = present[name] else {
                     throw .line("ERR Unknown option or number of arguments for CONFIG SET - '\(name)'")
