@@ -35,6 +35,15 @@ struct KVCtl: AsyncParsableCommand {
         return try parseAsRoot(words)
     }
 
+    /// The text of a usage error, without the logins of any addresses that it quotes from `words`.
+    static func usageMessage(for error: any Error, in words: [String]) -> String {
+        words.reduce(fullMessage(for: error)) { message, word in
+            guard let scheme = word.firstRange(of: "://"), let at = word[scheme.upperBound...].lastIndex(of: "@")
+            else { return message }
+            return message.replacing(word[scheme.lowerBound...at], with: "://…@")
+        }
+    }
+
     /// Replaces ArgumentParser's `main`, so that usage errors exit with 2 and options may precede the command.
     static func main() async {
         silenceDispatchLog()
@@ -47,7 +56,7 @@ struct KVCtl: AsyncParsableCommand {
             }
         } catch {
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
-            write(fullMessage(for: error) + "\n", to: .standardError)
+            write(usageMessage(for: error, in: CommandLine.arguments) + "\n", to: .standardError)
             Glibc.exit(CtlExit.usage.rawValue)
         }
     }

@@ -1,12 +1,13 @@
 import ArgumentParser
+import FoundationEssentials
 import KVClient
 import KVRedisFormat
 
 extension ImportCommand {
     func validateRedisOptions() throws {
         // Do not quote the argument, because it may contain a password.
-        guard !RedisAddress.schemes.contains(where: { path?.hasPrefix($0) == true }) else {
-            throw ValidationError("write --from before the address of a Redis server")
+        if let path, RedisAddress.resembles(path), !FileManager.default.fileExists(atPath: path) {
+            throw ValidationError("there is no file of that name; to import a server, write --from before its address")
         }
         guard server.from != nil, server.clusterAddress == nil else {
             guard redis.isGiven else { return }

@@ -108,6 +108,88 @@ extension EndToEnd {
             }
         }
 
+        @Test(.thorough, arguments: ["+memory", "-memory"])
+        func `reading large values does not make Redis evict keys`(permission: String) throws {
+            try RedisServer.run { redis, cluster, _ in
+                try redis.client.run("CONFIG SET rdbcompression no", "ACL SETUSER default \(permission)")
+                for index in 0..<60 { try redis.client.run("SETRANGE key\(index) 200000 x") }
+                let line = try redis.text("INFO memory").split(separator: "\r\n").first { $0.hasPrefix("used_memory:") }
+                let used = try #require(Int(line?.drop { !$0.isNumber } ?? ""))
+                try redis.client.run("CONFIG SET maxmemory-policy allkeys-lru maxmemory \(used + 3_000_000)")
+                // The second check sees the commands of the first one in Redis's statistics.
+                for option in ["--check", "--check", "--scan", "--verify"] {
+                    let result = try cluster.kvctl("import", "--from", redis.address, option)
+                    #expect(result.code == 0, "\(result.everything)")
+                    try #require(try redis.client.ask("DBSIZE") == .number(60))
+                }
+            }
+        }
+
+        @Test(.thorough) func `a replica that is cut off from its master is refused`() throws {
+            try RedisServer.run { redis, cluster, target in
+                let followers = try [[], ["--scan"]].map { (options: [String]) in
+                    try redis.client.run("CONFIG SET notify-keyspace-events EA")
+                    let follower = try cluster.follow(redis.address, options + ["--give-up-after", "1s"])
+                    try follower.wait(for: "following changes")
+                    return follower
+                }
+                defer { for follower in followers { follower.kill() } }
+                let silentMaster = try Listener()
+                defer { silentMaster.stop() }
+                try redis.client.run("REPLICAOF 127.0.0.1 \(silentMaster.port)")
+                for follower in followers {
+                    follower.signal(SIGINT)
+                    #expect(try follower.exitCode() == 1, "\(follower.text)")
+                }
+
+                try target.run("SET kept 1")
+                for options in [["--scan", "--delete-others"], ["--check"], ["--verify"]] {
+                    let words = ["import", "--from", redis.address, "--give-up-after", "1s"] + options
+                    let result = try Command.run(Programs.kvctl, words, environment: cluster.environment)
+                    #expect(result.code == 1 && result.errors.contains("to its master"), "\(result.everything)")
+                    #expect(!result.text.contains("extra"))
+                }
+                #expect(try target.ask("EXISTS", "kept") == .number(1))
+            }
+        }
+
+        @Test(.thorough) func `a scanned master that loads another's snapshot is scanned again`() throws {
+            try RedisServer.run { old, cluster, target in
+                let new = try RedisServer(in: cluster.folder)
+                defer { new.kill() }
+                try old.client.run("CONFIG SET notify-keyspace-events EA", "MSET a old lost 1")
+                try new.client.run("MSET a new fresh 1")
+                let follower = try cluster.follow(old.address, ["--scan"])
+                defer { follower.kill() }
+                try follower.wait(for: "following changes")
+                try old.client.run("REPLICAOF 127.0.0.1 \(new.port)")
+                try #require(Poll.until(60) { try old.text("GET a") == "new" })
+                try Self.finish(follower)
+                #expect(try target.ask("MGET", "a", "lost", "fresh") == .list([.text("new"), .none, .text("1")]))
+            }
+        }
+
+        @Test(.thorough, arguments: [["--cluster-enabled", "yes"], ["--databases", "5"]])
+        func `a database that the source lacks is neither emptied nor compared`(options: [String]) throws {
+            try TestCluster.run(nodes: 1) { cluster in
+                let redis = try RedisServer(in: cluster.folder, options)
+                defer { redis.kill() }
+                if options.contains("--cluster-enabled") {
+                    try redis.client.run("CLUSTER ADDSLOTSRANGE 0 16383")
+                    try #require(Poll.until(60) { try redis.text("CLUSTER INFO").contains("state:ok") })
+                }
+                let target = try RESPConnection(port: cluster.node(1).resp, within: 30)
+                try target.run("SET gone 1", "SELECT 5", "SET kept 1")
+                for option in ["--delete-others", "--verify"] {
+                    let result = try cluster.kvctl("import", "--from", redis.address, option)
+                    #expect(result.code == 0, "\(result.everything)")
+                    #expect(try cluster.kvctl("import", "--from", redis.address + "/5", option).code == 5)
+                }
+                #expect(try target.contents(database: 5).keys.sorted() == ["kept"])
+                #expect(try target.contents(database: 0).isEmpty)
+            }
+        }
+
         @Test(.thorough, .needs("openssl"))
         func `a Redis Cluster with TLS is moved while it is written and resharded`() throws {
             try TestCluster.run(nodes: 1) { cluster in

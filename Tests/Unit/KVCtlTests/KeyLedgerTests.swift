@@ -39,6 +39,27 @@ struct KeyLedgerTests {
         #expect(try Self.staleKeys(of: ledger) == moved)
     }
 
+    @Test func `keys that share a hash tag are taken in small batches`() throws {
+        let ledger = KeyLedger(isBySlot: true, slackRecords: 10)
+        let keys = Set((0..<3_000).map { Array("{bar}\($0)".utf8) })
+        for key in keys.union([Array("foo".utf8)]) { try ledger.noteWrite(of: key) }
+        ledger.markStale([5_061], before: ledger.beginGeneration())
+        var batches: [[[UInt8]]] = []
+        while ledger.hasStaleKeys { batches.append(try ledger.takeStaleKeys()) }
+        #expect(batches.allSatisfy { $0.count < 200 })
+        #expect(Set(batches.joined()) == keys)
+    }
+
+    @Test func `stale keys are still found after their slot has become crowded`() throws {
+        let ledger = KeyLedger(isBySlot: true, slackRecords: 10)
+        let keys = (0..<1_000).map { Array("{bar}\($0)".utf8) }
+        for key in keys[..<40] { try ledger.noteWrite(of: key) }
+        ledger.markStale([5_061], before: ledger.beginGeneration())
+        try ledger.noteDeletion(of: keys[0])
+        for key in keys[30...] { try ledger.noteWrite(of: key) }
+        #expect(try Self.staleKeys(of: ledger) == Set(keys[1..<30]))
+    }
+
     @Test func `keys that come and go do not fill the ledger`() throws {
         let ledger = KeyLedger(isBySlot: true, slackRecords: 10)
         for key in (0..<500).map({ Array("{job}\($0)".utf8) }) {

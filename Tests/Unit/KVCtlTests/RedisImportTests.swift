@@ -26,6 +26,16 @@ struct RedisImportTests {
         #expect(error.map { "\($0)".contains("secret") } == false)
     }
 
+    @Test(arguments: [
+        "valkey://u:secret@cache", "REDIS://:secret@cache", "u:secret@cache:6379", "valkey://cache?password=secret",
+        "a.rdb redis://u:p@secret@cache", "a.rdb --format=redis://:secret@cache",
+    ])
+    func `a misplaced address is refused without showing its password`(line: String) {
+        let words = ["import"] + line.split(separator: " ").map(String.init)
+        let error = #expect(throws: (any Error).self) { try KVCtl.command(for: words) }
+        #expect(error.map { KVCtl.usageMessage(for: $0, in: words).contains("secret") } == false)
+    }
+
     @Test(arguments: ["import", "import a.rdb --from redis://cache", "import a.rdb --follow"])
     func `an import has exactly one source`(line: String) {
         #expect(throws: (any Error).self) { try KVCtl.command(for: line.split(separator: " ").map(String.init)) }

@@ -10,7 +10,7 @@ struct RedisLogin: Equatable {
 
 /// A Redis server and its login, from `redis[s]://[user:password@]HOST[:PORT][/DATABASE]`.
 struct RedisAddress: Equatable {
-    static let schemes = ["redis://", "rediss://"]
+    private static let schemes = ["redis://", "rediss://"]
 
     let endpoint: Endpoint
     let usesTLS: Bool
@@ -47,6 +47,9 @@ struct RedisAddress: Equatable {
         self.login.user = name.isEmpty ? nil : try Self.percentDecoded(name)
         self.login.password = secret.isEmpty ? nil : try Self.percentDecoded(secret)
     }
+
+    /// Whether a text has any scheme, or a login as in `user:password@host`.
+    static func resembles(_ text: String) -> Bool { text.contains("://") || text.drop { $0 != ":" }.contains("@") }
 
     private static func percentDecoded(_ text: Substring) throws(ValidationError) -> [UInt8] {
         let pieces = text.split(separator: "%", omittingEmptySubsequences: false)

@@ -15,8 +15,8 @@ extension RedisLink {
         case elsewhere(Redirection)
     }
 
-    /// The maximum number of keys to DUMP in one pipeline; it limits how much reply data Redis must buffer.
-    private static let pipelineKeysMax = 128
+    /// The maximum number of keys whose sizes are asked for in one pipeline.
+    private static let measuredKeysMax = 512
 
     /// The command that reads a key's expiry; PEXPIRETIME was added in Redis 7.0.
     func expiryCommand() throws -> String {
@@ -45,8 +45,12 @@ extension RedisLink {
         }
         let opening = isAsking ? ["ASKING", "MULTI"] : ["MULTI"]
         let (head, exec) = (opening.flatMap { Self.encoded($0) }, Self.encoded("EXEC"))
-        for start in stride(from: 0, to: keys.count, by: Self.pipelineKeysMax) {
-            let batch = keys[start...].prefix(Self.pipelineKeysMax)
+        var rest = keys[...]
+        var sizes: ArraySlice<UInt64?> = []
+        while !rest.isEmpty {
+            if sizes.isEmpty { sizes = try measure(rest.prefix(Self.measuredKeysMax), isAsking: isAsking)[...] }
+            let batch = rest.prefix(budget.keyCount(ofSizes: sizes))
+            (rest, sizes) = (rest.dropFirst(batch.count), sizes.dropFirst(batch.count))
             var bytes: [UInt8] = []
             for key in batch {
                 for command in [head, Self.encoded(expiry, [key]), Self.encoded("DUMP", [key]), exec] {
@@ -55,10 +59,33 @@ extension RedisLink {
             }
             try request(bytes)
             let timeBase = expiry == "PTTL" ? wallClockMilliseconds() : 0
+            var largestReplyBytes: UInt64 = 0
             for key in batch {
-                let name = RedisKey(key, database: database)
+                let (name, start) = (RedisKey(key, database: database), offset)
                 try receive(key, readState(of: name, queued: opening + [expiry, "DUMP"], timeBase: timeBase))
+                largestReplyBytes = max(largestReplyBytes, offset - start)
             }
+            budget.notePipeline(largestReplyBytes: largestReplyBytes)
+        }
+    }
+
+    /// The memory that each key takes, as an estimate of its DUMP; nil if the server does not tell.
+    private func measure(_ keys: ArraySlice<[UInt8]>, isAsking: Bool) throws -> [UInt64?] {
+        guard measuresValues, keys.count > 1 else { return keys.map { _ in nil } }
+        let head = isAsking ? Self.encoded("ASKING") : []
+        // By default Redis samples five elements, and so would miss a few large ones.
+        let exactly = ["SAMPLES", "0"].map { Array($0.utf8) }
+        try request(keys.flatMap { head + Self.encoded("MEMORY USAGE", [$0] + exactly) })
+        return try keys.map { _ -> UInt64? in
+            if isAsking { _ = try readValue() }
+            switch try readValue() {
+            case .integer(let bytes): return UInt64(exactly: bytes)
+            case .null: return 0
+            case .error("ERR", _), .error("NOPERM", _): measuresValues = false
+            // DUMP gets the same redirection or error, and handles it.
+            default: break
+            }
+            return nil
         }
     }
 

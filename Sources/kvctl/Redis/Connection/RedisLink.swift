@@ -30,6 +30,9 @@ final class RedisLink {
     private var database: UInt64 = 0
     /// The cached result of `expiryCommand`.
     var knownExpiryCommand: String?
+    /// False once the server has refused MEMORY USAGE.
+    var measuresValues = true
+    var budget = PipelineBudget()
 
     init(_ endpoint: Endpoint, _ socket: RedisSocket) { (self.endpoint, self.socket) = (endpoint, socket) }
 
@@ -88,6 +91,13 @@ final class RedisLink {
 
     func infoIfAllowed(_ section: String) throws -> ServerInfo? {
         try askText("INFO \(section)").text.map(ServerInfo.init)
+    }
+
+    /// Names the history of the server's data, if it tells; a failover or a restart changes the name.
+    ///
+    /// Throws for a replica that is cut off from its master, because it still answers reads.
+    func currentHistory() throws -> String? {
+        try infoIfAllowed("replication")?.currentHistory(at: endpoint)
     }
 
     /// Selects a database; returns false if the server does not have it.
@@ -210,5 +220,16 @@ final class RedisLink {
         let bytes = try socket.receive()
         buffer.discardReadBytes()
         receivedBytes += UInt64(buffer.writeBytes(bytes))
+    }
+}
+
+extension ServerInfo {
+    /// Like `RedisLink.currentHistory`, from the section `replication`.
+    func currentHistory(at endpoint: Endpoint) throws -> String? {
+        guard self["master_link_status"] == "down" else { return self["master_replid"] }
+        throw CtlFailure.outage(
+            "Redis at \(endpoint) is a replica that is not connected to its master, so its keys may be missing or "
+                + "outdated; name the master in --from, or wait until the replica has synchronized"
+        )
     }
 }

@@ -73,7 +73,7 @@ final class ReplicaFeed: SourceFeed {
             throw CtlFailure(.error, "source_protocol", "\(problem); import with --scan")
         }
         // The offsets of different histories cannot be compared.
-        guard info["master_replid"] ?? position?.id == position?.id else { return startOver() }
+        guard try info.currentHistory(at: master.endpoint) ?? position?.id == position?.id else { return startOver() }
         mark = offset
     }
 

@@ -21,6 +21,8 @@ final class ScanFeed: SourceFeed {
     private(set) var isCopying = true
     /// How often the silent commands had run when the scan began; nil if the server does not tell.
     private var silentCalls: [UInt64]?
+    /// The history of the data that was scanned; see `RedisLink.currentHistory`.
+    private var history: String?
     /// The numbers of the last PING that was sent, answered and confirmed, and of the one that is the mark.
     ///
     /// The answer to a PING follows the notifications of all earlier changes.
@@ -64,7 +66,11 @@ final class ScanFeed: SourceFeed {
         if hasReachedMark { attempts.noteCaughtUp() }
     }
 
-    func setMark() {
+    func setMark() throws {
+        // A master that becomes a replica keeps its subscribers, but does not announce the snapshot that it loads.
+        guard try links.using(master.endpoint, { try $0.currentHistory() }) == history else {
+            return scanAgain("\(master.endpoint) may have failed over; scanning it again")
+        }
         sendHeartbeat()
         pings.mark = pings.sent
     }
@@ -78,26 +84,30 @@ final class ScanFeed: SourceFeed {
     func prepareToFinish() throws {
         let (calls, pattern) = try links.using(master.endpoint) { (try Self.silentCalls($0), try self.pattern($0)) }
         if let calls, let silentCalls, calls != silentCalls {
-            queue.job.tell("\(master.endpoint) may have run FLUSHALL, FLUSHDB or SWAPDB; scanning it again")
+            scanAgain("\(master.endpoint) may have run FLUSHALL, FLUSHDB or SWAPDB; scanning it again")
         } else if pattern == nil, !trustsNotifications {
-            queue.job.tell("scanning \(master.endpoint) again, because its notifications may be incomplete")
-        } else {
-            return
+            scanAgain("scanning \(master.endpoint) again, because its notifications may be incomplete")
         }
-        (scan, isCopying, pings.mark) = (nil, true, nil)
     }
 
     // MARK: Scanning
 
+    private func scanAgain(_ message: String) {
+        queue.job.tell(message)
+        (scan, isCopying, pings.mark) = (nil, true, nil)
+    }
+
     private func scanPage() throws {
         if scan == nil {
             let link = try links.take(master.endpoint)
-            try attempts.begin(at: master)
             silentCalls = try Self.silentCalls(link)
             if try link.infoIfAllowed("memory")?.number("number_of_libraries") ?? 0 > 0 {
                 queue.job.leaveOut("the libraries of \(master.endpoint)", because: LeftOut.functions)
             }
             scan = try KeyScan(link, scope: queue.job.scope)
+            // Count the attempt only now, so that waiting for a replica to synchronize does not use up the attempts.
+            try attempts.begin(at: master)
+            history = scan?.history
             generation = queue.job.ledger?.beginGeneration()
         }
         guard let (database, keys) = try scan?.next() else {

@@ -49,7 +49,7 @@ final class ServerImport {
         if options.follows { try checkPermissions() }
         if options.deletesOthers {
             // Treat the cluster's keys as imported earlier. Those that the copy does not overwrite are then stale.
-            try target.forEachPage(in: job.scope, keysOnly: true) { rows in
+            try target.forEachPage(in: job.scope, of: source, keysOnly: true) { rows in
                 for row in rows { try job.ledger?.noteWrite(of: row.key) }
                 try job.tick()
             }

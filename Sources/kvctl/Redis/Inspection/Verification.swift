@@ -57,8 +57,10 @@ final class Verification {
         // Before Redis 7.0, expiries are read as durations, so they vary by the network's delay.
         let command = try source.links.using(source.layout.masters[0].endpoint) { try $0.expiryCommand() }
         expiryTolerance = command == "PTTL" ? Self.clockMargin : 0
+        // Refuse a replica that is cut off before the first pass reports its differences.
+        for master in source.layout.masters { _ = try source.links.using(master.endpoint) { try $0.currentHistory() } }
         try source.whileAtRest(remedy: "verify again when no slots move") {
-            try target.forEachPage(in: scope, keysOnly: false) { rows in
+            try target.forEachPage(in: scope, of: source, keysOnly: false) { rows in
                 report.keysCompared += rows.count
                 let keys = try differences(in: rows.map(\.key), listed: rows).map(\.key)
                 try lookAgain(at: keys)

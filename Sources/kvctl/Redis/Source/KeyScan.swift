@@ -7,6 +7,8 @@ import KVClient
 final class KeyScan {
     private static let pageKeys = 1_000
 
+    /// The history of the data that is listed; see `RedisLink.currentHistory`.
+    let history: String?
     private let link: RedisLink
     private var databases: ArraySlice<UInt64>
     private var cursor = Array("0".utf8)
@@ -14,12 +16,17 @@ final class KeyScan {
     init(_ link: RedisLink, scope: ImportScope) throws {
         self.link = link
         link.socket.patience = RedisSocket.silenceMax
+        history = try link.currentHistory()
         databases = try link.info("keyspace").databases.filter(scope.isAskedFor).ordered()[...]
     }
 
     /// Returns the next keys, or nil at the end; a page can be empty, and a key can come twice.
     func next() throws -> (database: UInt64, keys: [[UInt8]])? {
-        guard let database = databases.first else { return nil }
+        guard let database = databases.first else {
+            // A server that loads another master's snapshot keeps its connections, but not its keys.
+            guard try link.currentHistory() != history else { return nil }
+            throw CtlFailure.outage("Redis at \(link.endpoint) may have failed over during the scan; start again")
+        }
         guard try link.select(database) else { throw link.unexpected("keys in a database that it refuses to select") }
         let reply = try link.require("SCAN", [cursor, Array("COUNT".utf8), Array("\(Self.pageKeys)".utf8)]).elements
         guard reply.count == 2, let next = reply[0].bytes else { throw link.unexpected("an unexpected reply to SCAN") }

@@ -1,3 +1,4 @@
+import KVBase
 import KVClient
 import KVRedisFormat
 
@@ -23,6 +24,8 @@ final class RedisSource {
     let links: RedisLinks
     private let kind: Kind
     private(set) var layout: SourceLayout
+    /// The answers of `has` so far.
+    private var knownDatabases: [UInt64: Bool] = [:]
 
     /// Connects, and finds out what the address belongs to.
     ///
@@ -87,6 +90,17 @@ final class RedisSource {
         case .sentinel(let locator): layout = try locator.layout()
         case .cluster(let locator): layout = try locator.layout()
         }
+    }
+
+    /// Whether the source has a database, even an empty one; a Redis Cluster usually has only database 0.
+    func has(_ database: Database) throws -> Bool {
+        let number = UInt64(database.number)
+        if let known = knownDatabases[number] { return known }
+        let exists = try layout.masters.contains { master in
+            try links.using(master.endpoint) { try $0.select(number) }
+        }
+        knownDatabases[number] = exists
+        return exists
     }
 
     /// Runs `body`, and throws if keys may have moved between masters meanwhile, so that `body` could have missed them.

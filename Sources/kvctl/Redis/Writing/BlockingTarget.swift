@@ -44,13 +44,22 @@ struct BlockingTarget {
         do { return try wait { try await $0.execute(words, isRead: true) } } catch ClientError.rejected { return nil }
     }
 
-    /// Lists the keys of the imported databases, page by page.
-    func forEachPage(in scope: ImportScope, keysOnly: Bool, _ body: ([ScanPage.Row]) throws -> Void) throws {
+    /// Lists the keys of those databases that are in the scope and that the source has, page by page.
+    func forEachPage(
+        in scope: ImportScope,
+        of source: RedisSource,
+        keysOnly: Bool,
+        _ body: ([ScanPage.Row]) throws -> Void
+    ) throws {
+        if let database = scope.onlyDatabase, try !source.has(database) {
+            let problem = "the source has no database \(database.number)"
+            throw CtlFailure(.notFound, "not_found", "\(problem); correct or omit the number at the end of --from")
+        }
         let query = ScanQuery(prefix: scope.onlyDatabase?.prefix ?? [], keysOnly: keysOnly)
         var cursor: String?
         repeat {
             let page = try wait { [cursor] in try await $0.scan(query, cursor: cursor) }
-            try body(page.rows.filter { scope.covers(stored: $0.key) })
+            try body(page.rows.filter { try scope.covers(stored: $0.key) && source.has(Database(of: $0.key)) })
             cursor = page.cursor
         } while cursor != nil
     }

@@ -6,6 +6,8 @@ import KVBase
 /// not overwrite. Keys that the import never wrote are not in the ledger, so they stay in the cluster.
 ///
 /// The names are divided into buckets, which spill into temporary files. Only one bucket at a time is read into memory.
+/// In a Redis Cluster, each range of slots has its own bucket, so that the keys of a few slots are found quickly. If a
+/// range gets far more than its share, as with a common hash tag, its keys are spread over all buckets instead.
 final class KeyLedger {
     /// Orders writes; it is never 0, which marks a deletion in a bucket.
     typealias Generation = UInt32
@@ -22,11 +24,11 @@ final class KeyLedger {
 
     private static let bucketCount = 256
     private static let slotsPerBucket = Slot.count / bucketCount
+    /// A range of slots is spread when its bucket is this many times as large as the average, plus the slack.
+    private static let crowdingMax = 8
 
-    /// Whether buckets are ranges of slots, so that the keys of a few slots are found quickly.
-    ///
-    /// Without a Redis Cluster, most keys may share one slot, so the whole name is hashed instead.
-    private let isBySlot: Bool
+    /// For each range of slots, whether the hash of a key's whole name chooses its bucket.
+    private var isSpread: [Bool]
     /// A bucket is compacted when it has twice as many records as keys, plus this number.
     private let slackRecords: Int
     private var buckets = (0..<KeyLedger.bucketCount).map { _ in Bucket() }
@@ -35,7 +37,10 @@ final class KeyLedger {
     private var staleBefore = [Generation](repeating: 0, count: Slot.count)
     private var dueBuckets: Set<Int> = []
 
-    init(isBySlot: Bool, slackRecords: Int = 8_192) { (self.isBySlot, self.slackRecords) = (isBySlot, slackRecords) }
+    init(isBySlot: Bool, slackRecords: Int = 8_192) {
+        isSpread = [Bool](repeating: !isBySlot, count: Self.bucketCount)
+        self.slackRecords = slackRecords
+    }
 
     var hasStaleKeys: Bool { !dueBuckets.isEmpty }
 
@@ -54,11 +59,12 @@ final class KeyLedger {
 
     /// Declares the keys of these slots stale, unless they were written in `generation` or later.
     func markStale(_ slots: some Sequence<Int>, before generation: Generation) {
-        var affected = isBySlot ? Set<Int>() : Set(buckets.indices)
+        var affected = Set<Int>()
         for slot in slots {
             staleBefore[slot] = max(staleBefore[slot], generation)
             affected.insert(slot / Self.slotsPerBucket)
         }
+        if affected.contains(where: { isSpread[$0] }) { affected = Set(buckets.indices) }
         dueBuckets.formUnion(affected.filter { buckets[$0].oldest < generation })
     }
 
@@ -68,10 +74,14 @@ final class KeyLedger {
         return try compact(index).filter { $0.value < staleBefore[Int(Slot(key: $0.key).rawValue)] }.map(\.key)
     }
 
-    private func note(_ key: [UInt8], _ generation: Generation) throws {
+    private func bucketIndex(of key: [UInt8]) -> Int {
         // The prefix of a database does not change a key's slot.
-        let index =
-            isBySlot ? Int(Slot(key: key).rawValue) / Self.slotsPerBucket : key.hashValue & (Self.bucketCount - 1)
+        let range = Int(Slot(key: key).rawValue) / Self.slotsPerBucket
+        return isSpread[range] ? key.hashValue & (Self.bucketCount - 1) : range
+    }
+
+    private func note(_ key: [UInt8], _ generation: Generation) throws {
+        let index = bucketIndex(of: key)
         try append(key, generation, to: index)
         if buckets[index].recordCount > 2 * buckets[index].keyCount + slackRecords { _ = try compact(index) }
     }
@@ -101,8 +111,13 @@ final class KeyLedger {
                 rest = rest.dropFirst(end)
             }
         }
-        for (key, generation) in keys { try append(key, generation, to: index) }
-        buckets[index].keyCount = keys.count
+        if !isSpread[index], keys.count > Self.crowdingMax * (recordCount / Self.bucketCount + slackRecords) {
+            isSpread[index] = true
+            // Stale keys that have not been taken yet can now be in any bucket.
+            if dueBuckets.contains(index) { dueBuckets.formUnion(buckets.indices) }
+        }
+        for (key, generation) in keys { try append(key, generation, to: bucketIndex(of: key)) }
+        buckets[index].keyCount = buckets[index].recordCount
         return keys
     }
 }
