@@ -42,7 +42,7 @@ package struct EvictionRule: Equatable, Sendable {
     package var isMeasured: Bool { policy.evicts || bytesMax > 0 }
 }
 
-/// All rules of a cluster. A scope without a rule has no limit, and is never evicted.
+/// All rules of a cluster; a scope without a rule has no limit, and is never evicted.
 ///
 /// The bytes are `varint count · per rule: u8 scope · u8 policy · varint limit`, sorted by scope.
 package struct EvictionRules: Equatable, Sendable {

@@ -3,7 +3,9 @@ import KVStorage
 
 /// Orders keys by a policy; the key with the lowest rank is evicted first.
 struct KeyRanking {
-    /// The rank of a key that alone exceeds the limit. It goes first, because no other eviction could make it fit.
+    /// The rank of a key that alone exceeds the limit.
+    ///
+    /// It goes first, because no other eviction could make it fit.
     static let oversized: UInt64 = 0
 
     private static let tieBits: UInt64 = 16

@@ -87,7 +87,9 @@ struct KeySample {
         keys[hash] = key
     }
 
-    /// Doubles `step`. The new sample is a subset of the old one, so no row has to be read.
+    /// Doubles `step`.
+    ///
+    /// The new sample is a subset of the old one, so no row has to be read.
     private mutating func coarsen() {
         stepBits += 1
         (bytes, volatileBytes, rowCount) = (0, 0, 0)

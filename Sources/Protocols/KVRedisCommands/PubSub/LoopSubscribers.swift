@@ -143,7 +143,8 @@ final class LoopSubscribers: @unchecked Sendable {
     private func send(to audience: Audience, on channel: UnsafeRawBufferPointer, about subject: UnsafeRawBufferPointer)
     {
         var count = 0
-        for share in audience.shares where center.isPublic || share.member.service.mayReceive(on: channel, about: subject) {
+        for share in audience.shares
+        where center.isPublic || share.member.service.mayReceive(on: channel, about: subject) {
             share.member.pushes.push(encoded)
             count += encoded.count
         }

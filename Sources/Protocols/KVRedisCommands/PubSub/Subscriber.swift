@@ -212,9 +212,10 @@ struct Subscriber: CommandHandlers {
         }
         let pattern = try GlobPattern(argument: Array(name))
         guard
-            shared.messages.isPublic || service.permit?.allows(channel: name, isPattern: true)
-                ?? (pattern.mayMatch(prefix: KeyspaceChannel.stem)
-                    || service.readablePrefixes.contains(where: pattern.mayMatch))
+            shared.messages.isPublic
+                || service.permit?.allows(channel: name, isPattern: true)
+                    ?? (pattern.mayMatch(prefix: KeyspaceChannel.stem)
+                        || service.readablePrefixes.contains(where: pattern.mayMatch))
         else { throw .channelDenied }
         return Subscription(kind, Array(name))
     }

@@ -6,11 +6,11 @@ import Testing
 @testable import KVShard
 
 @Suite struct `measuring a cache` {
-    private static let cache = Database(1)!
+    private static let cache = Database.selectable[1]
 
     private func change(_ bench: EvictionBench, _ chance: inout SeededRandomness) throws {
         func key() -> [UInt8] {
-            [Database.first, Self.cache].randomElement(using: &chance)!.stored("{t}\(chance.next() % 6)".utf8)
+            (chance.next() % 2 == 0 ? Database.first : Self.cache).stored("{t}\(chance.next() % 6)".utf8)
         }
         func words(_ count: Int, bytes: Int = 0) -> [[UInt8]] {
             (0..<count).map { _ in Array("\(chance.next() % 400)".utf8) + [UInt8](repeating: 48, count: bytes) }
