@@ -3,6 +3,14 @@
 /// The command table is searched first: a command that it has is never looked up here.
 let unsupportedGroups: [(about: String, commands: Set<String>)] = [
     ("XNACK and no idempotent streams", ["xcfgset", "xidmprecord", "xnack"]),
+    ("INCREX", ["increx"]),
+    (
+        "arrays",
+        [
+            "arcount", "ardel", "ardelrange", "arget", "argetrange", "argrep", "arinfo", "arinsert", "arlastitems",
+            "arlen", "armget", "armset", "arnext", "arop", "arring", "arscan", "arseek", "arset",
+        ]
+    ),
     (
         "vector sets",
         [
