@@ -73,9 +73,11 @@ struct CheckReport: InspectionReport {
         }
         if let others = users?.filter({ $0 != "default" }).ordered() {
             let names = others.prefix(20).joined(separator: ", ") + (others.count > 20 ? ", …" : "")
-            if !others.isEmpty { note("The import does not copy the ACL users \(names); create them on the cluster") }
+            if !others.isEmpty {
+                note("The import does not copy the ACL users \(names); move them with kvctl user import")
+            }
         } else {
-            note("Redis refused ACL USERS. The import does not copy users; create them on the cluster")
+            note("Redis refused ACL USERS. The import does not copy users; move them with kvctl user import")
         }
         if let notifications, !notifications.isEmpty {
             note(
