@@ -197,6 +197,7 @@ private enum Script {
         ("shard move 1 --to 2 -o json", ""), ("shard rebalance --plan -o yaml", ""), ("shard leave 1", ""),
         ("member list", ""), ("member list -o json", ""), ("member transfer-leader", ""), ("member stop 9", ""),
         ("user list", ""), ("user list -o json", ""), ("user token app", ""), ("user remove nobody", ""),
+        ("user set app on ~app:* +@read", ""), ("user import -", "user app on ~app:* +@read\n"),
         ("user grant app rw app/", ""), ("auth", ""), ("auth status -o json", ""),
         ("member add 3 kv3:7400", ""), ("member add 3 kv3:7400 --learner -o json", ""),
         ("member promote 2", ""), ("member promote 9", ""), ("member remove 2", ""), ("member remove 2 -o json", ""),
@@ -309,6 +310,8 @@ private enum Script {
             #""tokens":["1f"]}]}"#
         )
         pages["POST /admin/v1/users/app/tokens"] = page(#"{"id":"2a","token":"kv1.2a.secret"}"#, status: 201)
+        pages["POST /admin/v1/users/app/rules"] = page("", status: 204)
+        pages["POST /admin/v1/users"] = page(#"{"users":["app"]}"#)
         pages["DELETE /admin/v1/users/nobody"] = page(refused, status: 404)
         pages["PUT /admin/v1/users/app/grants"] = page("", status: 204)
         pages["GET /admin/v1/auth"] = page(

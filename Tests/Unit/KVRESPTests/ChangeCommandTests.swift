@@ -150,6 +150,6 @@ import Testing
 
     @Test func `transactions and scripts refuse it`() throws {
         #expect(try harness.pipeline("MULTI", "KV.CHANGES $", "DISCARD").contains("not supported in a transaction"))
-        #expect(try harness.call("EVAL", "return redis.call('KV.CHANGES', '$')", "0").contains("reads all shards"))
+        #expect(try harness.call("EVAL", "return redis.call('KV.CHANGES', '$')", "0").contains("works on all keys"))
     }
 }

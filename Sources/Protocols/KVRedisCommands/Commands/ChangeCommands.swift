@@ -14,7 +14,6 @@ extension CommandGroup {
     /// KV.CHANGES, which COMMAND DOCS lists as a server command.
     static let changes = CommandGroup(
         "server",
-        reasonAgainstScripts: "it reads all shards, but a script is limited to one group",
         commands: entries
     )
 }
