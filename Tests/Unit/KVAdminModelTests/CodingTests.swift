@@ -17,7 +17,7 @@ struct CodingTests {
     @Test func `every stored property has a coding key, unless only the server uses it`() throws {
         let reports: [(any Encodable, serverOnly: Set<String>)] = try [
             (decode(NodeStatus.self, #"{"removed":true,"locations":[{}]}"#), ["slotRanges", "addresses"]),
-            (decode(NodeStatus.Storage.self), ["dataBytes", "expiredKeys"]),
+            (decode(NodeStatus.Storage.self), ["dataBytes", "expiredKeys", "evictedKeys"]),
             (decode(NodeStatus.GroupLocation.self), ["voterCount"]),
             (decode(NodeStatus.Group.self), []),
             (decode(NodeStatus.Peer.self), []),

@@ -186,7 +186,7 @@ private func digest(_ bytes: [UInt8], _ origin: Request.Origin = .submitted) thr
     }
     #expect(
         Operation.allCases.filter(\.isInternal) == [
-            .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .rows, .history, .runParts, .allowance,
+            .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .rows, .history, .runParts, .allowance, .evict,
         ]
     )
 }
