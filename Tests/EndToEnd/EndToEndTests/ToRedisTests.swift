@@ -20,12 +20,22 @@ extension EndToEnd {
             }
         }
 
-        @Test(.thorough, .needs("redis-server")) func `a real server loads an RDB export`() throws {
+        /// The value of `--for` for the redis-server on PATH; nil if there is none, or if it is too old for any export.
+        static let target: String? = {
+            guard let program = ForeignClients.redisServer,
+                let version = try? Command.run(program, ["--version"], within: 30).text,
+                let match = version.firstMatch(of: #/v=(\d+)\.(\d+)/#), let major = Int(match.1),
+                let minor = Int(match.2)
+            else { return nil }
+            if version.contains("Valkey") { return major >= 9 ? "valkey-9" : nil }
+            return major >= 8 ? "redis-8" : (major, minor) >= (7, 4) ? "redis-7.4" : nil
+        }()
+
+        @Test(.thorough, .enabled(if: target != nil, "needs a redis-server of Redis 7.4 or Valkey 9, or a later one"))
+        func `a real server loads an RDB export`() throws {
             try withFilledCluster { cluster, client in
                 let program = try #require(ForeignClients.redisServer)
-                let version = try Command.run(program, ["--version"], within: 30).text
-                let target =
-                    version.contains("Valkey") ? "valkey-9" : version.contains("v=7.") ? "redis-7.4" : "redis-8"
+                let target = try #require(Self.target)
                 let port = try #require(TakenPort.free(1).first)
                 _ = try cluster.kvctl("export", "--for", target, cluster.folder.file("dump.rdb").path).successfulText()
                 let words = [
@@ -33,9 +43,7 @@ extension EndToEnd {
                 ]
                 let server = try BackgroundProgram(program, words, environment: [:], in: cluster.folder)
                 defer { server.kill() }
-                // Servers before Redis 7.4 do not know the file's version.
-                try server.wait { $0.contains("Ready to accept") || $0.contains("Can't handle RDB format") }
-                guard server.text.contains("Ready to accept") else { try Test.cancel("\(version) is too old") }
+                try server.wait { $0.contains("Ready to accept") }
                 let redis = try RESPConnection(port: port, within: 30)
                 #expect(try snapshot(of: redis) == snapshot(of: client))
                 #expect(try redis.ask("FCALL", "hi", "0") == .number(7))
