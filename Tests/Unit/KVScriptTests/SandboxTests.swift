@@ -9,7 +9,7 @@ import Testing
         (
             "local t = {} for name in pairs(_G) do t[#t + 1] = name end table.sort(t) return table.concat(t, ' ')",
             "ARGV KEYS _G _VERSION assert bit cjson cmsgpack collectgarbage coroutine error gcinfo getmetatable ipairs load loadstring"
-                + " math next os pairs pcall rawequal rawget rawset redis select setmetatable string struct table tonumber tostring type unpack xpcall"
+                + " math next os pairs pcall rawequal rawget rawset redis select server setmetatable string struct table tonumber tostring type unpack xpcall"
         ),
         ("return _G.math == math, _G._G == _G, rawget(_G, 'nope'), _G['tostring'](5)", "true|true|nil|5"),
         (
