@@ -1,6 +1,6 @@
 package import KVBase
 
-/// What a node's sentinel knows about the nodes that have a sentinel.
+/// One sentinel's view of the nodes that have a sentinel.
 ///
 /// See docs/use/sentinel.md.
 package struct SentinelView: Equatable, Sendable {

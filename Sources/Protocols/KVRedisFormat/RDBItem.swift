@@ -89,7 +89,7 @@ package enum RDBAttachment: Sendable {
     case idempotencyIDs
 }
 
-/// What an RDB file says about its source, such as whether it holds only part of the data.
+/// The facts that an RDB file gives about its source, such as whether it holds only part of the data.
 package struct RDBOrigin: Equatable, Sendable {
     /// Whether a cluster node wrote the file; servers before Redis 7.4 and Valkey 8 do not record this.
     package var isClusterNode = false

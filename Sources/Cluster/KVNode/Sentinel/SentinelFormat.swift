@@ -15,7 +15,7 @@ enum Availability: UInt8 {
     var isUsable: Bool { self == .ready || self == .unsure }
 }
 
-/// What a sentinel regularly tells the other sentinels.
+/// The state that a sentinel regularly sends to the other sentinels.
 struct SentinelNotice: Equatable {
     var availability = Availability.down
     /// The node that the sender names.

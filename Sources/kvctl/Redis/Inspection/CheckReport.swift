@@ -33,7 +33,7 @@ struct CheckReport: InspectionReport {
     private(set) var databases: [String: Int] = [:]
     var leftOut: [LeftOut.Entry] = []
     private(set) var refusedCommands: [Command] = []
-    /// What the import does not carry over, and what could not be checked.
+    /// Notes on settings that the import does not carry over, and on checks that could not run.
     private(set) var notes: [String] = []
 
     init(source: String) { self.source = source }
