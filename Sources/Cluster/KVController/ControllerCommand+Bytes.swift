@@ -140,6 +140,9 @@ extension ControllerCommand {
             bytes.append(ControllerFormat.evictionSet)
             rules.encode(into: &bytes)
             bytes.append(varint: generation)
+        case .recordSet(let name, let value, let base):
+            bytes.append(ControllerFormat.recordSet)
+            bytes.append(record: name, base, value)
         }
         return bytes
     }
@@ -239,6 +242,9 @@ extension ControllerCommand {
             self = .retentionSet(milliseconds: milliseconds, bytes: byteCount, atMilliseconds: try reader.readVarint())
         case ControllerFormat.evictionSet:
             self = .evictionSet(try EvictionRules(&reader), generation: try reader.readVarint())
+        case ControllerFormat.recordSet:
+            let (name, base, value) = try reader.readRecord()
+            self = .recordSet(name, value, base: base)
         default: throw .invalid(offset: 0, what: "controller command \(number)")
         }
         try reader.expectEnd()

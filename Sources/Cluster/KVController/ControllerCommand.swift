@@ -84,6 +84,8 @@ package enum ControllerCommand: Sendable, Equatable {
     case retentionSet(milliseconds: UInt64, bytes: UInt64, atMilliseconds: UInt64)
     /// Replaces the eviction rules; the generation must be higher than that of the present rules.
     case evictionSet(EvictionRules, generation: UInt64)
+    /// Replaces the named record, if it still has the version `base`.
+    case recordSet(String, [UInt8], base: UInt64)
     /// Enables placement permanently, or changes the number of replicas.
     case placementOn(replicas: Int)
 
@@ -138,7 +140,7 @@ package enum ControllerCommand: Sendable, Equatable {
         switch self {
         case .initialize, .nodeAnnounced, .nodeAdded, .nodePromoted, .nodeRemoved, .nodeReplaced, .replicasGone,
             .levelRaised, .groupAdded, .movesPlanned, .shardMoved, .moveGivenUp, .placementOn, .retentionSet,
-            .evictionSet:
+            .evictionSet, .recordSet:
             false
         default: true
         }

@@ -17,6 +17,10 @@ package enum ControllerFormat {
     package static let addressesMax = 16
     /// The maximum length of a protocol name or an address, in bytes.
     package static let textBytesMax = 512
+    /// The maximum number of records.
+    package static let recordsMax = 16
+    /// The maximum size of a record, which every command of group 0 writes again.
+    package static let recordBytesMax = 64 << 10
 
     /// The maximum number of removed nodes, whose ids are remembered forever.
     package static let removedNodesMax = 65_536
@@ -33,6 +37,7 @@ package enum ControllerFormat {
     static let placementVersion: UInt8 = 1
     static let changesVersion: UInt8 = 1
     static let evictionVersion: UInt8 = 1
+    static let recordsVersion: UInt8 = 1
     static let initialize: UInt8 = 1
     static let nodeAnnounced: UInt8 = 2
     static let nodeAdded: UInt8 = 3
@@ -65,6 +70,7 @@ package enum ControllerFormat {
     static let groupRecovered: UInt8 = 30
     static let retentionSet: UInt8 = 31
     static let evictionSet: UInt8 = 32
+    static let recordSet: UInt8 = 33
 
     enum Flag {
         static let hasIncarnation: UInt8 = 1

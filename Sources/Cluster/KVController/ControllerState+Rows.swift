@@ -3,14 +3,14 @@ extension ControllerState {
     ///
     /// See docs/formats/controller.md.
     package enum Row: String {
-        case controller, shards, placement, changes, eviction
+        case controller, shards, placement, changes, eviction, records
     }
 
     /// The state, encoded as rows; unused rows are omitted.
     package var rows: [(row: Row, bytes: [UInt8])] {
         let all: [(Row, [UInt8]?)] = [
             (.controller, encoded), (.shards, encodedShards), (.placement, encodedPlacement),
-            (.changes, retention.encoded), (.eviction, eviction.encoded),
+            (.changes, retention.encoded), (.eviction, eviction.encoded), (.records, records.encoded),
         ]
         return all.compactMap { row, bytes in bytes.map { (row, $0) } }
     }

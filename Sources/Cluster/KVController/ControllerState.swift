@@ -87,6 +87,7 @@ package struct ControllerState: Sendable, Equatable {
     /// The limits on the change history that the shards keep.
     package internal(set) var retention = RetentionSetting()
     package internal(set) var eviction = EvictionSetting()
+    package internal(set) var records = ClusterRecords()
     /// The placement policy, or nil if placement is off.
     ///
     /// Without placement, every group is on every node, and the properties below are empty.
@@ -198,6 +199,7 @@ package struct ControllerState: Sendable, Equatable {
         case .retentionSet(let milliseconds, let bytes, let time):
             setRetention(milliseconds: milliseconds, bytes: bytes, at: time)
         case .evictionSet(let rules, let generation): setEviction(rules, generation: generation)
+        case .recordSet(let name, let bytes, let base): setRecord(name, to: bytes, base: base)
         }
     }
 

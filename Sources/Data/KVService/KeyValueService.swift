@@ -78,6 +78,9 @@ package protocol KeyValueService: ChangeService {
     /// Nil if the service cannot evict keys.
     var eviction: (any EvictionService)? { get }
 
+    /// Nil if the service is not part of a cluster.
+    var clusterService: (any ClusterService)? { get }
+
     /// The cluster's feature level as this node knows it.
     var featureLevel: UInt8 { get }
 
@@ -115,6 +118,7 @@ extension KeyValueService {
     package var messageHub: MessageHub? { nil }
     package var ownScanPositions: ScanPositions? { nil }
     package var eviction: (any EvictionService)? { nil }
+    package var clusterService: (any ClusterService)? { nil }
     package var featureLevel: UInt8 { FeatureLevel.applications }
     package var shardLayout: ShardLayout { ShardLayout() }
     package func dismiss(_ claim: ClaimStamp, because error: ServiceError) { withdraw(claim.client) }

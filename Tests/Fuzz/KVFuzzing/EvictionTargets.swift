@@ -26,6 +26,7 @@ enum EvictionTargets {
         }
         var state = ControllerState()
         consume(try? state.takeEviction(bytes))
+        consume(try? state.takeRecords(bytes))
     }
 
     private static func seeds() -> [[UInt8]] {

@@ -70,6 +70,7 @@ extension ControllerState {
         try encodedPlacement?.withUnsafeBytes { try read.takePlacement($0) }
         try retention.encoded?.withUnsafeBytes { try read.takeRetention($0) }
         try eviction.encoded?.withUnsafeBytes { try read.takeEviction($0) }
+        try records.encoded?.withUnsafeBytes { try read.takeRecords($0) }
         return read
     }
 }

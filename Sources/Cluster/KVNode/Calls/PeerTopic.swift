@@ -54,13 +54,17 @@ enum PeerTopic: UInt32 {
     case longRequest = 90
     /// A request for one part of a long request or reply.
     case messagePart = 91
+    /// Asks the leader of group 0 to change a record.
+    case record = 92
+    /// A question for a named service, which a part of the server has registered with `ClusterService`.
+    case service = 93
 }
 
 extension PeerTopic {
     /// Whether the time to answer grows with the amount of data.
     ///
     /// Such a call times out only if the receiver stops reporting that it is still working.
-    var isLengthy: Bool { self == .shardQuery || self == .census || self == .relay || self == .longRequest }
+    var isLengthy: Bool { [.shardQuery, .census, .relay, .longRequest, .service].contains(self) }
 }
 
 typealias CallCompletion = @Sendable (Result<[UInt8], ServiceError>) -> Void

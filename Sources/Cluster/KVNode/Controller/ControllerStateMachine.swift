@@ -17,6 +17,7 @@ final class ControllerStateMachine: GroupStateMachine {
     private static let placementRow = TabletRows.internalKey(ControllerState.Row.placement.rawValue)
     private static let changesRow = TabletRows.internalKey(ControllerState.Row.changes.rawValue)
     private static let evictionRow = TabletRows.internalKey(ControllerState.Row.eviction.rawValue)
+    private static let recordsRow = TabletRows.internalKey(ControllerState.Row.records.rawValue)
     private static let accessRow = TabletRows.internalKey("access")
 
     private var hosted: HostedTablet
@@ -48,6 +49,7 @@ final class ControllerStateMachine: GroupStateMachine {
         if let stored = try stored(Self.placementRow) { try stored.withUnsafeBytes { try state.takePlacement($0) } }
         if let stored = try stored(Self.changesRow) { try stored.withUnsafeBytes { try state.takeRetention($0) } }
         if let stored = try stored(Self.evictionRow) { try stored.withUnsafeBytes { try state.takeEviction($0) } }
+        if let stored = try stored(Self.recordsRow) { try stored.withUnsafeBytes { try state.takeRecords($0) } }
         if let stored = try stored(Self.accessRow) { access = try stored.withUnsafeBytes { try AccessState($0) } }
     }
 

@@ -13,6 +13,7 @@ extension Node {
             self?.router.retryGate()
             self?.retentionKeeper.pursueRetention(trims: false)
             self?.evictionKeeper.pursueRules()
+            self?.recordKeeper.publish()
         }
         reconciliation.pursueMembershipSoon()
         takeovers.noteRecoveries()

@@ -8,6 +8,8 @@ extension Node: KeyValueService {
 
     package var eviction: (any EvictionService)? { evictionOrders }
 
+    package var clusterService: (any ClusterService)? { services }
+
     package var featureLevel: UInt8 { cluster.featureLevel }
 
     package func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) { router.submit(batch, to: sink) }

@@ -78,6 +78,8 @@ extension Node: PeerReceiver {
         case .userChange: try ruleChanges.order(payload, reply: reply)
         case .usersApplied: try ruleChanges.awaitIndex(payload, reply: reply)
         case .survivingReplica: reply(.success(try groupRecoverer.describeSurvivor(payload)))
+        case .record: try recordKeeper.obey(payload, reply: reply)
+        case .service: try services.receive(payload, from: node, reply: reply)
         }
     }
 

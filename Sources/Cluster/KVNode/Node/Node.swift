@@ -54,6 +54,8 @@ package final class Node: @unchecked Sendable {
     package let adminRelay: AdminRelay
     let leaders: LeaderDirectory
     let controllerClient: ControllerClient
+    let recordKeeper: RecordKeeper
+    let services: ClusterServices
     private let parking: RequestParking
     let router: Router
     let roundCalls: RoundCalls
@@ -140,6 +142,8 @@ package final class Node: @unchecked Sendable {
         adminRelay = AdminRelay(context, controller, lifecycle, calls)
         leaders = LeaderDirectory(context, controller, groups, cluster, calls)
         controllerClient = ControllerClient(context, controller, groups, lifecycle, cluster, calls)
+        recordKeeper = RecordKeeper(context, controller, lifecycle, cluster, calls, controllerClient)
+        services = ClusterServices(context, cluster, calls, recordKeeper)
         parking = RequestParking(context, controller, cluster, leaders)
         router = Router(
             context,

@@ -1,0 +1,74 @@
+import KVBase
+import KVEnvironment
+import KVRequests
+import KVService
+import Synchronization
+
+/// Connects the parts of the server with their counterparts on other nodes, and with the records of group 0.
+///
+/// SENDABLE: touched on the home scheduler only; the methods of `ClusterService` hop there.
+final class ClusterServices: ClusterService, @unchecked Sendable {
+    private typealias Answers = [NodeID: Result<[UInt8], ServiceError>]
+
+    private let context: NodeContext
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+    private let records: RecordKeeper
+    private var handlers: [String: Handler] = [:]
+
+    init(_ context: NodeContext, _ cluster: ClusterView, _ calls: PeerCalls, _ records: RecordKeeper) {
+        (self.context, self.cluster, self.calls, self.records) = (context, cluster, calls, records)
+    }
+
+    func observe(record name: String, _ observer: @escaping @Sendable ([UInt8]) -> Void) {
+        context.home.perform { [self] in records.observe(name, observer) }
+    }
+
+    func change(
+        record name: String,
+        _ edit: @escaping @Sendable ([UInt8]) throws -> [UInt8],
+        completion: @escaping @Sendable (ServiceError?) -> Void
+    ) { context.home.perform { [self] in records.change(name, edit, completion) } }
+
+    func serve(_ service: String, with handler: @escaping Handler) {
+        context.home.perform { [self] in handlers[service] = handler }
+    }
+
+    func call(_ service: String, on node: NodeID, _ question: [UInt8], completion: @escaping Completion) {
+        var payload: [UInt8] = []
+        payload.append(lengthPrefixed: Array(service.utf8))
+        payload.append(lengthPrefixed: question)
+        context.home.perform { [self, payload] in calls.call(node, .service, payload, completion: completion) }
+    }
+
+    func callAll(
+        _ service: String,
+        _ question: [UInt8],
+        completion: @escaping @Sendable ([NodeID: Result<[UInt8], ServiceError>]) -> Void
+    ) {
+        context.home.perform { [self] in
+            let nodes = Set(cluster.members.keys).union([context.settings.node]).ordered()
+            let answers = Mutex(Answers())
+            for node in nodes {
+                call(service, on: node, question) { answer in
+                    let all = answers.withLock { answers in
+                        answers[node] = answer
+                        return answers
+                    }
+                    if all.count == nodes.count { completion(all) }
+                }
+            }
+        }
+    }
+
+    /// Passes a question to its service, on the home scheduler.
+    func receive(_ payload: [UInt8], from sender: NodeID, reply: @escaping Completion) throws {
+        let (service, question) = try ByteReader.decode(payload) { reader throws(DecodingError) in
+            (String(decoding: try reader.readLengthPrefixed(), as: UTF8.self), Array(try reader.readLengthPrefixed()))
+        }
+        guard let handler = handlers[service] else {
+            throw ServiceError(.unavailable, "node \(context.settings.node) does not serve '\(service)' yet; try again")
+        }
+        handler(question, sender, reply)
+    }
+}

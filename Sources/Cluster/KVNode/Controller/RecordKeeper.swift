@@ -1,0 +1,117 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+import KVRequests
+
+/// Reports the records of group 0 to their observers, and carries changes of them to that group's leader.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class RecordKeeper: @unchecked Sendable {
+    private struct Observer {
+        let name: String
+        var seen: ClusterRecords.Record
+        let notify: @Sendable ([UInt8]) -> Void
+    }
+
+    private static let retryNanoseconds: UInt64 = 20_000_000
+
+    private let context: NodeContext
+    private let controller: ControllerStateMachine
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+    private let controllerClient: ControllerClient
+    private var observers: [Observer] = []
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls,
+        _ controllerClient: ControllerClient
+    ) {
+        (self.context, self.controller, self.lifecycle) = (context, controller, lifecycle)
+        (self.cluster, self.calls, self.controllerClient) = (cluster, calls, controllerClient)
+    }
+
+    private var now: UInt64 { context.clock.monotonicNanoseconds }
+    private var patienceNanoseconds: UInt64 { context.settings.group.requestTimeoutNanoseconds }
+
+    // MARK: Observers
+
+    func observe(_ name: String, _ notify: @escaping @Sendable ([UInt8]) -> Void) {
+        let record = controller.state.records[name]
+        observers.append(Observer(name: name, seen: record, notify: notify))
+        notify(record.bytes)
+    }
+
+    /// Notifies the observers whose records have changed.
+    func publish() {
+        for index in observers.indices {
+            let record = controller.state.records[observers[index].name]
+            guard record != observers[index].seen else { continue }
+            observers[index].seen = record
+            observers[index].notify(record.bytes)
+        }
+    }
+
+    // MARK: At the client's node
+
+    func change(
+        _ name: String,
+        _ edit: @escaping @Sendable ([UInt8]) throws -> [UInt8],
+        until deadline: UInt64? = nil,
+        _ completion: @escaping @Sendable (ServiceError?) -> Void
+    ) {
+        if let retirement = lifecycle.retirement { return completion(retirement) }
+        let (old, deadline) = (controller.state.records[name], deadline ?? now + patienceNanoseconds)
+        let bytes: [UInt8]
+        do { bytes = try edit(old.bytes) } catch {
+            return completion(error as? ServiceError ?? ServiceError(.badRequest, "\(error)"))
+        }
+        guard bytes.count <= ControllerFormat.recordBytesMax else {
+            let text = "'\(name)' would take \(bytes.count) bytes, and the limit is \(ControllerFormat.recordBytesMax)"
+            return completion(ServiceError(.tooLarge, text))
+        }
+        let order = ControllerCommand.recordSet(name, bytes, base: old.version)
+        calls.call(cluster.controllerLeader ?? context.settings.node, .record, order.encoded) { [self] answer in
+            switch answer {
+            case .success:
+                lifecycle.wait(until: now + patienceNanoseconds) { [self] in
+                    controller.state.records[name].version > old.version || bytes == old.bytes
+                } then: { [self] in
+                    publish()
+                    completion(nil)
+                }
+            case .failure(let error):
+                guard error.isRetryable, now < deadline, !lifecycle.isStopping else { return completion(error) }
+                _ = context.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
+                    change(name, edit, until: deadline, completion)
+                }
+            }
+        }
+    }
+
+    // MARK: At the leader of group 0
+
+    func obey(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
+        let order = try payload.withUnsafeBytes { try ControllerCommand($0) }
+        guard case .recordSet(let name, let bytes, let base) = order else {
+            throw ServiceError(.badRequest, "the call does not change a record")
+        }
+        let (control, old) = (try controllerClient.controllerForOrders(), controller.state.records[name])
+        guard base == old.version else {
+            throw ServiceError(.unavailable, "'\(name)' has changed meanwhile; try again")
+        }
+        let finish: @Sendable (ServiceError?) -> Void = { reply($0.map { .failure($0) } ?? .success([])) }
+        // If nothing is logged, only the barrier shows that no other leader has changed the record.
+        guard bytes != old.bytes else { return control.barrier(finish) }
+        if controller.state.featureLevel < FeatureLevel.operations {
+            let feature = "lasting settings and scheduled backups"
+            control.proposeControl(try cluster.rise(to: UInt32(FeatureLevel.operations), for: feature).encoded)
+        }
+        controllerClient.order(order, control, finish)
+    }
+}

@@ -1,0 +1,56 @@
+package import KVBase
+package import KVRequests
+
+/// The interface through which the parts of a server share state with the other nodes, and call each other there.
+///
+/// Thread-safe. Completions and handlers run on the node's home scheduler, so they must not block.
+package protocol ClusterService: AnyObject, Sendable {
+    typealias Completion = @Sendable (Result<[UInt8], ServiceError>) -> Void
+    /// Answers a question from a node by calling the completion once, from any thread.
+    typealias Handler = @Sendable ([UInt8], NodeID, @escaping Completion) -> Void
+
+    /// Calls `observer` with a record's bytes now, and after every change; a record that was never set is empty.
+    func observe(record name: String, _ observer: @escaping @Sendable ([UInt8]) -> Void)
+
+    /// Changes a record of group 0, which may hold up to 64 KiB.
+    ///
+    /// `edit` runs again if another change comes first, or if an answer is lost. The first change raises the feature
+    /// level. After a success, this node's observers have seen the change, unless the node has lost contact with group 0.
+    func change(
+        record name: String,
+        _ edit: @escaping @Sendable ([UInt8]) throws -> [UInt8],
+        completion: @escaping @Sendable (ServiceError?) -> Void
+    )
+
+    /// Starts to answer the questions that other nodes send to `service`.
+    func serve(_ service: String, with handler: @escaping Handler)
+
+    /// Sends a question once to a service of a node, which may be this one.
+    ///
+    /// The call times out only if the node stops responding, so the handler must bound its own work.
+    func call(_ service: String, on node: NodeID, _ question: [UInt8], completion: @escaping Completion)
+
+    /// Sends a question to a service of every member, including this node.
+    func callAll(
+        _ service: String,
+        _ question: [UInt8],
+        completion: @escaping @Sendable ([NodeID: Result<[UInt8], ServiceError>]) -> Void
+    )
+}
+
+extension ClusterService {
+    package func change(record name: String, _ edit: @escaping @Sendable ([UInt8]) throws -> [UInt8]) async throws {
+        let failure = await withCheckedContinuation { next in change(record: name, edit) { next.resume(returning: $0) }
+        }
+        if let failure { throw failure }
+    }
+
+    package func call(_ service: String, on node: NodeID, _ question: [UInt8]) async throws(ServiceError) -> [UInt8] {
+        try await withCheckedContinuation { next in call(service, on: node, question) { next.resume(returning: $0) } }
+            .get()
+    }
+
+    package func callAll(_ service: String, _ question: [UInt8]) async -> [NodeID: Result<[UInt8], ServiceError>] {
+        await withCheckedContinuation { next in callAll(service, question) { next.resume(returning: $0) } }
+    }
+}
