@@ -102,6 +102,8 @@ let tree: [[Module]] = [
     folder(
         "Sources/C",
         Module("CCRC32C", .c),
+        Module("CCertificates", .c),
+        Module("CCipher", .c),
         Module("CConsole", .c),
         Module("CDigest", .c),
         Module("CEpoll", .c),
@@ -190,7 +192,7 @@ let tree: [[Module]] = [
             "KVHTTP",
             .library,
             [
-                "CConsole", "COpenAPI", "KVAccess", "KVAdminModel", "KVBase", "KVJSON", "KVListening", "KVRequests",
+                "CConsole", "COpenAPI", "KVAccess", "KVAdminModel", "KVBase", "KVDigest", "KVJSON", "KVListening", "KVRequests",
                 "KVService", "KVTelemetry", "HTTPTypes", "Hummingbird", "HummingbirdCore", "Logging", "NIOCore",
                 "NIOHTTP1", "NIOHTTPTypes", "NIOHTTPTypesHTTP1", "ServiceLifecycle",
             ]
@@ -229,6 +231,7 @@ let tree: [[Module]] = [
     ),
     folder(
         "Sources/Tools",
+        Module("KVSetup", .library, ["CCertificates", "KVBase", "KVConfiguration", "KVEnvironment"]),
         Module("KVStandalone", .library, ["KVBase", "KVEnvironment", "KVLog", "KVStorage"]),
         Module(
             "KVInspection",
@@ -243,7 +246,20 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVInspection", "KVLog",
-                "KVRaft", "KVRedisFormat", "KVReplication", "KVRequests", "KVShard", "KVStorage",
+                "KVRaft", "KVRedisFormat", "KVReplication", "KVRequests", "KVService", "KVShard", "KVStorage",
+            ]
+        ),
+        Module(
+            "KVObjectStore",
+            .library,
+            ["CCipher", "KVBase", "KVDigest", "AsyncHTTPClient", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL"]
+        ),
+        Module(
+            "KVArchive",
+            .library,
+            [
+                "CLibZstd", "KVAdminModel", "KVBackup", "KVBase", "KVEnvironment", "KVObjectStore", "KVRequests",
+                "KVService", "DequeModule", "Logging",
             ]
         ),
         Module("KVOfflineTool", .library, ["KVInspection", "KVPosix", "ArgumentParser"])
@@ -260,6 +276,8 @@ let tree: [[Module]] = [
             .executable,
             [
                 "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVInspection", "KVPlacement",
+                "KVObjectStore",
+                "KVSetup",
                 "KVPosix", "KVRESPReader", "KVRedisFormat", "ArgumentParser", "NIOCore", "NIOEmbedded", "NIOSSL",
                 "SystemPackage",
             ]
@@ -268,10 +286,11 @@ let tree: [[Module]] = [
             "kvnode",
             .executable,
             [
+                "KVArchive",
                 "CMalloc", "KVAccess", "KVAdminModel", "KVBase", "KVConfiguration", "KVEnvironment", "KVGRPC", "KVHTTP",
                 "KVJSON", "KVListening", "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVRedisCommands", "KVReplication",
                 "KVRequests", "KVService", "KVTLS", "KVTelemetry", "KVTransport", "ArgumentParser", "Logging",
-                "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
+                "AsyncHTTPClient", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "ServiceLifecycle", "UnixSignals",
             ]
         ),
         Module("sstdump", .executable, ["KVBase", "KVInspection", "KVOfflineTool", "KVPosix", "ArgumentParser"]),
@@ -282,6 +301,8 @@ let tree: [[Module]] = [
         Module("CCallgrind", .c),
         // A dictionary behind the service's interface, for the tests of the protocols.
         Module("KVFakeService", .library, ["KVAdminModel", "KVBase", "KVCollections", "KVRequests", "KVService"]),
+        // An object store in memory, whose calls fail on demand.
+        Module("KVFakeObjectStore", .library, ["KVObjectStore"]),
         Module("KVLinearizability", .library),
         // A tablet on the simulated disk, with a model of what it should hold.
         Module("KVTabletHarness", .library, ["KVBase", "KVEnvironment", "KVSimulation", "KVStorage"]),
@@ -349,8 +370,16 @@ let tree: [[Module]] = [
             .test,
             [
                 "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVPlacement", "KVRaft",
-                "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation", "KVStorage", "KVTestSupport",
-                "KVTransport", "Logging",
+                "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation", "KVStorage", "KVTabletHarness",
+                "KVTestSupport", "KVTransport", "Logging",
+            ]
+        ),
+        Module(
+            "KVObjectStoreTests",
+            .test,
+            [
+                "KVDigest", "KVFakeObjectStore", "KVObjectStore", "KVTestSupport", "NIOCore", "NIOHTTP1", "NIOPosix",
+                "NIOSSL",
             ]
         ),
         Module(
@@ -392,6 +421,7 @@ let tree: [[Module]] = [
         ),
         Module("KVRequestsTests", .test, ["KVBase", "KVRequests"]),
         Module("KVScriptTests", .test, ["KVScript"]),
+        Module("KVSetupTests", .test, ["KVBase", "KVConfiguration", "KVEnvironment", "KVSetup", "KVSimulation"]),
         Module("KVServiceTests", .test, ["KVAdminModel", "KVBase", "KVRequests", "KVService"]),
         Module(
             "KVShardTests",
@@ -466,8 +496,9 @@ let tree: [[Module]] = [
             "KVFuzzing",
             .library,
             [
-                "KVAccess",
+                "KVAccess", "KVSetup",
                 "KVAdminModel", "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment",
+                "KVObjectStore",
                 "KVFakeService", "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader",
                 "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService",
                 "KVShard", "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging",

@@ -13,8 +13,8 @@ package struct FuzzTarget: Sendable {
         StorageTargets.all + LogTargets.all + RecordTargets.all + NetworkTargets.all + HTTPTargets.all
         + SessionTargets.all + ScriptTargets.all + CallTargets.all + RedisFormatTargets.all + CollectionTargets.all
         + ExecutorTargets.all + ChangeFeedTargets.all + HistoryTargets.all + RoundTargets.all
-        + ACLTargets.all
-        + EvictionTargets.all
+        + ACLTargets.all + ConsoleTargets.all + SetupTargets.all + ObjectStoreTargets.all
+        + EvictionTargets.all + ClusterStateTargets.all + UsageTargets.all
 
     package static func named(_ name: String) -> FuzzTarget? { all.first { $0.name == name } }
 }
