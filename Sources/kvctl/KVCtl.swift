@@ -20,10 +20,12 @@ struct KVCtl: AsyncParsableCommand {
             StatusCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, IncrementCommand.self,
             ScanCommand.self, WatchCommand.self, ChangesCommand.self,
             ImportCommand.self, ExportCommand.self, SnapshotCommand.self, DigestCommand.self, MemberCommand.self,
-            RecoverCommand.self, AlarmCommand.self, LogLevelCommand.self, SlowCommand.self, UserCommand.self,
+            RecoverCommand.self, AlarmCommand.self, LogLevelCommand.self, SlowCommand.self,
+            HotCommand.self, BigCommand.self, UserCommand.self,
             AuthCommand.self,
             BatchCommand.self, GroupCommand.self, ShardCommand.self, ConfigCommand.self, CompactCommand.self,
             PlacementCommand.self, LocateCommand.self,
+            InitCommand.self, HostCommand.self, CertificatesCommand.self,
             CheckCommand.self, DebugCommand.self, ContextCommand.self, ShellCommand.self, CompletionCommand.self,
         ]
     )

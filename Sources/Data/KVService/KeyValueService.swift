@@ -81,6 +81,12 @@ package protocol KeyValueService: ChangeService {
     /// Nil if the service is not part of a cluster.
     var clusterService: (any ClusterService)? { get }
 
+    /// Nil if the service cannot find hot and big keys.
+    var usage: (any UsageService)? { get }
+
+    /// The sampler to which client sessions offer their requests; nil if there is none.
+    var trafficSampler: TrafficSampler? { get }
+
     /// The cluster's feature level as this node knows it.
     var featureLevel: UInt8 { get }
 
@@ -118,6 +124,8 @@ extension KeyValueService {
     package var messageHub: MessageHub? { nil }
     package var ownScanPositions: ScanPositions? { nil }
     package var eviction: (any EvictionService)? { nil }
+    package var usage: (any UsageService)? { nil }
+    package var trafficSampler: TrafficSampler? { nil }
     package var clusterService: (any ClusterService)? { nil }
     package var featureLevel: UInt8 { FeatureLevel.applications }
     package var shardLayout: ShardLayout { ShardLayout() }

@@ -1,4 +1,5 @@
 package import KVRequests
+import KVService
 
 // A blocking request's permissions are checked when it arrives, and again whenever the user table changes.
 
@@ -8,6 +9,7 @@ extension ClientSession {
         completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void
     ) {
         if let refusal = refusal(of: request) { return completion(.failure(refusal)) }
+        sampler?.offer(request, from: label)
         supervise { ended in
             service.block(request) { result in
                 ended()

@@ -32,17 +32,22 @@ package final class ClientSession: KeyValueService {
     /// Whether the caller checks each Redis command against the user's selectors before it submits requests.
     let checksCommands: Bool
     private let state = Mutex(State())
+    private let connection: (any ClientConnection)?
+    let sampler: TrafficSampler?
 
     /// Creates an unauthenticated session.
     ///
     /// If the `control` argument is nil, no login is required. If `isForOneRequest` is true, the session remembers the
-    /// request's first key for the slow log.
+    /// request's first key for the slow log. Requests are sampled only if they have a `connection`.
     package init(
         _ service: any KeyValueService,
         _ control: AccessControl?,
         isForOneRequest: Bool = false,
-        checksCommands: Bool = false
+        checksCommands: Bool = false,
+        connection: (any ClientConnection)? = nil
     ) {
+        self.connection = connection
+        sampler = connection == nil ? nil : service.trafficSampler
         self.checksCommands = checksCommands
         self.isForOneRequest = isForOneRequest
         self.service = service
@@ -180,6 +185,13 @@ package final class ClientSession: KeyValueService {
         return currentPrincipal(control)?.name ?? "default"
     }
 
+    /// The client's name in samples.
+    func label() -> ClientLabel {
+        var label = connection?.label ?? ClientLabel(.resp, address: "?")
+        label.user = name
+        return label
+    }
+
     static let lockedError = ServiceError(.unauthenticated, "authentication required")
     package static let deniedError = ServiceError.keyDenied
 
@@ -192,10 +204,17 @@ package final class ClientSession: KeyValueService {
     package func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
         if isForOneRequest, let item = batch.items.first { remember(KeyStart(of: item, in: batch)) }
         switch standing {
-        case .free: service.submit(batch, to: sink)
+        case .free: pass(batch, to: sink)
         case .locked: for item in batch.items { sink.complete(item.tag, .failed(Self.lockedError)) }
         case .limited(let principal): submit(batch, to: sink, as: principal)
         }
+    }
+
+    /// Submits requests that are permitted.
+    @inline(__always)
+    private func pass(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+        sampler?.offer(batch, from: label)
+        service.submit(batch, to: sink)
     }
 
     /// Whether every request in the batch is permitted.
@@ -252,11 +271,9 @@ package final class ClientSession: KeyValueService {
 
     private func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink, as principal: Principal) {
         let items = batch.items
-        if principal.isUnrestricted, !Self.mayNeedAdministrator(batch) {
-            return service.submit(batch, to: sink)
-        }
+        if principal.isUnrestricted, !Self.mayNeedAdministrator(batch) { return pass(batch, to: sink) }
         let errors = refusals(of: batch, to: principal)
-        if errors.isEmpty { return service.submit(batch, to: sink) }
+        if errors.isEmpty { return pass(batch, to: sink) }
         var rest = RequestBatch()
         var denied: [(tag: UInt64, error: ServiceError)] = []
         batch.bytes.withUnsafeBytes { bytes in
@@ -281,7 +298,7 @@ package final class ClientSession: KeyValueService {
             }
         }
         for (tag, error) in denied { sink.complete(tag, .failed(error)) }
-        if !rest.items.isEmpty { service.submit(rest, to: sink) }
+        if !rest.items.isEmpty { pass(rest, to: sink) }
     }
 
     package func scan(
@@ -289,6 +306,7 @@ package final class ClientSession: KeyValueService {
         completion: @escaping @Sendable (Result<ScanPage, ServiceError>) -> Void
     ) {
         if isForOneRequest { remember(KeyStart(request.prefix.isEmpty ? request.start : request.prefix)) }
+        sampler?.offerScan(from: label)
         switch standing {
         case .free: service.scan(request, completion: completion)
         case .locked: completion(.failure(Self.lockedError))
@@ -394,6 +412,9 @@ package final class ClientSession: KeyValueService {
         guard isAdministrator else { return completion(.failure(Self.administratorsOnly("read digests"))) }
         service.digest(completion: completion)
     }
+
+    /// The results name keys, so only administrators get them.
+    package var usage: (any UsageService)? { isAdministrator ? service.usage : nil }
 
     package var requestLimits: RequestLimits { service.requestLimits }
     package var featureLevel: UInt8 { service.featureLevel }

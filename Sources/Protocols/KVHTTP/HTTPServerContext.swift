@@ -32,6 +32,7 @@ struct HTTPServerContext: HTTPResponder {
     var relay: HTTPServer.Relay?
     let admin: (any AdminService)?
     let backup: (any BackupService)?
+    var scheduling: (any BackupScheduling)?
     let operations: (any OperationsService)?
     /// Runs Redis commands; nil if the node serves none.
     var commands: (any CommandRunner)?
@@ -41,6 +42,8 @@ struct HTTPServerContext: HTTPResponder {
     let scrapes: ScrapeCache
     let crossOrigin: CrossOrigin
     let browsers: BrowserGuard
+    /// The console's logins; nil if this listener serves no console.
+    let logins: ConsoleLogins?
     /// The memory budget for request bodies that are being read.
     let bodies: ByteBudget
     let logger: Logger
@@ -71,6 +74,7 @@ struct HTTPServerContext: HTTPResponder {
         metrics = HTTPMetrics(registry)
         crossOrigin = CrossOrigin(settings.crossOrigins)
         browsers = BrowserGuard(settings)
+        logins = settings.servesConsole && !settings.servesMetricsOnly ? ConsoleLogins(service.clusterService) : nil
         bodies = ByteBudget(bytesMax: settings.bodyBytesTotalMax, partOf: settings.buffers)
         scrapes = ScrapeCache(registry, lifetime: settings.scrapeLifetime)
     }
@@ -124,11 +128,13 @@ struct HTTPServerContext: HTTPResponder {
         if let response = try await collectionRoute(request, context, target, &endpoint) { return response }
         if let response = try await dataRoute(request, context, target, &endpoint) { return response }
         if let response = try await changeRoute(request, context, target, &endpoint) { return response }
+        if let response = try await consoleRoute(request, target, &endpoint) { return response }
         if let response = try await userRoute(request, context, target, &endpoint) { return response }
         if let found = adminEndpoint(path) {
             endpoint = found
             return try await administer(found, request, context, target)
         }
+        if let response = try await scheduleRoute(request, context, target, &endpoint) { return response }
         if let found = backupEndpoint(path) {
             endpoint = found
             return try await backUp(found, method, target)
@@ -155,15 +161,17 @@ struct HTTPServerContext: HTTPResponder {
         case .digest:
             try target.check([])
             return try await digest()
-        case .overview: return try await overview(target)
+        case .hot: return try await hotKeys(target)
+        case .big: return try await bigKeys(target)
         case .livez: return text(.ok, "ok\n")
         case .readyz, .healthz: return await health()
         case .metrics:
             let format = ExpositionFormat(accept: request.headers[.accept] ?? "")
             return text(.ok, scrapes.text(format), contentType: format.contentType)
-        case .key, .increment, .batch, .session, .openapi, .query, .members, .member, .leadership, .stop, .users, .user,
+        case .overview, .traffic, .events, .browse, .login,
+            .key, .increment, .batch, .session, .openapi, .query, .members, .member, .leadership, .stop, .users, .user,
             .shards, .shardMoves, .groups, .groupRecovery, .authentication, .unknown, .logLevel, .slowRequests,
-            .snapshots, .snapshot, .changes, .changePage, .retention,
+            .snapshots, .snapshot, .clusterState, .changes, .changePage, .retention, .backups, .backupSchedule,
             .console, .commands, .log, .config, .compact, .placement, .placementPlan, .collection, .collectionByQuery:
             throw HTTPFailure(.notFound, "not_found", "unknown path '\(target.path)'")
         }

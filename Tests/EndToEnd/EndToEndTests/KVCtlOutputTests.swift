@@ -14,6 +14,7 @@ extension EndToEnd {
             defer { folder.remove() }
             let nodes = try [1, 2].map { node in
                 let pages = Script.pages(node: node).merging(PlacementScript.pages) { $1 }
+                    .merging(UsageScript.pages) { $1 }
                 return try FakeNode(pages: pages.merging(ChangesScript.pages) { $1 }, words: Script.words)
             }
             defer { for node in nodes { node.stop() } }
@@ -37,7 +38,7 @@ extension EndToEnd {
                 "KVCTL_CONFIG": folder.file("none.json").path, "HOME": folder.url.path, "COLUMNS": "130",
             ]
             var text = ""
-            for line in Script.commands + PlacementScript.commands + ChangesScript.commands {
+            for line in Script.commands + PlacementScript.commands + ChangesScript.commands + SetupScript.commands {
                 let (command, input) = line
                 environment["KVCTL_CONFIG"] =
                     folder.file(command.hasPrefix("context") ? "contexts.json" : "none.json").path
@@ -53,7 +54,7 @@ extension EndToEnd {
                     environment: environment,
                     within: 30
                 )
-                text += "$ kvctl \(command)\n\(ran.text)"
+                text += "$ kvctl \(command)\n\(SetupScript.masked(ran.text, of: command))"
                 if !ran.text.hasSuffix("\n"), !ran.text.isEmpty { text += "\n" }
                 text += ran.errors.split(separator: "\n").map { "! \($0)\n" }.joined()
                 text += "exit \(ran.code)\n\n"
@@ -205,12 +206,15 @@ private enum Script {
         ("user add new", "a-long-password\n"), ("user add new --admin --no-password -o json", ""),
         ("user passwd app", "another-password\n"),
         ("user passwd app -o json", "another-password\n"), ("user admin app on", ""),
+        ("user backup app on", ""), ("config unset logging.level", ""),
         ("user admin app perhaps", ""), ("user revoke app app/", ""), ("user remove app", ""),
         ("user token app --remove 1f", ""), ("user token app -o json", ""), ("auth enable", ""),
         ("auth disable -o json", ""), ("auth perhaps", ""),
         ("digest", ""), ("digest -o json", ""),
         ("alarm list", ""), ("alarm list -o json", ""), ("alarm clear --timeout 1s", ""), ("alarm mute", ""),
         ("log-level", ""), ("log-level debug -o json", ""), ("slow", ""), ("slow -o yaml", ""),
+        ("hot", ""), ("hot --top 1 -o json", ""), ("hot --window 2m", ""),
+        ("big", ""), ("big --prefix user: --depth 2 -o json", ""), ("big --database 16", ""),
         ("config show", ""), ("config show logging -o json", ""), ("config set logging.level debug", ""),
         ("config set node.id 4 --http-endpoints DOWN --timeout 1s", ""),
         ("config validate FOLDER/right.yaml", ""), ("config validate FOLDER/wrong.yaml", ""),
@@ -319,6 +323,7 @@ private enum Script {
         )
         pages["PUT /admin/v1/auth"] = pages["GET /admin/v1/auth"]
         for change in [
+            "PUT users/app/backup",
             "PUT users/new", "PUT users/app/password", "PUT users/app/admin", "DELETE users/app/grants",
             "DELETE users/app", "DELETE users/app/tokens/1f",
         ] { pages[change.replacing(" ", with: " /admin/v1/")] = page("", status: 204) }
@@ -348,6 +353,9 @@ private enum Script {
         )
         pages["PUT /admin/v1/config"] = page(
             #"{"settings":[{"name":"logging.level","value":"debug","origin":"changed while running","live":true}]}"#
+        )
+        pages["DELETE /admin/v1/config"] = page(
+            #"{"settings":[{"name":"logging.level","value":"info","origin":"default","live":true}]}"#
         )
         pages["POST /admin/v1/compact"] = page(
             #"{"shards":[{"group":"1","shard":"1","bytesBefore":40000000,"bytesAfter":9000}]}"#

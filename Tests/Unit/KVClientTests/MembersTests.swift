@@ -267,6 +267,12 @@ extension MembersTests {
         #expect(verdict.notes.last == "h:4 does not answer and is not a member's address; remove it from the endpoints")
     }
 
+    @Test func `a hot slot is noted, but leaves the cluster healthy`() throws {
+        let hot = #"{"node":"1","ready":true,"alarms":["hot_slot: 7"],"groups":[{"id":"1","role":"leader"}]}"#
+        let verdict = ClusterVerdict([try Self.answer(1, hot)])
+        #expect(verdict.isHealthy && verdict.notes == ["node 1: hot_slot: 7"])
+    }
+
     @Test func `the peer list of a node that lost its data is ignored`() throws {
         let peer = "{\"id\":\"2\",\"connected\":false,\"addresses\":{\"http\":\"h:2\"}}"
         let founder = "{\"id\":\"3\",\"connected\":false,\"addresses\":{\"http\":\"h:3\"}}"

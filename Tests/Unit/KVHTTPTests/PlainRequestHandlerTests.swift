@@ -33,7 +33,7 @@ private struct Connection {
             logger
         )
         let (stalled, idle) = (StalledReader(timeout: .seconds(60)), IdleConnection(settings))
-        let plain = PlainRequestHandler(server, on: channel.eventLoop, RequestDecoder(idle), stalled, idle)
+        let plain = PlainRequestHandler(server, on: channel, RequestDecoder(idle), stalled, idle)
         try channel.pipeline.syncOperations.addHandlers([HTTPResponseEncoder(), plain, stalled, idle])
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
     }

@@ -2,8 +2,11 @@
 public struct ClusterVerdict: Sendable, Equatable {
     /// The problems, worst first; empty if the cluster is healthy.
     public let reasons: [String]
-    /// Remarks about endpoints that are not members, which do not affect the verdict.
+    /// Remarks that do not affect the verdict, for example about endpoints that are not members.
     public let notes: [String]
+
+    /// These alarms say nothing about the nodes, so they must not stop a rolling restart, which waits for health.
+    private static let advisoryAlarms = ["hot_slot:", "backup_behind:"]
 
     /// Whether nothing is wrong.
     public var isHealthy: Bool { reasons.isEmpty }
@@ -11,7 +14,8 @@ public struct ClusterVerdict: Sendable, Equatable {
     /// Judges a cluster by the status of its nodes.
     ///
     /// Every node must respond, be ready, have no alarm and belong to the same cluster. Every group must have exactly
-    /// one leader in its highest term. Removed nodes, and unreachable endpoints that are not members, only add a note.
+    /// one leader in its highest term. Removed nodes, unreachable endpoints that are not members, and the alarms
+    /// `hot_slot` and `backup_behind` only add a note.
     public init(_ answers: [NodeAnswer<NodeStatus>]) {
         var reasons: [String] = []
         var notes: [String] = []
@@ -50,7 +54,14 @@ public struct ClusterVerdict: Sendable, Equatable {
         reasons += down
         for status in statuses {
             if !status.isReady { reasons.append("node \(status.node) is not ready") }
-            reasons += status.alarms.map { "node \(status.node): \($0)" }
+            for alarm in status.alarms {
+                let text = "node \(status.node): \(alarm)"
+                if Self.advisoryAlarms.contains(where: alarm.hasPrefix) {
+                    notes.append(text)
+                } else {
+                    reasons.append(text)
+                }
+            }
         }
         // If all endpoints answered, also report disconnected members that were not queried.
         let asked = Set(statuses.map(\.node))

@@ -24,6 +24,7 @@ extension Node {
     /// Sets the interpreter with which this node's leaders run scripts.
     package func setProgramRunner(_ runner: any ProgramRunner) {
         home.perform { [self] in host.programRunner = runner }
+        keyUsage.sampler.setProgramRunner(runner)
     }
 
     /// The memory budget for replies, or nil if the node has no memory limit.
@@ -67,6 +68,17 @@ extension Node {
     package func startSentinel(_ observer: any SentinelObserver) { sentinel.start(observer) }
 
     package var sentinelService: any SentinelService { sentinel }
+
+    /// Takes the settings of the slow log, of storage and of snapshots that can change at run time.
+    ///
+    /// Any thread may call this method.
+    package func follow(_ changed: NodeSettings) {
+        home.perform { [self] in
+            host.timings.slow.thresholdNanoseconds = changed.slowRequestNanoseconds
+            storage.follow(changed)
+            snapshots.follow(changed.group)
+        }
+    }
 
     /// Changes the `placement.*` settings of the running node.
     ///

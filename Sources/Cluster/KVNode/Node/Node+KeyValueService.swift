@@ -10,6 +10,10 @@ extension Node: KeyValueService {
 
     package var clusterService: (any ClusterService)? { services }
 
+    package var usage: (any UsageService)? { keyUsage }
+
+    package var trafficSampler: TrafficSampler? { keyUsage.sampler }
+
     package var featureLevel: UInt8 { cluster.featureLevel }
 
     package func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) { router.submit(batch, to: sink) }

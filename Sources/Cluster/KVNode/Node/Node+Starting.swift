@@ -101,6 +101,7 @@ extension Node {
         for group in groups.sorted { group.resumeQuarantine() }
         membership.resumeSuperseded()
         takeovers.startWatchingRecoveries()
+        keyUsage.start()
         placementsChanged()
         membership.syncPeers()
         replicaKeeper.syncGroups()

@@ -84,6 +84,7 @@ extension Node {
         if span.isDue(every: count > 1 ? 20 : 5) { reconciliation.pursueMembership() }
         if span.isDue(every: 100) { leaders.announceLeaders(isRepeat: true) }
         if span.isDue(every: 100) { groupLoops?.rebalance(groups.sorted) }
+        if span.isDue(every: 100) { keyUsage.tick(now: now) }
         if span.isDue(every: 5) { placementRunner.drivePlacement(now: now) }
         router.retryWaiting()
         router.retryHeld()

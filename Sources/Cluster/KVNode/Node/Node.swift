@@ -96,10 +96,12 @@ package final class Node: @unchecked Sendable {
     let takeovers: Takeovers
     let readinessWatch: ReadinessWatch
     let alarms: Alarms
+    let keyUsage: KeyUsage
     let statusReporter: StatusReporter
     let slowLog: SlowLog
     let metrics: MetricsCollector
     let overview: Overview
+    let timeline: TimelineKeeper
     let sentinel: SentinelRunner
 
     init(settings: NodeSettings, environment: NodeEnvironment, log: Logger, parts: NodeParts) {
@@ -314,6 +316,7 @@ package final class Node: @unchecked Sendable {
             placementRunner,
             readinessWatch
         )
+        keyUsage = KeyUsage(context, controller, groups, cluster, leaders, services, router, alarms)
         statusReporter = StatusReporter(
             context,
             host,
@@ -361,6 +364,8 @@ package final class Node: @unchecked Sendable {
             alarms,
             statusReporter
         )
+        let facts = FactReader(context, controller, groups, cluster, reports, placementRunner, overview)
+        timeline = TimelineKeeper(context, lifecycle, services, facts)
         sentinel = SentinelRunner(context, controller, lifecycle, cluster, calls, leaders, contactWatch, readinessWatch)
 
         calls.handler = { [weak self] in try self?.handle($0, $1, from: $2, reply: $3) }

@@ -32,6 +32,7 @@ final class Router: @unchecked Sendable {
     let longMessages = LongMessages()
     /// The number of atomic multi-slot requests that this process has served as leader, by group.
     private(set) var multiSlotRequests: [GroupID: UInt64] = [:]
+    var slotLoad = SlotLoad()
     private var proxies: OutgoingProxies
     private var gate = FeatureGate()
     /// The sequence number to store in the next request's `Origin.arrival`.
@@ -150,8 +151,12 @@ final class Router: @unchecked Sendable {
         let group = groups[owner.group]
         let request = RoutedRequest(bytes: bytes, item: item, shard: shard, epoch: owner.epoch)
         switch Route.decide(facts(for: request, origin: origin, isRetry: isRetry, owner.group, group)) {
-        case .submit: group?.submit(request, origin: origin)
-        case .readStale: group?.readStale(request, origin: origin)
+        case .submit:
+            slotLoad.count(item)
+            group?.submit(request, origin: origin)
+        case .readStale:
+            slotLoad.count(item)
+            group?.readStale(request, origin: origin)
         case .forward(let leader) where bytes.count > RequestBatch.wholeBytesMax:
             LongForwarding(self).send(bytes, item: item, origin: origin, to: leader)
         case .forward(let leader):

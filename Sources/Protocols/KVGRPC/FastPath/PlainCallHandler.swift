@@ -63,7 +63,8 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch (state, Self.unwrapInboundIn(data)) {
         case (.idle, .headers(let headers)):
-            guard !headers.endStream, let call = PlainCall(headers.headers), let session = session(for: call) else {
+            guard !headers.endStream, let call = PlainCall(headers.headers), let session = session(for: call, context)
+            else {
                 break
             }
             if call.method == .pipeline {
@@ -117,8 +118,9 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
     }
 
     /// The caller's session; nil if the credentials are missing, wrong or not cached.
-    private func session(for call: PlainCall) -> ClientSession? {
-        let session = ClientSession(server.service, server.authenticator?.control, isForOneRequest: true)
+    private func session(for call: PlainCall, _ context: ChannelHandlerContext) -> ClientSession? {
+        let (control, connection) = (server.authenticator?.control, GRPCConnection.stream(context.channel))
+        let session = ClientSession(server.service, control, isForOneRequest: true, connection: connection)
         guard let authenticator = server.authenticator, authenticator.control.isChecking,
             authenticator.examines(call.authorization)
         else { return session }

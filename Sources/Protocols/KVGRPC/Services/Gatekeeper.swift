@@ -38,7 +38,13 @@ struct Gatekeeper: ServerInterceptor {
         _ authenticator: Authenticator
     ) async throws(GRPCFailure) -> ClientSession {
         let address = Self.host(of: context.remotePeer)
-        let session = ClientSession(server.service, authenticator.control, isForOneRequest: true)
+        let connection = GRPCConnection.peer(context.remotePeer)
+        let session = ClientSession(
+            server.service,
+            authenticator.control,
+            isForOneRequest: true,
+            connection: connection
+        )
         let field = metadata.first("authorization")
         do throws(ServiceError) {
             guard let field else { throw Self.isMissing }

@@ -34,6 +34,7 @@ extension JSONText {
         case let text as String: string(text)
         case let flag as Bool: raw(flag.description)
         case let number as any BinaryInteger: raw(number.description)
+        case let number as Double: raw(number.description)
         case let list as [Any]: array(list) { $0.write(report: $1) }
         case let map as [String: Any]:
             // Ids are sorted by number, and other keys alphabetically.

@@ -34,7 +34,7 @@ struct ClientChannel: ServerChildChannel {
             } else {
                 try channel.pipeline.syncOperations.addHandler(UnexpectedTLS(unexpectedTLS))
             }
-            try channel.pipeline.syncOperations.addHandlers(handlers(channel.eventLoop, logger))
+            try channel.pipeline.syncOperations.addHandlers(handlers(channel, logger))
             return try Value(
                 wrappingChannelSynchronously: channel,
                 configuration: .init(isOutboundHalfClosureEnabled: true)
@@ -43,15 +43,16 @@ struct ClientChannel: ServerChildChannel {
     }
 
     /// The channel handlers, in the order in which a request passes them.
-    private func handlers(_ eventLoop: any EventLoop, _ logger: Logger) -> [any ChannelHandler] {
+    private func handlers(_ channel: any Channel, _ logger: Logger) -> [any ChannelHandler] {
         let settings = server.settings
         let stalledReader = StalledReader(timeout: TimeAmount(settings.writeTimeout))
         let idleConnection = IdleConnection(settings)
         let decoder = RequestDecoder(idleConnection)
         return [
             HTTPResponseEncoder(), ByteToMessageHandler(decoder),
-            PlainRequestHandler(server, on: eventLoop, decoder, stalledReader, idleConnection),
-            stalledReader, ChangeConnection(on: eventLoop), idleConnection, ConnectionPersistence(), HostField(),
+            PlainRequestHandler(server, on: channel, decoder, stalledReader, idleConnection),
+            stalledReader, ChangeConnection(on: channel.eventLoop), idleConnection, ConnectionPersistence(),
+            HostField(),
             HTTP1ToHTTPServerCodec(secure: false),
             ContinueHandler(bytesMax: server.service.requestLimits.valueBytesMax),
             LingeringClose(patience: TimeAmount(settings.lingerTimeout)),

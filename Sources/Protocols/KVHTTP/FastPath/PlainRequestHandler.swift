@@ -70,7 +70,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
 
     init(
         _ server: HTTPServerContext,
-        on eventLoop: any EventLoop,
+        on channel: any Channel,
         _ decoder: RequestDecoder,
         _ stalledReader: StalledReader,
         _ idleConnection: IdleConnection
@@ -79,8 +79,12 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         self.decoder = decoder
         self.stalledReader = stalledReader
         self.idleConnection = idleConnection
-        self.eventLoop = eventLoop
-        session = ClientSession(server.service, server.authenticator?.control)
+        eventLoop = channel.eventLoop
+        session = ClientSession(
+            server.service,
+            server.authenticator?.control,
+            connection: HTTPConnection(channel: channel)
+        )
     }
 
     func handlerAdded(context: ChannelHandlerContext) {

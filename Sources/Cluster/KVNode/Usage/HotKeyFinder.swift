@@ -1,0 +1,101 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVEnvironment
+import KVRequests
+import KVService
+
+/// Sends this node's samples to whichever node asks, and merges those of all nodes for an administrator.
+///
+/// Samples are counted on a worker, because that takes milliseconds.
+///
+/// SENDABLE: touched on the home scheduler only, except for constants.
+final class HotKeyFinder: @unchecked Sendable {
+    typealias Completion = @Sendable (Result<HotKeys, ServiceError>) -> Void
+
+    /// One question to all nodes.
+    ///
+    /// SENDABLE: touched on the home scheduler only.
+    private final class Round: @unchecked Sendable {
+        var answers: [NodeID: Result<[UInt8], ServiceError>] = [:]
+        var isOpen = true
+    }
+
+    /// A node that hangs must not delay the answer for long, because it may be the reason for the question.
+    private static let patienceNanoseconds: UInt64 = 2_000_000_000
+    private static let roundsMax = 16
+
+    let sampler: TrafficSampler
+    private let context: NodeContext
+    private let cluster: ClusterView
+    private let leaders: LeaderDirectory
+    private let services: ClusterServices
+    private var roundCount = 0
+
+    init(_ context: NodeContext, _ cluster: ClusterView, _ leaders: LeaderDirectory, _ services: ClusterServices) {
+        (self.context, self.cluster, self.leaders, self.services) = (context, cluster, leaders, services)
+        sampler = TrafficSampler(seed: context.settings.node.rawValue) { [clock = context.clock] in
+            clock.monotonicNanoseconds
+        }
+    }
+
+    func answer(_ question: [UInt8], reply: @escaping ClusterService.Completion) throws(DecodingError) {
+        let seconds = try UsageFormat.windowSeconds(in: question)
+        let (log, now, map) = (sampler.log, context.clock.monotonicNanoseconds, cluster.shardMap)
+        context.environment.errands.submit {
+            reply(.success(NodeTraffic(log, seconds: seconds, now: now, shard: map.shard(of:)).encoded))
+        }
+    }
+
+    func find(_ query: HotQuery, completion: @escaping Completion) {
+        guard roundCount < Self.roundsMax else {
+            let text = "\(roundCount) requests for hot keys are already waiting; try again"
+            return completion(.failure(ServiceError(.overloaded, text)))
+        }
+        roundCount += 1
+        let (round, nodes) = (Round(), Set(cluster.members.keys).union([context.settings.node]).ordered())
+        let end: @Sendable () -> Void = { [self] in
+            guard exchange(&round.isOpen, with: false) else { return }
+            roundCount -= 1
+            merge(round.answers, of: nodes, query, completion)
+        }
+        let timer = context.home.schedule(afterNanoseconds: Self.patienceNanoseconds, end)
+        for node in nodes {
+            services.call(UsageFormat.hotService, on: node, UsageFormat.question(windowSeconds: query.windowSeconds)) {
+                round.answers[node] = $0
+                guard round.answers.count == nodes.count else { return }
+                timer.cancel()
+                end()
+            }
+        }
+    }
+
+    private func merge(
+        _ answers: [NodeID: Result<[UInt8], ServiceError>],
+        of nodes: [NodeID],
+        _ query: HotQuery,
+        _ completion: @escaping Completion
+    ) {
+        let map = cluster.shardMap
+        let owners = cluster.allShards.reduce(into: [ShardID: (group: GroupID, leader: NodeID?)]()) { owners, shard in
+            let group = map.owner(of: shard).group
+            owners[shard] = (group, leaders.leader(of: group))
+        }
+        context.environment.errands.submit {
+            var (traffic, missing) = (NodeTraffic(), [HotKeys.MissingNode]())
+            traffic.windowMilliseconds = UInt64(query.windowSeconds) * 1_000
+            for node in nodes {
+                do {
+                    let late = ServiceError(.timeout, "node \(node) did not answer in time")
+                    traffic.add(try NodeTraffic(decoding: (answers[node] ?? .failure(late)).get()))
+                } catch {
+                    let reason = (error as? ServiceError)?.message ?? "its answer cannot be decoded: \(error)"
+                    missing.append(HotKeys.MissingNode(node: "\(node)", reason: reason))
+                }
+            }
+            var report = traffic.report(count: query.topCount, shard: map.shard(of:)) { owners[$0] }
+            report.missingNodes = missing
+            completion(.success(report))
+        }
+    }
+}

@@ -1,0 +1,80 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVEnvironment
+import KVRequests
+import KVService
+
+/// Connects the search for hot keys and big keys with the node's calls, ticks and alarms.
+///
+/// SENDABLE: touched on the home scheduler only; the methods of `UsageService` hop there.
+final class KeyUsage: UsageService, @unchecked Sendable {
+    private let context: NodeContext
+    private let cluster: ClusterView
+    private let services: ClusterServices
+    private let router: Router
+    private let alarms: Alarms
+    private let hot: HotKeyFinder
+    private let big: BigKeyFinder
+    private let reader: SpaceReader
+
+    init(
+        _ context: NodeContext,
+        _ controller: ControllerStateMachine,
+        _ groups: HostedGroups,
+        _ cluster: ClusterView,
+        _ leaders: LeaderDirectory,
+        _ services: ClusterServices,
+        _ router: Router,
+        _ alarms: Alarms
+    ) {
+        (self.context, self.cluster, self.services) = (context, cluster, services)
+        (self.router, self.alarms) = (router, alarms)
+        hot = HotKeyFinder(context, cluster, leaders, services)
+        big = BigKeyFinder(context, controller, cluster, leaders, services)
+        reader = SpaceReader(context, groups, cluster)
+    }
+
+    /// Any thread may use the sampler.
+    var sampler: TrafficSampler { hot.sampler }
+
+    /// Starts to answer the questions of other nodes.
+    func start() {
+        serve(UsageFormat.hotService) { try $0.hot.answer($1, reply: $2) }
+        serve(UsageFormat.bigService) { try $0.reader.answer($1, reply: $2) }
+    }
+
+    private func serve(
+        _ service: String,
+        _ answer: @escaping @Sendable (KeyUsage, [UInt8], @escaping ClusterService.Completion) throws -> Void
+    ) {
+        services.serve(service) { [weak self] question, _, reply in
+            guard let self else { return reply(.failure(ServiceError(.unavailable, "the node has stopped"))) }
+            do { try answer(self, question, reply) } catch {
+                reply(.failure(ServiceError(.badRequest, "the question for '\(service)' cannot be decoded: \(error)")))
+            }
+        }
+    }
+
+    func tick(now: UInt64) {
+        big.forgetIdleScans(at: now)
+        router.slotLoad.review(at: now)
+        let text = router.slotLoad.finding.map {
+            "slot \($0.slot) of shard \(cluster.shardMap.shard(of: $0.slot)) causes \($0.percent)% of this node's load,"
+                + " which more nodes cannot relieve: run 'kvctl hot' to find its keys and clients"
+        }
+        alarms.setHostAlarm(.hotSlot, text)
+    }
+
+    func hotKeys(_ query: HotQuery, completion: @escaping HotKeyFinder.Completion) {
+        context.home.perform { [self] in hot.find(query, completion: completion) }
+    }
+
+    func bigKeys(_ query: SpaceQuery, completion: @escaping BigKeyFinder.Completion) {
+        context.home.perform { [self] in big.start(query, completion: completion) }
+    }
+
+    func bigKeys(continuing scan: String, completion: @escaping BigKeyFinder.Completion) {
+        context.home.perform { [self] in big.resume(scan, completion: completion) }
+    }
+}

@@ -1,0 +1,158 @@
+import KVBase
+import KVCollections
+package import KVRequests
+import KVStorage
+
+/// The place at which the measuring of a shard continues; it is valid on every replica.
+package struct SpaceCursor: Sendable, Equatable {
+    /// The first stored key that has not been counted.
+    package var key: [UInt8] = []
+    /// If that key is a partly measured collection, the row key of its next page; otherwise empty.
+    package var page: [UInt8] = []
+    /// The size of the pages before `page`.
+    package var pageBytes: UInt64 = 0
+
+    package init(key: [UInt8] = [], page: [UInt8] = [], pageBytes: UInt64 = 0) {
+        (self.key, self.page, self.pageBytes) = (key, page, pageBytes)
+    }
+}
+
+/// The result of one step through a shard.
+package struct SpacePiece: Sendable, Equatable {
+    package var tally = SpaceTally()
+    /// Nil at the end of the shard.
+    package var next: SpaceCursor?
+
+    package init() {}
+}
+
+/// Measures a shard's keys in steps of bounded work, each of which may use another snapshot or replica.
+package struct SpaceWalk<Store: RowStore> {
+    package static var prefixesMax: Int { 2_048 }
+
+    private let query: SpaceQuery
+    private let cursor: SpaceCursor
+    private let shard: PinnedShard<Store>
+    private var budget: WorkBudget
+    private var tally = SpaceTally()
+    /// The latest keys, which share a prefix; keys come in order, so this saves most lookups.
+    private var run: (prefix: [UInt8], size: SpaceTally.Size) = ([], SpaceTally.Size())
+
+    /// Reads the equivalent of about `rows` short rows, and skips expired keys; call it on a worker.
+    ///
+    /// - Throws: if a row is damaged or a file cannot be read.
+    package static func step(
+        _ query: SpaceQuery,
+        from cursor: SpaceCursor,
+        in shard: PinnedShard<Store>,
+        rows: Int = 50_000
+    ) throws(ApplyError) -> SpacePiece {
+        var walk = SpaceWalk(query, cursor, shard, WorkBudget(rows: rows))
+        var piece = SpacePiece()
+        for range in query.ranges where piece.next == nil && range.ends(after: cursor.key) {
+            piece.next = try walk.measure(range)
+        }
+        walk.endRun()
+        piece.tally = walk.tally
+        for (index, key) in piece.tally.keys.enumerated() {
+            piece.tally.keys[index].elements = try walk.countElements(of: key)
+        }
+        return piece
+    }
+
+    private init(_ query: SpaceQuery, _ cursor: SpaceCursor, _ shard: PinnedShard<Store>, _ budget: WorkBudget) {
+        (self.query, self.cursor, self.shard, self.budget) = (query, cursor, shard, budget)
+    }
+
+    /// Counts the keys of a range, and returns the place to continue at if the budget runs out first.
+    private mutating func measure(_ range: KeyRange) throws(ApplyError) -> SpaceCursor? {
+        var keys = try ShardWalk(
+            shard.reader,
+            at: shard.snapshot,
+            lower: [TabletRows.userPrefix] + (range.contains(cursor.key) ? cursor.key : range.start),
+            upper: range.end.map { [TabletRows.userPrefix] + $0 } ?? [TabletRows.userEnd]
+        )
+        while keys.isInside {
+            let (key, row) = (keys.userKey, try keys.row())
+            if budget.isSpent { return SpaceCursor(key: Array(key)) }
+            let rowBytes = key.count + keys.rowBytes.count
+            budget.spendOnRow(bytes: rowBytes)
+            if !row.isExpired(at: shard.loggedTime) {
+                var pageBytes: UInt64 = 0
+                if row.kind.isSpread, let page = try measurePages(of: key, row, into: &pageBytes) {
+                    return SpaceCursor(key: Array(key), page: page, pageBytes: pageBytes)
+                }
+                count(key, row.kind.type, bytes: UInt64(rowBytes) &+ pageBytes)
+            }
+            try keys.step()
+        }
+        return nil
+    }
+
+    /// Adds up a collection's pages, and returns the row key of the next one if the budget runs out first.
+    private mutating func measurePages(
+        of key: UnsafeRawBufferPointer,
+        _ row: StoredValue,
+        into bytes: inout UInt64
+    ) throws(ApplyError) -> [UInt8]? {
+        guard let id = try? CollectionFormat.summary(ofSpread: row.bytes).id else {
+            throw .damagedRow(shard.shard, .invalid(offset: 0, what: "the header of a collection"))
+        }
+        var (lower, upper) = PageKey(slot: Slot(key: key), id: id, part: .head).pageBounds
+        // If the collection was replaced since the last step, its id differs, and the count starts again.
+        if cursor.page.starts(with: lower), key.elementsEqual(cursor.key) {
+            (lower, bytes) = (cursor.page, cursor.pageBytes)
+        }
+        budget.spendOnSeek()
+        var pages = try ShardWalk(shard.reader, at: shard.snapshot, lower: lower, upper: upper)
+        while pages.isInside {
+            let size = pages.rowKey.count + pages.rowBytes.count
+            bytes &+= UInt64(size)
+            budget.spendOnRow(bytes: size)
+            try pages.step()
+            if pages.isInside, budget.isSpent { return Array(pages.rowKey) }
+        }
+        return nil
+    }
+
+    private mutating func count(_ key: UnsafeRawBufferPointer, _ type: ValueType, bytes: UInt64) {
+        tally.rank(bytes: bytes, keysMax: query.topCount) { SpaceTally.Key(key: Array(key), type: type, bytes: bytes) }
+        let prefix = query.group(of: key)
+        if !prefix.elementsEqual(run.prefix) {
+            endRun()
+            run.prefix = Array(prefix)
+        }
+        run.size.add(SpaceTally.Size(keyCount: 1, bytes: bytes))
+    }
+
+    private mutating func endRun() {
+        guard run.size.keyCount > 0 else { return }
+        tally.total.add(run.size)
+        tally.add(run.size, to: run.prefix, prefixesMax: Self.prefixesMax)
+        run.size = SpaceTally.Size()
+    }
+
+    /// Runs the type's own command, because the stored counts include expired fields and a stream's consumers.
+    private func countElements(of key: SpaceTally.Key) throws(ApplyError) -> UInt64 {
+        let command: CollectionCommand
+        switch key.type {
+        case .string: return 0
+        case .hash: command = .hlen
+        case .list: command = .llen
+        case .set: command = .scard
+        case .sortedSet: command = .zcard
+        case .stream: command = .xlen
+        }
+        var (batch, reader, count) = (RequestBatch(), shard.reader, Int64(0))
+        batch.collection(command, [key.key], tag: 0)
+        reader.moment = shard.snapshot
+        try batch.bytes.withUnsafeBufferPointer { (bytes) throws(ApplyError) in
+            guard let request = try? Request(UnsafeRawBufferPointer(bytes), from: .logged) else { return }
+            _ = try reader.read(request, loggedTime: shard.loggedTime, wallTime: shard.loggedTime, memoryOnly: false) {
+                var result = ByteReader($0.value ?? .empty)
+                if case .integer(let number) = try? result.readToken() { count = number }
+            }
+        }
+        return UInt64(clamping: count)
+    }
+}
