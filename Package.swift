@@ -276,7 +276,7 @@ let tree: [[Module]] = [
             .executable,
             [
                 "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVInspection", "KVPlacement",
-                "KVObjectStore",
+                "KVArchive", "KVObjectStore",
                 "KVSetup",
                 "KVPosix", "KVRESPReader", "KVRedisFormat", "ArgumentParser", "NIOCore", "NIOEmbedded", "NIOSSL",
                 "SystemPackage",
@@ -330,8 +330,18 @@ let tree: [[Module]] = [
             "KVBackupTests",
             .test,
             [
+                "KVAdminModel",
                 "KVBackup", "KVBase", "KVEnvironment", "KVInspection", "KVRaft", "KVRedisFormat", "KVReplication",
                 "KVRequests", "KVShard", "KVSimulation", "KVStorage",
+            ]
+        ),
+        Module(
+            "KVArchiveTests",
+            .test,
+            [
+                "KVAdminModel", "KVArchive", "KVBackup", "KVBase", "KVEnvironment", "KVFakeObjectStore",
+                "KVObjectStore", "KVPosix", "KVRaft", "KVReplication", "KVRequests", "KVService", "KVSimulation",
+                "KVTestSupport", "Logging",
             ]
         ),
         Module("KVBaseTests", .test, ["CCRC32C", "KVBase"]),
@@ -496,6 +506,7 @@ let tree: [[Module]] = [
             "KVFuzzing",
             .library,
             [
+                "KVArchive",
                 "KVAccess", "KVSetup",
                 "KVAdminModel", "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment",
                 "KVObjectStore",
