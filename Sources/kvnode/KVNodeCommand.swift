@@ -59,6 +59,7 @@ struct KVNodeCommand: AsyncParsableCommand {
     var moved = false
     @Option(name: .long, help: ArgumentHelp("Override a setting. May be repeated.", valueName: "path=value"))
     var set: [String] = []
+    @OptionGroup var zone: ZoneOptions
     @Flag(name: .long, help: "Check the configuration, print ok and exit.")
     var checkConfig = false
     @Flag(name: .long, help: "Print every setting and the source of its value, and exit.")
@@ -123,6 +124,12 @@ struct KVNodeCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        do {
+            if try await zone.saveKubernetesZone() { return }
+        } catch {
+            complain("kvnode: \(error)")
+            throw ExitCode(Exit.failed)
+        }
         let loaded = try load()
         if printConfig {
             print(ConfigurationWriter.listing(loaded), terminator: "")
@@ -145,7 +152,7 @@ struct KVNodeCommand: AsyncParsableCommand {
                 )
                 return try await recovery.run()
             }
-            try await runNode(loaded, join: join)
+            try await runNode(loaded, join: join + loaded.configuration.cluster.joinAddresses)
         } catch {
             complain("kvnode: \(error)")
             throw ExitCode(Exit.failed)
@@ -188,7 +195,7 @@ struct KVNodeCommand: AsyncParsableCommand {
             ("node.data_dir", dataDir), ("resp.listen", resp), ("http.listen", http), ("grpc.listen", grpc),
             ("peer.listen", peer),
         ]
-        let flags = set + named.compactMap { path, value in value.map { "\(path)=\($0)" } }
+        let flags = try set + zone.overrides() + named.compactMap { path, value in value.map { "\(path)=\($0)" } }
         let sources = ConfigurationLoader.Sources(
             file: (config, bytes),
             environment: environmentVariables(),
