@@ -26,6 +26,6 @@ package struct CertificateExpiry: Sendable, Equatable {
         let count = abs(left) >= 2 * Self.day ? "\(abs(left) / Self.day) days" : "\(abs(left) / 3_600) hours"
         let when = left > 0 ? "expires in \(count); after that," : "expired \(count) ago, so"
         return "the certificate in \(path) \(when) clients and nodes cannot connect. Replace the file,"
-            + " and the node reloads it automatically. scripts/certificates can renew certificates that it created"
+            + " and the node reloads it automatically. For a cluster from 'kvctl init', run 'kvctl certificates renew'"
     }
 }

@@ -30,7 +30,7 @@ package struct CertificateUse: Sendable {
         let lackingHosts = hosts.filter { !names.covers($0) }.map { host in
             CertificateDefect(
                 text: "the certificate in \(path) lacks \(host), which this node advertises: issue one with that host"
-                    + " in its subjectAltName, as 'scripts/certificates NAME=\(host)' does",
+                    + " in its subjectAltName, as 'kvctl certificates renew --add-alias \(host)' does",
                 isolatesNode: host == peerHost && !names.mayCoverIndirectly(host),
                 host: host
             )

@@ -238,7 +238,9 @@ package final class TLSContexts: Sendable {
                 contents.append(try readFile(path))
             } catch {
                 let hint = path.hasPrefix("/") ? "" : " (relative to kvnode's working directory)"
-                throw TLSError("tls.\(name): \(error)\(hint); you can create certificates with scripts/certificates")
+                throw TLSError(
+                    "tls.\(name): \(error)\(hint); 'kvctl init' and scripts/certificates create certificates"
+                )
             }
         }
         return contents

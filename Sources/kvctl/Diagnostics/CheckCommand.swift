@@ -324,18 +324,21 @@ private struct CheckDisk: AsyncParsableCommand {
     }
 }
 
+/// Reads a page of metrics in Prometheus's text format.
+func metricSamples(_ text: String) -> [(series: Substring, value: Double)] {
+    text.split(separator: "\n").compactMap { line in
+        guard !line.hasPrefix("#"), let space = line.lastIndex(of: " "),
+            let value = Double(line[line.index(after: space)...])
+        else { return nil }
+        return (line[..<space], value)
+    }
+}
+
 /// The disk figures from a node's metrics.
 struct DiskMetrics {
     private let samples: [(series: Substring, value: Double)]
 
-    init(_ text: String) {
-        samples = text.split(separator: "\n").compactMap { line in
-            guard !line.hasPrefix("#"), let space = line.lastIndex(of: " "),
-                let value = Double(line[line.index(after: space)...])
-            else { return nil }
-            return (line[..<space], value)
-        }
-    }
+    init(_ text: String) { samples = metricSamples(text) }
 
     var findings: [CheckFinding] {
         var found: [CheckFinding] = []

@@ -101,16 +101,14 @@ private struct ContextSet: ParsableCommand {
             var all = try Contexts.read()
             var context = all.contexts[name] ?? Contexts.Context()
             for text in [endpoints, httpEndpoints].compactMap({ $0 }) { _ = try Session.parse(text) }
-            guard !name.isEmpty, name.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
-                throw ValidationError("invalid context name '\(name)'; use printable ASCII without spaces")
-            }
+            try Contexts.check(name: name)
             context.endpoints = endpoints ?? context.endpoints
             context.httpEndpoints = httpEndpoints ?? context.httpEndpoints
-            context.ca = ca.map(Self.absolute) ?? context.ca
+            context.ca = ca.map(absolutePath) ?? context.ca
             context.tls = tls ?? context.tls
             context.user = user ?? context.user
             if let passwordFile {
-                (context.passwordFile, context.passwordVariable) = (Self.absolute(passwordFile), nil)
+                (context.passwordFile, context.passwordVariable) = (absolutePath(passwordFile), nil)
             }
             if let passwordVariable {
                 (context.passwordFile, context.passwordVariable) = (nil, passwordVariable)
@@ -126,9 +124,12 @@ private struct ContextSet: ParsableCommand {
             return .ok
         }
     }
+}
 
-    /// Makes a path absolute, so that the context works from any directory.
-    private static func absolute(_ path: String) -> String { URL(fileURLWithPath: path).standardizedFileURL.path }
+/// Makes a path absolute, so that it works from any directory.
+func absolutePath(_ path: String) -> String {
+    let full = URL(fileURLWithPath: path).standardizedFileURL.path
+    return full.count > 1 && full.hasSuffix("/") ? String(full.dropLast()) : full
 }
 
 private struct ContextUse: ParsableCommand {

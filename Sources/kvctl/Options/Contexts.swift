@@ -81,6 +81,12 @@ struct Contexts: Codable, Equatable {
         }
     }
 
+    static func check(name: String) throws {
+        guard !name.isEmpty, name.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
+            throw ValidationError("invalid context name '\(name)'; use printable ASCII without spaces")
+        }
+    }
+
     /// Rejects unknown fields, so that a misspelt setting is not silently ignored.
     private static func checkNames(_ data: Data) throws {
         guard case .object(let root) = try JSONDecoder().decode(DataNode.self, from: data) else {

@@ -236,6 +236,8 @@ private enum Script {
         ("get a --endpoints DOWN --timeout 1s", ""), ("get a --endpoints DOWN --timeout 1s -o json", ""),
         ("snapshot list FOLDER/none", ""), ("snapshot inspect FOLDER/none -o json", ""),
         ("snapshot save FOLDER/backups --timeout 1s", ""), ("snapshot log FOLDER/none", ""),
+        ("snapshot drill FOLDER/none --dir FOLDER/drill", ""), ("snapshot drill FOLDER/none --nodes 0", ""),
+        ("snapshot list file://FOLDER/none", ""), ("snapshot verify gs://bucket", ""),
         ("snapshot verify FOLDER/none", ""), ("snapshot plan 1=kv1:7400", ""),
         ("snapshot restore FOLDER/none --plan FOLDER/right.yaml", ""),
         ("snapshot restore FOLDER/none --plan FOLDER/hosts.plan", ""),

@@ -15,13 +15,15 @@ final class ClientLoad: Sendable {
     private let users: Int
 
     /// Starts sending requests immediately to the nodes on these loopback ports.
-    init(users: Int = 4, ports: [Int], httpPorts: [Int]) {
+    init(users: Int = 4, ports: [Int], httpPorts: [Int], credentials: Credentials? = nil, tls: ClientTLS? = nil) {
         self.users = users
         let client = KVClient(
             .init(
                 endpoints: ports.map { Endpoint(host: "127.0.0.1", port: $0) },
                 httpEndpoints: httpPorts.map { Endpoint(host: "127.0.0.1", port: $0) },
-                requestTimeout: .seconds(15)
+                requestTimeout: .seconds(15),
+                credentials: credentials,
+                tls: tls
             )
         )
         let users = self.users

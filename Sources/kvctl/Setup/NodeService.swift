@@ -1,0 +1,116 @@
+import FoundationEssentials
+import Glibc
+import KVEnvironment
+import KVPosix
+import KVSetup
+
+/// Starts an installed node under systemd, or as a background process if systemd is not running.
+struct NodeService {
+    private let unit: String
+    private let configuration: String
+    private let data: String
+    private let account: NodeFiles.Account
+    private let files = PosixFileSystem()
+
+    /// A node with a taken port or an unusable data directory exits within this time.
+    private static let startMicroseconds: UInt32 = 1_500_000
+    private static let alreadyRuns = "the node is running, and loads the certificates within 10 seconds"
+
+    init(_ paths: NodePaths, data: String, account: NodeFiles.Account) {
+        unit = paths.service ?? "kvnode"
+        (configuration, self.data, self.account) = (paths.file(SetupFormat.configuration), data, account)
+    }
+
+    /// Makes sure that the node runs, and says what was done; with `again`, a running node is restarted.
+    func start(again: Bool) throws -> String {
+        // This is how sd_booted(3) detects systemd.
+        files.exists("/run/systemd/system") ? try startUnit(again: again) : try startProcess(again: again)
+    }
+
+    private func startUnit(again: Bool) throws -> String {
+        func systemctl(_ verb: String) throws -> Bool {
+            var status: Int32 = 0
+            let child = try Self.spawn(["systemctl", "--quiet", verb, unit], log: nil)
+            while waitpid(child, &status, 0) < 0 { guard errno == EINTR else { return false } }
+            return status == 0
+        }
+        guard try systemctl("enable") else {
+            throw SetupError("the files are installed, but systemd cannot enable \(unit); reinstall the package")
+        }
+        if !again, try systemctl("is-active") { return Self.alreadyRuns }
+        // After several failed starts, systemd refuses another one.
+        if try systemctl("is-failed") { _ = try systemctl("reset-failed") }
+        let isStarted = try systemctl("restart")
+        usleep(Self.startMicroseconds)
+        guard isStarted, try systemctl("is-active") else {
+            throw SetupError("the files are installed, but the node did not start; 'journalctl -u \(unit)' says why")
+        }
+        return "enabled and started \(unit); 'journalctl -u \(unit)' shows its log"
+    }
+
+    private func startProcess(again: Bool) throws -> String {
+        let path = "/var/log/\(unit).log"
+        let log = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o640)
+        guard log >= 0 else { throw SetupError("cannot open \(path): \(String(cString: strerror(errno)))") }
+        defer { close(log) }
+        // The node inherits the log's lock. Its own lock is not enough, because it takes that only after joining.
+        guard flock(log, LOCK_EX | LOCK_NB) == 0, !isDataLocked else {
+            return again ? "a node is already running; restart it to use these files" : Self.alreadyRuns
+        }
+        let identity = [
+            "--reuid", "\(account.user)", "--regid", "\(account.group)", "--clear-groups", "--no-new-privs",
+        ]
+        let command = ["env", "--chdir=/", "setpriv"] + identity + [program, "--config", configuration]
+        let child = try Self.spawn(command, log: log)
+        usleep(Self.startMicroseconds)
+        guard waitpid(child, nil, WNOHANG) == 0 else {
+            throw SetupError("the files are installed, but the node did not start; \(path) says why")
+        }
+        return """
+            systemd is not running, so the node was started as process \(child), with its log in \(path)
+            nothing restarts it after a crash or a reboot; have your init system run this as the user \
+            \(NodeFiles.Account.name): \(program) --config \(configuration)
+            """
+    }
+
+    private var isDataLocked: Bool {
+        // Locking would create the file, and the node could not open one that root owns.
+        files.exists(data + "/LOCK") && (try? files.lock(data + "/LOCK").release()) == nil
+    }
+
+    /// The kvnode next to this program, or else the one on the PATH.
+    private var program: String {
+        let own = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
+        let sibling = own.map { parentDirectory(of: $0) + "/kvnode" }
+        return sibling.flatMap { files.exists($0) ? $0 : nil } ?? "kvnode"
+    }
+
+    /// Starts a program with only the PATH; with `log`, it writes there and outlives the terminal.
+    private static func spawn(_ words: [String], log: Int32?) throws -> pid_t {
+        // glibc declares POSIX_SPAWN_SETSID only for _GNU_SOURCE.
+        let newSession: Int32 = 0x80
+        var (actions, attributes) = (posix_spawn_file_actions_t(), posix_spawnattr_t())
+        posix_spawn_file_actions_init(&actions)
+        posix_spawnattr_init(&attributes)
+        let search = ProcessInfo.processInfo.environment["PATH"] ?? "/usr/local/bin:/usr/bin:/bin"
+        let (arguments, environment) = (words.map { strdup($0) }, [strdup("PATH=\(search)")])
+        defer {
+            posix_spawn_file_actions_destroy(&actions)
+            posix_spawnattr_destroy(&attributes)
+            for text in arguments + environment { free(text) }
+        }
+        posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
+        for output in [STDOUT_FILENO, STDERR_FILENO] {
+            posix_spawn_file_actions_adddup2(&actions, log ?? STDERR_FILENO, output)
+        }
+        // Swift's worker threads block all signals, and a child would inherit that.
+        var none = sigset_t()
+        sigemptyset(&none)
+        posix_spawnattr_setsigmask(&attributes, &none)
+        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK | (log == nil ? 0 : newSession)))
+        var child: pid_t = 0
+        let code = posix_spawnp(&child, words[0], &actions, &attributes, arguments + [nil], environment + [nil])
+        guard code == 0 else { throw SetupError("cannot run \(words[0]): \(String(cString: strerror(code)))") }
+        return child
+    }
+}
