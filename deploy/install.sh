@@ -32,10 +32,12 @@ if [ "$(id -u)" = 0 ]; then
   [ -e /var/lib/kv ] || install -d -m 700 -o kv -g "$(id -gn kv)" /var/lib/kv
   [ -e /etc/kv/kvnode.yaml ] || install -m 644 share/deploy/systemd/kvnode.yaml /etc/kv/kvnode.yaml
   if [ -d /etc/systemd/system ]; then
-    sed "s|/usr/local|$prefix|g" share/deploy/systemd/kvnode.service > /etc/systemd/system/kvnode.service
+    for unit in kvnode.service kvnode@.service; do
+      sed "s|/usr/local|$prefix|g" "share/deploy/systemd/$unit" > "/etc/systemd/system/$unit"
+    done
     # This fails if systemd is not running, for example during a container build.
     systemctl daemon-reload 2> /dev/null || true
-    echo "first install: edit /etc/kv/kvnode.yaml, then systemctl enable --now kvnode; after an upgrade: systemctl restart kvnode"
+    echo "first install: kvctl host install FOLDER, with a folder from kvctl init; after an upgrade: systemctl restart kvnode"
   fi
 fi
 echo "installed in $prefix"

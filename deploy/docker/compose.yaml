@@ -80,12 +80,12 @@ services:
       - kv3:/data
       - {type: bind, source: ../secrets/compose/kv3, target: /run/kv, read_only: true, bind: {create_host_path: false}}
     ports: ["127.0.0.1:6403:6400", "127.0.0.1:6423:6420", "127.0.0.1:8083:8080", "127.0.0.1:9083:9080"]
-  # Creates the user for Prometheus and exits. If the user exists, it only reports that.
+  # Creates the user for Prometheus, unless it exists, and exits.
   users:
     <<: *node
     restart: on-failure:5
     healthcheck: {disable: true}
-    entrypoint: [/usr/bin/kvctl, user, add, prometheus]
+    entrypoint: [/usr/bin/kvctl, user, add, prometheus, --if-missing]
     command: [--new-password-file, /run/kv/prometheus, --password-file, /run/kv/password]
     environment: *kvctl
     volumes:

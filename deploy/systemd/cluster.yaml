@@ -1,5 +1,5 @@
-# Node 1 of a secured cluster of three. "Three hosts" in docs/operations/install.md shows how to derive and install the
-# files for all nodes.
+# Node 1 of a secured cluster of three. `kvctl init` writes such a file for each host; see "Three hosts" in
+# docs/operations/install.md.
 node:
   id: 1
   data_dir: /var/lib/kv

@@ -2,4 +2,4 @@
 node:
   id: 1
   data_dir: /var/lib/kv
-# For a cluster, start from share/deploy/systemd/cluster.yaml. See "Three hosts" in docs/operations/install.md.
+# For a cluster, run `kvctl init`. See "Three hosts" in docs/operations/install.md.

@@ -1,16 +1,24 @@
 """Podman with its own state, which builds kv's image without a registry."""
 
+import argparse
 import contextlib
 import os
 import re
 import resource
+import signal
+import subprocess
+import sys
+import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
 
-from check_steps import ROOT, CheckError, UnsupportedError, run
+from check_steps import ROOT, CheckError, UnsupportedError, need, run
 
 DOCKER = ROOT / "deploy/docker"
 NETWORK = "kv"
+# Without fork and kill-child, killing unshare would leave the containers running.
+UNSHARE = ("unshare", "--net", "--mount", "--pid", "--mount-proc", "--fork", "--kill-child")
 
 
 def ulimit_flags(wanted: dict[str, int]) -> list[str]:
@@ -28,6 +36,7 @@ class Podman:
 
     def __init__(self, work: Path) -> None:
         self.work = work
+        self.gateway = ""
         (work / "containers.conf").write_text('[engine]\nlock_type = "file"\nevents_logger = "none"\n')
         os.environ.update(CONTAINERS_CONF=str(work / "containers.conf"), TMPDIR=str(work))
         self.command = (
@@ -59,13 +68,15 @@ class Podman:
         # A bridge without its own hardware address borrows a container's. If that changes, the other containers
         # cannot reach the name server for half a minute.
         bridge = self("network", "inspect", "--format={{.NetworkInterface}}", NETWORK)
-        gateway = self("network", "inspect", "--format={{(index .Subnets 0).Gateway}}", NETWORK)
+        self.gateway = self("network", "inspect", "--format={{(index .Subnets 0).Gateway}}", NETWORK)
         run("ip", "link", "add", bridge, "address", "02:00:00:00:00:01", "up", "type", "bridge")
-        run("ip", "address", "add", f"{gateway}/24", "dev", bridge)
+        run("ip", "address", "add", f"{self.gateway}/24", "dev", bridge)
 
-    def build(self, tag: str) -> None:
+    def build(self, tag: str, program: Path) -> None:
+        if not program.exists():
+            raise CheckError(f"{program} does not exist; run make dist")
         stage, context = self.work / "stage", self.work / "context"
-        run(ROOT / "scripts/dist", "--skip-build", "--image-root", stage / "image")
+        run(ROOT / "scripts/dist", "--program", program, "--image-root", stage / "image")
         run("tar", "-C", stage, "-cf", self.work / "stage.tar", "image")
         self("import", self.work / "stage.tar", "localhost/build-stage")
         final = re.split(r"(?m)^(?=FROM )", (DOCKER / "Dockerfile").read_text())[-1]
@@ -73,6 +84,40 @@ class Podman:
         (context / "Dockerfile").write_text(f"FROM localhost/build-stage AS build\n{final}")
         # The OCI format has no HEALTHCHECK.
         self("build", "--format=docker", "--pull-never", "--layers=false", "--tag", tag, context)
+
+
+def add_namespace_options(parser: argparse.ArgumentParser, seconds: int) -> None:
+    text = f"fail after this time ({seconds})"
+    parser.add_argument("--timeout", type=float, default=seconds, metavar="SECONDS", help=text)
+    parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
+
+
+def in_namespaces(options: argparse.Namespace, check: Callable[[Podman], None]) -> int:
+    """Run the calling script again in private namespaces, where it gets here again and calls `check`."""
+    if options.inside:
+        podman = Podman(options.inside)
+        podman.prepare()
+        check(podman)
+        return 0
+    need("podman")
+    if os.geteuid() != 0:
+        raise UnsupportedError("running the containers needs root")
+    try:
+        run(*UNSHARE, "true")
+    except CheckError as error:
+        raise UnsupportedError(f"this machine does not allow namespaces: {error}") from error
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda received, _: sys.exit(128 + received))
+    # Podman limits the length of its paths, so $TMPDIR is not used.
+    with tempfile.TemporaryDirectory(prefix="kv-image-", dir="/tmp") as work:
+        # The shell is process 1, which must collect the daemons that Podman leaves behind.
+        inside = ["bash", "-c", '"$@"; exit', "bash", sys.executable, *sys.argv, "--inside", work]
+        try:
+            return subprocess.run([*UNSHARE, *inside], timeout=options.timeout, check=False).returncode
+        except subprocess.TimeoutExpired as error:
+            raise CheckError(f"not finished after {options.timeout:g} s; on a slow machine, raise --timeout") from error
+        finally:
+            remove_cgroups(Path(work).name)
 
 
 def remove_cgroups(name: str) -> None:
