@@ -21,7 +21,7 @@ help:
 	@echo 'make bench          Compare with Redis and etcd for ten minutes, and write build/bench.html. ARGS=--quick is shorter.'
 	@echo 'make build          Build all five programs, optimized, in .build/release.'
 	@echo 'make build M=KVLog  Compile one module, in the debug build.'
-	@echo 'make dist           Pack the programs into a tarball for machines without Swift.'
+	@echo 'make dist           Build a tarball, a Debian package and a Helm chart, for machines without Swift.'
 	@echo 'make check-deploy   Check the dashboards, alerts, manifests, tarball and the commands in the manual.'
 	@echo 'make clean          Remove the build folder. data/ stays.'
 
@@ -88,6 +88,7 @@ check-deploy: build
 	@scripts/dashboards --check
 	@scripts/check-dashboards || [ $$? -eq 77 ]
 	@scripts/check-manifests || [ $$? -eq 77 ]
+	@scripts/check-chart --quick || [ $$? -eq 77 ]
 	@scripts/check-commands
 	@if ls build/kv-*.tar.gz > /dev/null 2>&1; then scripts/check-dist; else echo 'skipped the tarball: make dist first'; fi
 
