@@ -1,7 +1,10 @@
+import KVBase
+import KVHTTP
 import KVNode
 import KVPosix
 import KVRedisCommands
 import KVService
+import KVTLS
 import KVTelemetry
 
 extension Node {
@@ -18,6 +21,14 @@ extension Node {
             (process.requests, process.failures) = (totals.count, totals.failures)
             process.latencyCounts = totals.latencyCounts
             return process
+        }
+    }
+
+    /// Starts to record traffic and events for the console, including the changes in this process's audit lines.
+    func recordTimeline(as id: NodeID, _ certificates: TLSContexts?) {
+        startTimeline { certificates.map { UInt64(clamping: $0.expiry.ends) * 1_000 } }
+        AuditTrail.observe { [self] fields in
+            if let text = AuditSentence.text(for: fields, on: id.description) { record(TimelineEvent(.admin, text)) }
         }
     }
 }

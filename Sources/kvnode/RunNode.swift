@@ -65,16 +65,26 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         log: log
     )
     node.reportProcess(metrics, clock)
+    let operations = Operations(loaded, node, log)
+    operations.follow(\.alarms) { watch.follow($0) }
+    operations.follow(\.storage) { machine.follow($0) }
+    operations.follow(\.peerLinks.bulkBytesPerSecond) { consensus.limitSnapshots(toBytesPerSecond: $0) }
     try await consensus.start()
+    node.recordTimeline(as: configuration.node.id, contexts)
     security.start()
     let resp = makeRESPServices(configuration, node, machine.home, security, memory.buffers, metrics, log)
+    operations.follow(\.limits.connections) { for service in resp { service.limitConnections(to: $0) } }
+    operations.follow(\.self) { changed in
+        let settings = changed.respSettings(memory.buffers) { node.steadyClock.wallMilliseconds }
+        for service in resp { service.follow(settings) }
+    }
     do {
         for service in resp { try await service.start(on: group) }
     } catch {
         await consensus.stop()
         throw error
     }
-    let operations = Operations(loaded, node, log)
+    let backups = ScheduledBackups(node, clock, metrics, log)
     let relay = node.adminRelay
     let server = HTTPServer(
         service: node,
@@ -82,6 +92,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         authenticator: security.authenticator,
         users: node,
         backup: node,
+        scheduling: backups.archive,
         operations: operations,
         commands: resp[0].makeCommandRunner(machine.home),
         relay: { relay.send($0, to: $1, isChange: $2, completion: $3) },
@@ -92,12 +103,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         port: configuration.http.listen.port,
         logger: log
     )
-    operations.follow(\.placementSettings) { node.setPlacementSettings($0) }
-    operations.follow(\.alarms) { watch.follow($0) }
-    operations.follow(\.limits.connections) { connections in
-        for service in resp { service.limitConnections(to: connections) }
-        server.limitConnections(to: connections)
-    }
+    operations.follow(\.limits.connections) { server.limitConnections(to: $0) }
     var http = [HTTPService("http", configuration.http.listen, server)]
     if let address = configuration.metrics.listen {
         http.append(
@@ -110,11 +116,15 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     }
     let grpc = GRPCService(configuration, node, security, memory.buffers, metrics, on: Array(group.makeIterator()), log)
     operations.follow(\.limits.connections) { grpc.limitConnections(to: $0) }
+    operations.follow(\.self) { [http] changed in
+        for service in http { service.follow(changed.httpSettings(security, nil)) }
+        grpc.follow(changed.grpcSettings(security, memory.buffers))
+    }
     log.info("started", metadata: ["version": "\(ProductVersion.text)", "data": "\(configuration.node.dataDirectory)"])
 
     // Services stop in reverse order: the client listeners first, then the node.
     var services = ServiceGroupConfiguration(
-        services: (([security, consensus] as [any Service]) + resp + http + [grpc]).map {
+        services: (([security, consensus, backups] as [any Service]) + resp + http + [grpc]).map {
             .init(service: $0, failureTerminationBehavior: .gracefullyShutdownGroup)
         },
         logger: log

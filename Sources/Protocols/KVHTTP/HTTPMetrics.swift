@@ -39,6 +39,8 @@ enum Endpoint: String, CaseIterable {
     case snapshots = "/admin/v1/snapshots"
     case snapshot = "/admin/v1/snapshots/{id}"
     case log = "/admin/v1/log"
+    case backups = "/admin/v1/backups"
+    case backupSchedule = "/admin/v1/backups/schedule"
     case clusterState = "/admin/v1/cluster-state"
     case livez = "/livez"
     case readyz = "/readyz"

@@ -7,7 +7,7 @@ extension Node: AdminService, AccessAdministration, BackupService, GroupRecovery
     PlacementAdministration, ShardAdministration
 {
     package func change(_ command: AccessCommand, completion: @escaping @Sendable (ServiceError?) -> Void) {
-        guard command.needsRules else { return users.change(command, completion: completion) }
+        guard command.requiredFeature != nil else { return users.change(command, completion: completion) }
         ruleChanges.submit(command) { result in
             if case .failure(let error) = result { completion(error) } else { completion(nil) }
         }
@@ -86,6 +86,11 @@ extension Node: AdminService, AccessAdministration, BackupService, GroupRecovery
         completion: @escaping @Sendable (Result<LogPiece, ServiceError>) -> Void
     ) { backups.readLog(group, from: index, bytesMax: bytesMax, completion: completion) }
 
+    package func readClusterState(
+        isStale: Bool,
+        completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void
+    ) { backups.readClusterState(isStale: isStale, completion: completion) }
+
     package func recoverGroup(
         _ group: GroupID,
         isDryRun: Bool,
@@ -95,4 +100,17 @@ extension Node: AdminService, AccessAdministration, BackupService, GroupRecovery
     package func overview(knownLayout: String?, completion: @escaping @Sendable (ClusterOverview) -> Void) {
         overview.overview(knownLayout: knownLayout, completion: completion)
     }
+
+    package var clusterID: String { context.identity.cluster.description }
+
+    package var timelineService: any TimelineService { timeline }
+
+    /// Starts to record the cluster's traffic and events for the console.
+    ///
+    /// `certificateExpiry` returns milliseconds since 1970, or nil without TLS.
+    package func startTimeline(certificateExpiry: @escaping @Sendable () -> UInt64?) {
+        timeline.start(certificateExpiry: certificateExpiry)
+    }
+
+    package func record(_ event: TimelineEvent) { timeline.record(event) }
 }

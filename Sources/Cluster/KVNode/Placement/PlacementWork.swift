@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVPlacement
 import KVService
@@ -9,6 +10,8 @@ struct PlacementWork {
     /// The term in which this node leads group 0; nil if it does not.
     private(set) var term: Term?
     private(set) var problems: [PlacementDriver.Problem: String] = [:]
+    /// The reasons why lost replicas cannot be replaced without an operator.
+    private(set) var repairObstacles: [String] = []
     private(set) var numbers = NodeMeasurements.Placement()
 
     /// Resets everything except the counters when this node gains or loses the leadership of group 0.
@@ -20,6 +23,8 @@ struct PlacementWork {
 
     mutating func note(_ decision: PlacementDriver.Decision) {
         problems = decision.problems
+        repairObstacles = decision.status.waiting.filter { $0.isBlocked && $0.goal == PlacementGoal.replicas.rawValue }
+            .map(\.text)
         numbers.stepsUnderWay = decision.status.steps.count
         numbers.underReplicatedGroups = decision.underReplicatedCount
         numbers.unmetNanoseconds = decision.unmetNanoseconds

@@ -15,7 +15,8 @@ package struct Observations: Sendable {
     /// The report of each group's leader from the last round.
     package internal(set) var groups: [GroupID: GroupReport] = [:]
     private(set) var sizes = ShardSizes()
-    private(set) var silentSince: [NodeID: UInt64] = [:]
+    /// When each unreachable node was first missed, in monotonic nanoseconds.
+    package private(set) var silentSince: [NodeID: UInt64] = [:]
     private var failingSince: [Place: UInt64] = [:]
 
     package init() {}

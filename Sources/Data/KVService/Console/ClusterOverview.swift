@@ -7,6 +7,9 @@ package protocol OverviewService: AnyObject, Sendable {
     /// If `knownLayout` matches the current layout's tag, the caller already has the layout, so the overview omits it.
     /// Thread-safe.
     func overview(knownLayout: String?, completion: @escaping @Sendable (ClusterOverview) -> Void)
+
+    var clusterID: String { get }
+    var timelineService: any TimelineService { get }
 }
 
 /// The cluster as one node sees it.

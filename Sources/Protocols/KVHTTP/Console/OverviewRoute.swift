@@ -6,34 +6,55 @@ import KVJSON
 import KVService
 
 extension HTTPServerContext {
+    /// The leader of group 0 renews its note every two seconds, so an older note is from a former leader.
+    private static let repairNoteMilliseconds: UInt64 = 20_000
+
+    func overviewService() throws(HTTPFailure) -> any OverviewService {
+        if let source = admin as? any OverviewService { return source }
+        throw HTTPFailure(.notFound, "not_found", "this server cannot describe its cluster")
+    }
+
     /// `GET /v1/overview?layout=`: the whole cluster in one answer, for the console.
     func overview(_ target: Target) async throws(HTTPFailure) -> Response {
         try target.check(["layout"])
-        guard let source = admin as? any OverviewService else {
-            throw HTTPFailure(.notFound, "not_found", "this server cannot describe its cluster")
-        }
+        let source = try overviewService()
         let overview = await withCheckedContinuation { continuation in
             source.overview(knownLayout: target.text("layout")) { continuation.resume(returning: $0) }
         }
+        let notes = await withCheckedContinuation { continuation in
+            source.timelineService.notes { continuation.resume(returning: $0) }
+        }
+        let now = wallMilliseconds()
         let isAdministrator = (service as? ClientSession)?.isAdministrator == true
         var text = JSONText()
         text.object { json in
             json.field("node", overview.node.description)
             json.field("clusterName", overview.clusterName)
+            json.field("nowMs", now)
             json.field("user", user)
+            json.field("loggedIn", (service as? ClientSession)?.principal != nil)
             json.field("administrator", isAdministrator)
             json.field("latencyBoundsUs", numbers: Distribution.latencyBounds.map { $0 / 1_000 })
             json.field("nodes", objects: overview.members) { json, member in
                 json.field("id", member.id.description)
                 json.field("contact", member.contact.rawValue)
-                json.field("zone", member.zone)
+                json.field("zone", member.zone.isEmpty ? notes[member.id]?.zone ?? "" : member.zone)
                 json.field("http", member.httpAddress)
                 json.field("change", member.change)
                 json.field("leads", strings: member.leads)
+                if let note = notes[member.id] {
+                    json.key("last")
+                    json.object { $0.write(note) }
+                }
                 guard let summary = member.summary else { return }
                 json.key("pulse")
                 // Slow requests reveal keys, so only administrators see them.
                 json.object { $0.write(summary, withSlowRequests: isAdministrator) }
+            }
+            let driver = notes.values.filter { $0.repair != nil }.max { $0.writtenAt < $1.writtenAt }
+            if let driver, let repair = driver.repair, driver.writtenAt >= now - Self.repairNoteMilliseconds {
+                json.key("repair")
+                json.object { $0.write(repair) }
             }
             json.field("layoutTag", overview.layoutTag)
             guard let layout = overview.layout else { return }
@@ -45,8 +66,25 @@ extension HTTPServerContext {
 }
 
 extension JSONText {
-    fileprivate mutating func field(_ name: String, numbers: [UInt64]) {
+    mutating func field(_ name: String, numbers: [UInt64]) {
         field(name, number: "[\(numbers.map { String($0) }.joined(separator: ","))]")
+    }
+
+    fileprivate mutating func write(_ note: NodeNote) {
+        field("seenAtMs", note.writtenAt)
+        field("dataBytes", note.dataBytes)
+        if let expiry = note.certificateExpiresAt { field("certificateExpiresAtMs", expiry) }
+    }
+
+    fileprivate mutating func write(_ repair: NodeNote.Repair) {
+        field("enabled", repair.isEnabled)
+        field("paused", repair.isPaused)
+        field("holders", strings: repair.holders)
+        field("due", objects: repair.dueAt.ordered { $0.key < $1.key }) { json, due in
+            json.field("node", due.key.description)
+            json.field("atMs", due.value)
+        }
+        field("obstacles", strings: repair.obstacles)
     }
 
     fileprivate mutating func write(_ summary: NodeSummary, withSlowRequests: Bool) {

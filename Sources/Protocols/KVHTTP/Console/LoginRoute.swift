@@ -1,0 +1,72 @@
+import HTTPTypes
+import Hummingbird
+import KVAccess
+import KVRequests
+import KVService
+
+// The console's login, which outlasts a reload. docs/operations/threat-model.md
+//
+//     POST   /v1/login    exchanges Basic or Bearer credentials for a cookie
+//     DELETE /v1/login    ends the login on all nodes
+
+extension HTTPServerContext {
+    func logIn(_ request: Request, _ target: Target) async throws(HTTPFailure) -> Response {
+        let logins = try loginsIfServed(target)
+        guard let user = (service as? ClientSession)?.principal else {
+            throw HTTPFailure(
+                ServiceError(.accessConflict, "this cluster needs no login, because authentication is off")
+            )
+        }
+        // A cookie must not buy a new cookie, or a login would never expire.
+        guard request.headers[.authorization] != nil else {
+            throw HTTPFailure(ServiceError(.unauthenticated, "a new login needs Basic or Bearer credentials"))
+        }
+        return settingCookie(await logins.begin(as: user), seconds: ConsoleLogins.lifeMilliseconds / 1_000, request)
+    }
+
+    func logOut(_ request: Request, _ target: Target) async throws(HTTPFailure) -> Response {
+        let logins = try loginsIfServed(target)
+        if let secret = loginSecret(in: request) { await logins.end(secret) }
+        return settingCookie("", seconds: 0, request)
+    }
+
+    /// The user of the request's cookie, with the present permissions; nil if the request has no valid cookie.
+    ///
+    /// - Throws: 503 if this node has just started and cannot check the cookie yet.
+    func loggedInUser(_ request: Request, _ control: AccessControl) async throws(HTTPFailure) -> Principal? {
+        guard let secret = loginSecret(in: request), let logins else { return nil }
+        guard control.hasUsers else {
+            throw HTTPFailure(ServiceError(.unavailable, "this node does not know any users yet; try again"))
+        }
+        return await logins.user(of: secret).flatMap(control.renewed)
+    }
+
+    private func loginsIfServed(_ target: Target) throws(HTTPFailure) -> ConsoleLogins {
+        try target.check([])
+        if let logins { return logins }
+        throw HTTPFailure(.notFound, "not_found", "this node serves no console; see the setting http.console")
+    }
+
+    /// Browsers share cookies among the ports of a host, so each cluster needs its own name.
+    private var cookieName: String { "kv-login-" + ((admin as? any OverviewService)?.clusterID.prefix(8) ?? "") }
+
+    /// The cookie's value, if the console itself sent the request.
+    ///
+    /// `SameSite` does not keep out other ports and sibling domains. Their pages cannot add `Kv-Console` to a request,
+    /// because CORS never allows that header.
+    private func loginSecret(in request: Request) -> String? {
+        guard request.headers[.kvConsole] != nil, request.headers[.fetchSite] ?? "same-origin" == "same-origin" else {
+            return nil
+        }
+        let cookies = request.headers[values: .cookie].flatMap { $0.split { $0 == ";" || $0 == " " } }
+        let start = cookieName + "="
+        return cookies.first { $0.hasPrefix(start) }.map { String($0.dropFirst(start.count)) }
+    }
+
+    private func settingCookie(_ value: String, seconds: UInt64, _ request: Request) -> Response {
+        // The origin tells whether a proxy in front of this node provides TLS.
+        let isSecure = settings.secure != nil || request.headers[.origin]?.hasPrefix("https://") == true
+        let attributes = "Max-Age=\(seconds); Path=/; HttpOnly; SameSite=Strict" + (isSecure ? "; Secure" : "")
+        return Response(status: .noContent, headers: [.setCookie: "\(cookieName)=\(value); \(attributes)"])
+    }
+}

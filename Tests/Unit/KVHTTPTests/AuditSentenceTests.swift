@@ -1,0 +1,39 @@
+import Testing
+
+@testable import KVHTTP
+
+struct AuditSentenceTests {
+    private func text(_ action: String, _ more: [String: String?] = [:]) -> String? {
+        let fields: [String: String?] = ["user": "root", "address": "10.0.0.1", "status": "200", "action": action]
+        return AuditSentence.text(for: fields.merging(more) { $1 }.compactMapValues(\.self), on: "2")
+    }
+
+    @Test(arguments: [
+        ("PUT /admin/v1/users/app", "", "added the user app"),
+        ("PUT /admin/v1/users/app/password", "", "changed the password of the user app"),
+        (
+            "PUT /admin/v1/users/app/grants?permissions=rw&prefix=a%3A", "",
+            #"granted the user app rw on the prefix "a:""#
+        ),
+        ("POST /admin/v1/members", "id=4 role=voter peer=h:1", "added node 4"),
+        ("DELETE /admin/v1/members/4", "", "removed node 4"),
+        ("POST /admin/v1/placement", "change=drain node=3", "asked to drain node 3"),
+        ("POST /admin/v1/stop", "", "stopped node 2"),
+        ("PUT /admin/v1/config?name=logging.level&value=debug", "", "set logging.level to debug on node 2"),
+        ("POST /admin/v1/future?secret=1", "", "sent POST /admin/v1/future"),
+    ])
+    func `a change says who did what`(action: String, subject: String, expected: String) {
+        #expect(text(action, ["subject": subject]) == "User root \(expected).")
+    }
+
+    @Test func `a Redis command is quoted, and a client without a login is named by its address`() {
+        let fields: [String: String?] = ["status": nil, "user": "default", "subject": "database 3"]
+        #expect(text("FLUSHDB", fields) == "A client at 10.0.0.1 sent FLUSHDB database 3.")
+    }
+
+    @Test func `refusals, dry runs, forwarded requests and backups are not changes`() {
+        let others: [[String: String?]] = [["status": "403"], ["dry_run": "true"], ["forwarded_to": "1"]]
+        for fields in others { #expect(text("POST /admin/v1/stop", fields) == nil) }
+        #expect(text("POST /admin/v1/snapshots") == nil)
+    }
+}
