@@ -5,12 +5,15 @@ import contextlib
 import http.client
 import http.server
 import json
+import tempfile
 import threading
 import time
 import urllib.error
 import urllib.request
 
 from playwright.sync_api import expect
+
+from local_cluster import LocalCluster
 
 PATIENCE_SECONDS = 30
 # Under a name, a browser treats plain HTTP as insecure and sends no Sec-Fetch-Site. Both cases need a test.
@@ -20,10 +23,10 @@ FLAGS = ["--disable-background-networking", "--disable-component-update", "--no-
 
 
 class Console:
-    def __init__(self, driver, chromium, cluster, is_timed):
+    def __init__(self, driver, chromium, cluster, options):
         self.browser = driver.chromium.launch(executable_path=chromium, args=FLAGS)
         self.cluster = cluster
-        self.is_timed = is_timed
+        self.is_timed, self.is_thorough, self.older = options.timed, options.thorough, options.older
         self.contexts = []
         self.faults = []
         expect.set_options(timeout=PATIENCE_SECONDS * 1000)
@@ -44,9 +47,9 @@ class Console:
         self.contexts.append(context)
         return context.new_page()
 
-    def open(self, address="", node=None, host="127.0.0.1", prepare=None, **options):
+    def open(self, address="", node=None, host="127.0.0.1", prepare=None, scheme="http", **options):
         """A new page with a node's console; `prepare` gets the page before it loads."""
-        origin = f"http://{host}:{(node or self.cluster.nodes[0]).http}"
+        origin = f"{scheme}://{host}:{(node or self.cluster.nodes[0]).http}"
         page = self.blank_page(**options)
         page.on("request", lambda request: request.url.removeprefix("blob:").startswith(origin + "/") or self.faults.append(request.url))
         page.on("pageerror", lambda error: self.faults.append(str(error)))
@@ -80,6 +83,17 @@ def wait_until(page, condition):
     while not condition():
         assert time.monotonic() < deadline, "timed out"
         page.wait_for_timeout(20)
+
+
+@contextlib.contextmanager
+def own_cluster():
+    """A further cluster, for the caller to define and start."""
+    with tempfile.TemporaryDirectory(prefix="kv-console-") as folder:
+        cluster = LocalCluster(folder)
+        try:
+            yield cluster
+        finally:
+            cluster.stop()
 
 
 @contextlib.contextmanager
@@ -135,3 +149,44 @@ def large_overview(second, node_count=100, shard_count=4096, group_count=512):
     layout = {"groups": groups, "owners": [str(shard * group_count // shard_count + 1) for shard in range(shard_count)], "moves": []}
     return {"node": "1", "clusterName": "large", "user": "default", "administrator": True, "latencyBoundsUs": [1000, 3000],
             "nodes": nodes, "layoutTag": "1", "layout": layout}
+
+
+def overview_without_a_zone(repair):
+    """An answer of GET /v1/overview for six nodes with two groups, whose zone b is down."""
+    overview = large_overview(1, node_count=6, shard_count=16, group_count=2)
+    for node in overview["nodes"]:
+        node["pulse"]["alarms"] = []
+        node["last"] = {"seenAtMs": 940_000, "dataBytes": 40 << 30}
+        if node["zone"] == "b":
+            node.update(contact="down", leads=[])
+            del node["pulse"]
+    overview["nodes"][1]["leads"], overview["nodes"][4]["leads"] = ["0", "2"], ["1"]
+    plans = {"enabled": True, "paused": False, "holders": list("123456"), "obstacles": [], "due": [{"node": "1", "atMs": 1_540_000}]}
+    return {**overview, "nowMs": 1_000_000, "repair": {**plans, **repair}}
+
+
+# Tries every way for a page to use a node, and returns the ways that gave it something.
+TRESPASS = """async (node) => {
+  const gains = [];
+  const attempt = (name, promise) => promise.then(() => gains.push(name), () => {});
+  const load = (tag, attributes) => new Promise((onload, onerror) =>
+    document.body.append(Object.assign(document.createElement(tag), attributes, { onload, onerror })));
+  const write = JSON.stringify({ commands: [["SET", "guarded", "changed"]] });
+  const post = (path, body) => fetch(node + path, { method: "POST", mode: "no-cors", body }).catch(() => {});
+  await Promise.all([
+    attempt("read", fetch(`${node}/v1/kv/guarded`)),
+    attempt("overview", fetch(`${node}/v1/overview`)),
+    attempt("put", fetch(`${node}/v1/kv/guarded`, { method: "PUT", body: "changed" })),
+    attempt("script", load("script", { src: `${node}/v1/kv/script` })),
+    attempt("image", load("img", { src: `${node}/v1/kv/image` })),
+    post("/v1/commands", write), post("/v1/kv/guarded/increment"),
+    post("/v1/batch", JSON.stringify({ operations: [{ op: "delete", keyUtf8: "guarded" }] })),
+    load("img", { src: `${node}/put?key=guarded&val=changed`, referrerPolicy: "no-referrer" }).catch(() => {}),
+    load("iframe", { src: `${node}/`, name: "frame" }),
+  ]);
+  const form = Object.assign(document.createElement("form"), { method: "post", action: `${node}/v1/kv/guarded/increment`, target: "sink" });
+  await load("iframe", { name: "sink" });
+  document.body.append(form);
+  await new Promise((resolve) => { document.querySelector("[name=sink]").onload = resolve; form.submit(); });
+  return gains;
+}"""

@@ -1,8 +1,9 @@
-// Calls the node that served the page. Credentials stay in this module's memory, so a reload forgets them.
+// Calls the node that served the page. The login is a cookie that scripts cannot read; the password is not kept.
 
 import { sentence } from "./format.js";
 import { base64, bytesOf } from "./words.js";
 
+/** The credentials, only if the browser or the node does not support the cookie. A reload forgets them. */
 let authorization = null;
 
 /** Fires "unauthenticated" when the node asks for a login. */
@@ -16,14 +17,19 @@ export class Failure extends Error {
   }
 }
 
-export const isLoggedIn = () => authorization !== null;
-
-/** Checks a name and a password, and keeps them; without a name, the secret is a token. */
+/** Exchanges a name and a password for the cookie; without a name, the secret is a token. */
 export async function logIn(name, secret) {
   const field = name ? `Basic ${base64(bytesOf(`${name}:${secret}`))}` : `Bearer ${encodeURIComponent(secret)}`;
-  await send("v1/overview", {}, field);
-  authorization = field;
+  // An older node behind the same load balancer accepts the credentials, but does not know the route.
+  await send("v1/login", { method: "POST" }, field).catch(unlessStatus(404));
+  authorization = await send("v1/overview", {}).then(() => null, (error) => (error.status === 401 ? field : null));
 }
+
+export const logOut = () => send("v1/login", { method: "DELETE" }, authorization).catch(unlessStatus(401, ...(authorization ? [404] : [])));
+
+const unlessStatus = (...harmless) => (error) => {
+  if (!harmless.includes(error.status)) throw error;
+};
 
 export async function request(path, options = {}) {
   try {
@@ -37,14 +43,14 @@ export async function request(path, options = {}) {
   }
 }
 
-async function send(path, { body, signal }, credentials) {
+async function send(path, { body, signal, method = body ? "POST" : "GET" }, credentials) {
   const headers = { "Kv-Console": "1" };
   if (credentials) headers.Authorization = credentials;
   if (body) headers["Content-Type"] = "application/json";
   let response, answer;
   try {
-    response = await fetch(path, { method: body ? "POST" : "GET", headers, body: JSON.stringify(body), signal });
-    answer = await response.json();
+    response = await fetch(path, { method, headers, body: JSON.stringify(body), signal });
+    answer = response.status === 204 ? null : await response.json();
   } catch {
     throw new Failure(0, "unreachable", "The node did not answer. If you changed something, check whether it was applied.");
   }

@@ -4,7 +4,7 @@ import { pause, request } from "./api.js";
 import { button, card, h, patch, table } from "./dom.js";
 import { clock } from "./format.js";
 import { typeLabel } from "./types.js";
-import { brief, bytesOf, percentEncoded } from "./words.js";
+import { brief, bytesOf, percentEncoded, wordIn } from "./words.js";
 
 const shownMax = 30;
 const pageEvents = 100;
@@ -44,7 +44,7 @@ export class ChangesView {
       try {
         const start = position ? `from=${encodeURIComponent(position)}&wait=20s` : "from=now";
         const page = await request(`v1/changes/page?${selection}&${start}`, { signal });
-        const events = page.events.map((event) => ({ ...event, name: event.keyUtf8 ?? { base64: event.key } }));
+        const events = page.events.map((event) => ({ ...event, name: wordIn(event, "key") }));
         this.#events = [...events.sort((a, b) => a.time - b.time).reverse(), ...this.#events].slice(0, shownMax);
         // Keys may have changed before a new start.
         if (!position || events.length) this.onEvents(position ? events : null);

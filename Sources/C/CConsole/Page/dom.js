@@ -43,6 +43,17 @@ export function patch(parent, ...children) {
 export const button = (label, onclick, kind = "plain", attributes = {}) =>
   h(`button.${kind}`, { type: "button", onclick, ...attributes }, label);
 
+/** Buttons of which one is pressed; `options` are pairs of a value and its label. */
+export const choices = (label, options, chosen, onChoice) =>
+  h("div.choices", { role: "group", "aria-label": label },
+    options.map(([value, text]) => button(text, () => onChoice(value), "choice", { "aria-pressed": String(value === chosen) })));
+
+/** A row of a list of facts; `before` precedes the value. */
+export const factRow = (label, value, before) => h("div", h("dt", label), h("dd", before, h("span", value)));
+
+/** Sets the commands that a message quotes as code. */
+export const withCode = (text) => text.split(/'(kv(?:ctl|node) [^']*)'/).map((part, index) => (index % 2 ? h("code", part) : part));
+
 export const unseen = (text) => h("span.unseen", text);
 
 /** A table that scrolls sideways on a narrow screen; a heading is a text, or a pair of a text and a class. */
@@ -66,8 +77,11 @@ export function announce(text) {
   document.getElementById("announcements").textContent = text;
 }
 
-/** A labelled choice among the 16 databases of Redis. */
-export function databaseChoice(onchange) {
-  const select = h("select", { onchange }, Array.from({ length: 16 }, (_, number) => h("option", number)));
-  return { select, element: h("label.field", h("span", "Database"), select) };
+/** A labelled menu; `options` are pairs of a value and its label. */
+export function menu(label, options, onchange) {
+  const select = h("select", { onchange }, options.map(([value, text]) => h("option", { value }, text)));
+  return { select, element: h("label.field", h("span", label), select) };
 }
+
+/** A choice among the 16 databases of Redis. */
+export const databaseChoice = (onchange) => menu("Database", Array.from({ length: 16 }, (_, number) => [number, number]), onchange);

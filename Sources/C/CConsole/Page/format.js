@@ -9,7 +9,12 @@ export const rate = (number) => (number < 100_000 ? whole(number) : compact.form
 export const count = (number, one, many = `${one}s`) => `${whole(number)} ${number === 1 ? one : many}`;
 export const percent = (share) => `${share < 0.1 ? (share * 100).toFixed(1) : whole(share * 100)}%`;
 export const clock = (milliseconds) => new Date(milliseconds).toLocaleTimeString("en-GB");
+export const day = (milliseconds) => new Date(milliseconds).toLocaleDateString("en-GB", { dateStyle: "medium" });
 export const sentence = (text) => text[0].toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? "" : ".");
+
+/** A time of today, or else a day and a time. */
+export const moment = (milliseconds, now) => day(milliseconds) === day(now) ? clock(milliseconds)
+  : new Date(milliseconds).toLocaleString("en-GB", { day: "numeric", month: "short", hour: "2-digit", minute: "2-digit" });
 
 export function size(bytes) {
   const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
@@ -23,7 +28,7 @@ export const latency = (microseconds) =>
 
 export function duration(milliseconds) {
   const units = [["day", 86_400_000], ["hour", 3_600_000], ["minute", 60_000]];
-  const [name, length] = units.find(([, length]) => milliseconds >= 2 * length) ?? ["second", 1000];
+  const [name, length] = units.find(([, length]) => milliseconds >= 2 * length || milliseconds === length) ?? ["second", 1000];
   return count(Math.round(milliseconds / length), name);
 }
 

@@ -1,6 +1,7 @@
 // Modal forms. The browser's <dialog> keeps the focus inside, closes on Escape, and returns the focus.
 
 import { button, h, patch, problem } from "./dom.js";
+import { indented, isJSON } from "./json.js";
 import { escaped, isPlain, unescaped } from "./words.js";
 
 /** A field for a word; if the word is not plain text, the field shows and reads escapes. */
@@ -10,9 +11,15 @@ export function wordField(label, word = "", { isLong = false, isFixed = false } 
   const input = isLong ? h("textarea.mono", { rows: 8, ...attributes }) : h("input.mono", attributes);
   input.value = hasEscapes ? escaped(word) : word;
   const hint = hasEscapes && h("small", "This is not plain text. Write a byte as \\xff, and a backslash as \\\\.");
+  const shown = input.value;
+  const indent = () => isJSON(input.value) && (input.value = indented(input.value));
   return {
-    element: h("label.field", h("span", label), input, hint),
-    read: () => (hasEscapes ? unescaped(input.value) : input.value),
+    element: [
+      h("label.field", h("span", label), input, hint),
+      isLong && !hasEscapes && isJSON(word) && h("div", button("Indent the JSON", indent, "quiet")),
+    ],
+    isEdited: () => input.value !== shown,
+    read: () => (input.value === shown ? word : hasEscapes ? unescaped(input.value) : input.value),
   };
 }
 

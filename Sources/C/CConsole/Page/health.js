@@ -1,17 +1,28 @@
 // Judges an overview: the state of each node and group, the problems, and one verdict. Levels are good, warn and bad.
 
 import { clock, count, named, sentence } from "./format.js";
+import { repairOutlook } from "./repair.js";
 
-export function judge({ cluster, failure, answeredAt }) {
+export function judge({ cluster, failure, now }) {
   const nodes = cluster.nodes.map((node) => {
     const seen = failure && node.id === cluster.node ? { ...node, contact: "silent", pulse: null, rates: null, leads: [] } : node;
     return { ...seen, ...stateOf(seen), ...(failure && seen.contact === "up" && { state: "Was up" }) };
   });
   const groups = judgeGroups(cluster.layout, nodes);
-  const problems = [...missingNodes(nodes), ...alarms(nodes)];
-  const verdict = failure ? lostContact(cluster, failure, answeredAt) : verdictOf(cluster, nodes, groups, problems);
-  return { nodes, groups, problems, verdict };
+  const zones = lostZones(nodes);
+  const problems = [...missingNodes(nodes, zones), repairOutlook(cluster.repair, nodes, groups, now) ?? [], ...alarms(nodes)].flat();
+  const verdict = failure ? lostContact(cluster, failure, now) : verdictOf(cluster, nodes, groups, zones, problems);
+  return { nodes, groups, lostZones: zones, problems, verdict };
 }
+
+/** The zones in which no node is up. */
+function lostZones(nodes) {
+  const members = nodes.filter((node) => node.zone && node.change !== "awaited");
+  return [...new Set(members.map((node) => node.zone))].sort()
+    .filter((zone) => members.every((node) => node.zone !== zone || node.contact !== "up"));
+}
+
+const areDown = (zones) => `${named("Zone", zones)} ${zones.length === 1 ? "is" : "are"} down`;
 
 function stateOf({ contact, change, pulse }) {
   if (change === "awaited") return { level: "warn", state: "Awaited" };
@@ -40,18 +51,23 @@ function judgeGroups(layout, nodes) {
   });
 }
 
-function missingNodes(nodes) {
+function missingNodes(nodes, zones) {
+  // If each lost zone has only one node, the node is the better headline.
+  const zoned = nodes.filter((node) => zones.includes(node.zone) && node.level === "bad");
+  const outage = zoned.length > zones.length ? zoned : [];
+  const advice = `No node there answers: ${named("node", outage.map((node) => node.id))}. Check the zone's power and network.`;
   const remedies = {
     Down: "Start the node again, or check the network to it. If its disk is lost, use 'kvctl member replace'.",
     "Not answering": "The node is connected, but did not answer in time. Check whether its host is overloaded, frozen or cut off.",
     Awaited: "The node was added to the cluster, but has not called yet. Start it with 'kvnode --join'.",
   };
-  return Object.entries(remedies).flatMap(([state, text]) => {
-    const found = nodes.filter((node) => node.state === state);
+  const single = Object.entries(remedies).flatMap(([state, text]) => {
+    const found = nodes.filter((node) => node.state === state && !outage.includes(node));
     if (!found.length) return [];
     const title = `${named("Node", found.map((node) => node.id))} ${found.length === 1 ? "is" : "are"} ${state.toLowerCase()}`;
     return { level: found[0].level, title, text, isOfNodes: true };
   });
+  return outage.length ? [{ level: "bad", title: areDown(zones), text: advice, isOfNodes: true }, ...single] : single;
 }
 
 /** One problem for each kind of alarm, with the text of the first node that raises it. */
@@ -80,13 +96,15 @@ function lostContact(cluster, failure, answeredAt) {
   };
 }
 
-function verdictOf(cluster, nodes, groups, problems) {
+function verdictOf(cluster, nodes, groups, zones, problems) {
   const shardsOf = (chosen) => chosen.reduce((sum, group) => sum + group.shards.length, 0);
   const share = (number) => `${number === cluster.layout.owners.length ? "all" : `${number} of`} ${count(cluster.layout.owners.length, "shard")}`;
   const upCount = nodes.filter((node) => node.contact === "up").length;
-  const up = nodes.length === 1 ? "The only node is up." : upCount === nodes.length ? `All ${upCount} nodes are up.`
+  const running = nodes.length === 1 ? "The only node is up." : upCount === nodes.length ? `All ${upCount} nodes are up.`
     : `${upCount} of ${nodes.length} nodes ${upCount === 1 ? "is" : "are"} up.`;
   const lost = groups.filter((group) => group.spare < 0);
+  const isZoneHeadline = !lost.length && problems[0]?.title === areDown(zones);
+  const up = zones.length && !isZoneHeadline ? `${areDown(zones)}. ${running}` : running;
   if (lost.length) {
     const what = shardsOf(lost) ? share(shardsOf(lost)) : named("group", lost.map((group) => group.id));
     const effect = shardsOf(lost) ? "The keys of those shards cannot be read or written" : "The cluster cannot be reconfigured";

@@ -1,30 +1,34 @@
-// The page for browsing keys. Its address holds the database, the prefix and the open key.
+// The page for browsing keys. Its address holds the database, the prefix, the filters and the open key.
 
 import { changeIfUnchanged } from "./api.js";
 import { ChangesView } from "./changes.js";
-import { button, databaseChoice, h, patch, problem } from "./dom.js";
+import { button, databaseChoice, h, menu } from "./dom.js";
 import { openForm, wordField } from "./forms.js";
-import { listKeys } from "./listing.js";
-import { Pager } from "./pager.js";
-import { collections, typeLabel } from "./types.js";
+import { KeyList } from "./listing.js";
+import { collections, typeLabel, typeNames } from "./types.js";
 import { ValueView } from "./value.js";
-import { brief, escaped, isSame, unescaped } from "./words.js";
+import { escaped, isSame, unescaped } from "./words.js";
 
 const typingMilliseconds = 250;
+const typeOptions = typeNames.map((name) => [name, typeLabel(name)]);
+const delimiters = [":", "/", ".", "-", "_", "none"];
+const defaults = { db: "0", prefix: "", type: "", by: ":" };
 
 export function keysPage() {
-  let database, prefix, pager, value, changes, typing;
-  let listed = { keys: [] };
-  let listCount = 0;
+  let chosen, list, value, changes, typing;
 
   const address = (choices) => {
-    const all = { db: database, prefix, ...choices };
-    return `#/keys?${new URLSearchParams(Object.entries(all).filter(([name, text]) => text || name === "key"))}`;
+    const all = Object.entries({ ...chosen, ...choices }).filter(([name, text]) => text !== defaults[name]);
+    return `#/keys?${new URLSearchParams(all)}`;
   };
-  const linkTo = (name) => address({ key: escaped(name) });
-  const search = () => location.replace(address({ db: Number(choice.select.value), prefix: input.value }));
+  const links = { key: (name) => address({ key: escaped(name) }), folder: (name) => address({ prefix: escaped(name) }) };
+  const search = () => location.replace(address(Object.fromEntries(Object.entries(controls).map(([name, control]) => [name, control.value]))));
 
-  const choice = databaseChoice(search);
+  const menus = {
+    db: databaseChoice(search),
+    type: menu("Type", [["", "all"], ...typeOptions], search),
+    by: menu("Folders by", delimiters.map((text) => [text, text]), search),
+  };
   const input = h("input.mono", {
     type: "search", placeholder: "user:", spellcheck: "false", autocapitalize: "off",
     oninput() {
@@ -32,83 +36,70 @@ export function keysPage() {
       typing = setTimeout(search, typingMilliseconds);
     },
   });
-  const list = h("section.card.key-list", { "aria-label": "Keys" });
+  const controls = { db: menus.db.select, prefix: input, type: menus.type.select, by: menus.by.select };
+  const [listPlace, feed] = [h("div"), h("div")];
   const detail = h("section.card", { id: "value", "aria-label": "The open key" });
-  const feed = h("div");
   const element = h("div.stack",
     h("h1.unseen", "Keys"),
-    h("form.toolbar", { role: "search", onsubmit: (event) => (event.preventDefault(), search(), loadList()) },
-      choice.element, h("label.field.grow", h("span", "Keys that start with"), input), button("New key", create, "primary")),
-    h("div.browser", list, h("div.stack", detail, feed)));
-
-  async function loadList() {
-    const number = ++listCount;
-    const page = await listKeys(database, unescaped(prefix), pager.cursor).catch((error) => ({ keys: [], error }));
-    if (number !== listCount) return;
-    listed = page;
-    drawList();
-  }
-
-  function drawList() {
-    const { keys, next, error } = listed;
-    const absence = pager.cursor ? "There are no more keys." : prefix ? "No key starts with this prefix." : "This database has no keys yet.";
-    patch(list,
-      error ? problem(error) : !keys.length ? h("p.empty", absence) : h("ul", keys.map(({ name, type }) =>
-        h("li", h("a", { href: linkTo(name), "aria-current": Boolean(value) && isSame(name, value.name) && "true" },
-          h("span.mono", brief(name) || "(the empty key)"), " ", h("span.type", typeLabel(type)))))),
-      pager.controls("Pages of keys", next, loadList));
-  }
+    h("form.toolbar.filters", { role: "search", onsubmit: (event) => (event.preventDefault(), search(), list.load()) },
+      menus.db.element, h("label.field.grow", h("span", "Keys that start with"), input), menus.type.element, menus.by.element,
+      button("New key", create, "primary")),
+    h("div.browser", listPlace, h("div.stack", detail, feed)));
 
   function follow(events) {
-    const isOutdated = (event) => listed.keys.find((key) => isSame(key.name, event.name))?.type !== event.type;
-    if (!events || events.some(isOutdated)) loadList();
+    list.follow(events);
     if (value && (!events || events.some((event) => event.kind === "flush" || isSame(event.name, value.name)))) value.load();
   }
 
   function create() {
-    const name = wordField("Key", prefix);
-    const type = h("select", { onchange: showFields }, ["string", ...Object.keys(collections)].map((one) => h("option", { value: one }, typeLabel(one))));
-    const place = h("div.stack");
+    const name = wordField("Key", chosen.prefix);
+    const { select: type, element: typeField } = menu("Type", typeOptions, showFields);
+    const place = h("div");
     let fields;
     function showFields() {
       fields = collections[type.value]?.fields.map((label) => wordField(label)) ?? [wordField("Value", "", { isLong: true })];
-      place.replaceChildren(...fields.map((field) => field.element));
+      place.replaceChildren(h("div.stack", fields.map((field) => field.element)));
     }
     async function submit() {
       const [key, words] = [unescaped(name.read()), fields.map((field) => field.read())];
       if (key === "") throw new Error("Give the key a name.");
       const commands = collections[type.value]?.add(key, words) ?? [["SET", key, words[0]]];
-      if (!(await changeIfUnchanged({ database, name: key, version: "0" }, commands))) {
+      if (!(await changeIfUnchanged({ database: Number(chosen.db), name: key, version: "0" }, commands))) {
         throw new Error("This key already exists, so nothing was saved. Choose another name, or open the key to edit it.");
       }
-      location.assign(linkTo(key));
-      loadList();
+      location.assign(links.key(key));
+      list.load();
     }
     showFields();
-    openForm({ title: "New key", action: "Create", content: [name.element, h("label.field", h("span", "Type"), type), place], submit });
+    openForm({ title: "New key", action: "Create", content: [name.element, typeField, place], submit });
   }
 
   async function show(query) {
-    const chosen = [Number(query.get("db")) & 15, query.get("prefix") ?? ""];
-    const isNewList = chosen[0] !== database || chosen[1] !== prefix;
-    [database, prefix] = chosen;
-    value = query.has("key") ? new ValueView(database, unescaped(query.get("key")), loadList) : null;
+    const among = (name, allowed) => (allowed.includes(query.get(name)) ? query.get(name) : defaults[name]);
+    const asked = { db: `${Number(query.get("db")) & 15}`, prefix: query.get("prefix") ?? "", type: among("type", typeNames), by: among("by", delimiters) };
+    const isNewList = Object.keys(asked).some((name) => asked[name] !== chosen?.[name]);
+    const hadFocus = listPlace.contains(document.activeElement);
+    chosen = asked;
+    const [database, prefix] = [Number(chosen.db), unescaped(chosen.prefix)];
+    value?.stop();
+    value = query.has("key") ? new ValueView(database, unescaped(query.get("key")), () => list.load()) : null;
     detail.replaceChildren(value?.element ?? h("p.empty", "Choose a key to see its value."));
     detail.classList.toggle("unchosen", !value);
     if (isNewList) {
-      choice.select.value = database;
-      if (document.activeElement !== input) input.value = prefix;
-      pager = new Pager();
+      for (const [name, control] of Object.entries(controls)) if (control !== input || document.activeElement !== input) control.value = chosen[name];
+      list?.stop();
       changes?.stop();
-      changes = new ChangesView(database, unescaped(prefix), linkTo, follow);
+      list = new KeyList({ database, prefix, type: chosen.type, delimiter: chosen.by === "none" ? "" : chosen.by }, links);
+      changes = new ChangesView(database, prefix, links.key, follow);
+      listPlace.replaceChildren(list.element);
       feed.replaceChildren(changes.element);
-      loadList();
-    } else {
-      drawList();
+      list.load();
+      if (hadFocus) list.element.focus({ preventScroll: true });
     }
+    list.mark(value?.name);
     await value?.load();
     if (!isNewList) detail.querySelector("h2")?.focus();
   }
 
-  return { element, show, leave: () => (clearTimeout(typing), changes.stop()) };
+  return { element, show, leave: () => (clearTimeout(typing), [list, value, changes].forEach((part) => part?.stop())) };
 }

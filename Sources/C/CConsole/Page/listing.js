@@ -1,41 +1,135 @@
-// Lists the keys of one database through GET /v1/kv. Unlike a cursor of SCAN, a key stays valid as the start of a page.
+// The list of keys and folders. Unlike a cursor of SCAN, a key stays valid as the start of a page.
 
-import { request } from "./api.js";
-import { bytesOf, percentEncoded, wordOf } from "./words.js";
+import { request, runCommands } from "./api.js";
+import { button, h, patch, problem, unseen } from "./dom.js";
+import { count, duration, size, whole } from "./format.js";
+import { Pager } from "./pager.js";
+import { collections, typeLabel } from "./types.js";
+import { brief, bytesOf, isSame, percentEncoded, startsWith, wordIn, wordOf } from "./words.js";
 
-const pageKeys = 50;
+const pageEntries = 50;
+const folderShape = "M2 4.5A1.5 1.5 0 0 1 3.5 3h2.8l1.5 1.7h4.7A1.5 1.5 0 0 1 14 6.2v5.3a1.5 1.5 0 0 1-1.5 1.5h-9A1.5 1.5 0 0 1 2 11.5z";
 
-// That route shows the keys of the databases 1 to 15 behind a prefix. docs/formats/tablet-rows.md
-const reserved = [0xff, ...bytesOf("kv:db:"), 0xff];
-const afterReserved = [0xff, ...bytesOf("kv:db;")];
+export class KeyList {
+  element = h("section.card.key-list", { "aria-label": "Keys", tabindex: -1 });
+  #pager = new Pager();
+  #page = { entries: [], isLoading: true };
+  #loadCount = 0;
+  #openKey;
 
-function databasePrefix(database) {
-  if (database === 0) return [];
-  let crc = 0;
-  for (const byte of [...reserved, database]) {
-    crc ^= byte << 8;
-    for (let bit = 0; bit < 8; bit++) crc = ((crc << 1) ^ (crc & 0x8000 ? 0x1021 : 0)) & 0xffff;
+  /** `selection` has the database, prefix, delimiter and type. `links` gives the addresses of a `key` and a `folder`. */
+  constructor(selection, links) {
+    Object.assign(this, { selection, links });
   }
-  return [...reserved, database, crc >> 8, crc & 0xff];
+
+  /** Fills a page. A rare type takes many requests, and the list then shows the progress. */
+  async load() {
+    const number = ++this.#loadCount;
+    const page = { entries: [], examined: 0, next: this.#pager.cursor };
+    try {
+      for (let requestCount = 1; ; requestCount++) {
+        await this.#extend(page);
+        if (number !== this.#loadCount) return;
+        page.isSearching = page.next !== undefined && page.entries.length < pageEntries;
+        page.wasSlow = requestCount > 1;
+        if (!page.isSearching) break;
+        this.#show(page);
+      }
+    } catch (error) {
+      Object.assign(page, { error, isSearching: false });
+    }
+    if (number === this.#loadCount) this.#show(page);
+  }
+
+  async #extend(page) {
+    const { database, prefix, delimiter, type } = this.selection;
+    const bytes = Object.entries({ prefix, delimiter, start: page.next ?? "" }).map(([name, word]) => `${name}=${percentEncoded(bytesOf(word))}`);
+    const answer = await request(`v1/browse?database=${database}&limit=${pageEntries - page.entries.length}&${bytes.join("&")}${type && `&type=${type}`}`);
+    const entries = answer.entries.map((entry) => ({ ...entry, name: wordIn(entry, entry.type ? "key" : "folder") }));
+    await measure(database, entries.filter((entry) => entry.type));
+    page.entries.push(...entries);
+    page.examined += answer.examined;
+    page.next = answer.next === undefined ? undefined : { base64: answer.next };
+  }
+
+  #show(page) {
+    this.#page = { ...page, entries: [...page.entries] };
+    this.#draw();
+  }
+
+  stop() {
+    this.#loadCount++;
+    if (this.#page.isSearching) this.#show({ ...this.#page, isSearching: false, isStopped: true });
+  }
+
+  /** Highlights the open key. */
+  mark(name) {
+    this.#openKey = name;
+    this.#draw();
+  }
+
+  /** Reloads the page if these changes may affect it; null stands for unknown changes. A long search is not repeated. */
+  follow(events) {
+    const { entries, isSearching, isStopped, wasSlow } = this.#page;
+    const isCovered = ({ name, type }) => entries.some((entry) =>
+      entry.type ? entry.type === type && isSame(entry.name, name) : !entry.exact && startsWith(name, entry.name));
+    if (!isSearching && !isStopped && !wasSlow && !events?.every((event) => event.kind !== "flush" && isCovered(event))) this.load();
+  }
+
+  #draw() {
+    const { entries, next, error, examined, isLoading, isSearching, isStopped } = this.#page;
+    const folders = this.#folders();
+    const hiddenCount = bytesOf(folders.at(-1) ?? "").length;
+    patch(this.element,
+      h("nav.path", { "aria-label": "Folders", hidden: !folders.length },
+        h("a", { href: this.links.folder("") }, "All keys"),
+        folders.map((name, index) => h("a", { href: this.links.folder(name) }, brief(rest(name, bytesOf(folders[index - 1] ?? "").length), 40)))),
+      h("ul", entries.map((entry) => h("li", this.#row(entry, hiddenCount)))),
+      error ? problem(error)
+        : isSearching || isStopped ? h("div.progress", h("span.muted", `${isStopped ? "Stopped after" : "Searched"} ${count(examined, "key")}`),
+          isSearching && button("Stop", () => this.stop()))
+        : !entries.length && h("p.empty", isLoading ? "Loading…" : this.#absence()),
+      !isSearching && this.#pager.controls("Pages of keys", error ? undefined : next, () => this.load()));
+  }
+
+  #absence() {
+    const { prefix, type } = this.selection;
+    if (this.#pager.cursor) return "There are no more keys.";
+    return type ? `No ${typeLabel(type)} was found here.` : prefix ? "No key starts with this prefix." : "This database has no keys yet.";
+  }
+
+  /** The folders that contain the prefix, outermost first. */
+  #folders() {
+    const [bytes, [mark]] = [bytesOf(this.selection.prefix), bytesOf(this.selection.delimiter)];
+    return [...bytes.keys()].filter((index) => bytes[index] === mark).map((index) => wordOf(bytes.subarray(0, index + 1)));
+  }
+
+  /** Shows a name without its folder; screen readers get the whole name. */
+  #row({ name, type, count: keyCount, exact, length, expiresAt }, hiddenCount) {
+    const bytes = bytesOf(name);
+    const cut = bytes.length > hiddenCount ? hiddenCount : 0;
+    const label = h("span.mono", unseen(brief(wordOf(bytes.subarray(0, cut)))), brief(rest(name, cut)) || "(the empty key)");
+    if (!type) {
+      return h("a.folder", { href: this.links.folder(name) },
+        h("svg", { viewBox: "0 0 16 16", "aria-hidden": "true" }, h("path", { d: folderShape })), label, " ",
+        h("span.muted", exact ? count(keyCount, "key") : `${whole(keyCount)}+ keys`));
+    }
+    const kind = collections[type];
+    const facts = [
+      length !== undefined && (kind ? count(length, ...kind.unit) : size(length)),
+      expiresAt && `expires in ${duration(Math.max(0, expiresAt - Date.now()))}`,
+    ];
+    return h("a.key", { href: this.links.key(name), "aria-current": this.#openKey !== undefined && isSame(name, this.#openKey) && "true" },
+      label, " ", h(`span.type.is-${type}`, typeLabel(type)), " ", h("span.muted", facts.filter(Boolean).join(" · ")));
+  }
 }
 
-/** The names and types of a page of keys, and `next`, the start of the following page if there is one. */
-export async function listKeys(database, prefix, start = []) {
-  const hidden = databasePrefix(database);
-  const selection = `keys_only&limit=${pageKeys + 1}&prefix=${percentEncoded([...hidden, ...bytesOf(prefix)])}`;
-  const read = async (from) => {
-    const { items, hasMore } = await request(`v1/kv?${selection}&start=${percentEncoded(from)}`);
-    return { hasMore, rows: items.map(({ key, type = "string" }) => ({ stored: bytesOf({ base64: key }), type })) };
-  };
-  let { rows, hasMore } = await read(start);
-  const foreign = database === 0 ? rows.findIndex((row) => reserved.every((byte, index) => row.stored[index] === byte)) : -1;
-  if (foreign >= 0) {
-    const rest = await read(afterReserved);
-    [rows, hasMore] = [[...rows.slice(0, foreign), ...rest.rows], rest.hasMore];
-  }
-  const shown = rows.slice(0, pageKeys);
-  return {
-    keys: shown.map(({ stored, type }) => ({ name: wordOf(stored.subarray(hidden.length)), type })),
-    next: shown.length && (hasMore || rows.length > pageKeys) ? [...shown.at(-1).stored, 0] : undefined,
-  };
+const rest = (name, byteCount) => wordOf(bytesOf(name).subarray(byteCount));
+
+/** Adds `length` to each key. A key gets none if the user may not ask for it, or if its type has just changed. */
+async function measure(database, keys) {
+  if (!keys.length) return;
+  const commands = keys.map(({ name, type }) => [collections[type]?.length ?? "STRLEN", name]);
+  const { replies } = await runCommands(database, commands).catch(() => ({ replies: [] }));
+  replies.forEach((reply, index) => reply?.number && (keys[index].length = Number(reply.number)));
 }

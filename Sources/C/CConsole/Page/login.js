@@ -18,7 +18,7 @@ export function loginPage(onDone) {
   }
   return h("form.card.login", { onsubmit },
     h("h1", "Log in"),
-    h("p.muted", "This cluster is secured. To use a token, leave the user name empty."),
+    h("p.muted", "This cluster is secured. To use a token, leave the user name empty. A login lasts 12 hours."),
     !isSecureContext && h("p.notice.warn", "This connection is not encrypted, so others on the network can read your password."),
     h("label.field", h("span", "User name"), name),
     h("label.field", h("span", "Password or token"), secret),

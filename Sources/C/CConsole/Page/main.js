@@ -2,16 +2,18 @@
 //
 // A page is {element, show?(query), update?(monitor, judged), leave?(), isKept?}.
 
-import { isLoggedIn, session } from "./api.js";
+import { logOut, session } from "./api.js";
 import { commandsPage } from "./commands.js";
 import { announce, button, h, patch, problem } from "./dom.js";
+import { eventsPage } from "./events.js";
+import { openForm } from "./forms.js";
 import { judge } from "./health.js";
 import { keysPage } from "./keys.js";
 import { loginPage } from "./login.js";
 import { Monitor } from "./monitor.js";
 import { overviewPage } from "./overview.js";
 
-const makers = new Map([["#/", overviewPage], ["#/keys", keysPage], ["#/commands", commandsPage]]);
+const makers = new Map([["#/", overviewPage], ["#/events", eventsPage], ["#/keys", keysPage], ["#/commands", commandsPage]]);
 const [content, navigation, header] = ["content", "pages", "session"].map((id) => document.getElementById(id));
 const pages = new Map();
 let monitoring, monitor, judged, path;
@@ -60,8 +62,14 @@ function update() {
   patch(document.getElementById("cluster"), cluster.clusterName === "kv" ? "console" : cluster.clusterName);
   patch(header,
     h("span", path !== "#/" && h(`a.badge.${level}`, { href: "#/" }, title)),
-    isLoggedIn() && [h("span.muted.user", cluster.user), button("Log out", () => location.reload(), "quiet")]);
+    cluster.loggedIn && [h("span.muted.user", cluster.user), button("Log out", endLogin, "quiet")]);
   pages.get(path).update?.(monitor, judged);
+}
+
+/** Only a node can end the login, so a failure must not look like a logout. */
+function endLogin() {
+  const submit = () => logOut().then(() => location.reload());
+  submit().catch((error) => openForm({ title: "You are still logged in", action: "Try again", content: problem(error), submit }));
 }
 
 session.addEventListener("unauthenticated", () => {

@@ -2,7 +2,8 @@
 
 import { pause, request } from "./api.js";
 
-export const historyMilliseconds = 120_000;
+/** How long the rates of each second are kept. */
+export const liveMilliseconds = 120_000;
 const intervalMilliseconds = 1000;
 const timeoutMilliseconds = 3000;
 /** An average over a longer time than this would not describe the present. */
@@ -13,10 +14,12 @@ export class Monitor {
   cluster = null;
   /** Why the last question failed; null if it was answered. */
   failure = null;
-  answeredAt = 0;
-  /** The whole cluster's traffic, oldest first. */
-  history = [];
+  /** The time of the last answer by the node's clock, because the browser's clock may differ. */
+  now = 0;
+  /** The whole cluster's traffic in each second, oldest first. */
+  live = [];
   #samples = new Map();
+  #sizes = new Map();
 
   /** Calls `onChange` after every question, until `signal` is aborted. */
   async run(signal, onChange) {
@@ -43,10 +46,18 @@ export class Monitor {
       node.rates = last?.pulse.uptimeMs === node.pulse.uptimeMs ? last.rates : last && rates(last.pulse, node.pulse);
       samples.set(node.id, node);
     }
-    [this.cluster, this.#samples, this.failure, this.answeredAt] = [cluster, samples, null, Date.now()];
-    this.history = this.history.filter((point) => point.at > this.answeredAt - historyMilliseconds);
+    [this.cluster, this.#samples, this.failure, this.now] = [cluster, samples, null, cluster.nowMs ?? Date.now()];
+    this.#sizes = new Map(cluster.nodes.map((node) => [node.id, (node.size = this.#sizeOf(node))]));
+    this.live = this.live.filter((point) => point.at > this.now - liveMilliseconds);
     const measured = cluster.nodes.flatMap((node) => node.rates ?? []);
-    if (measured.length) this.history.push({ at: this.answeredAt, ...total(measured, cluster.latencyBoundsUs) });
+    if (measured.length) this.live.push({ at: this.now, ...total(measured, cluster.latencyBoundsUs) });
+  }
+
+  /** A node's data is still on its disk while it is down, so the node keeps its last known size. */
+  #sizeOf({ id, pulse, last }) {
+    if (pulse) return { bytes: pulse.dataBytes, at: this.now };
+    const seen = this.#sizes.get(id);
+    return last && !(seen?.at > last.seenAtMs) ? { bytes: last.dataBytes, at: last.seenAtMs } : seen;
   }
 }
 
@@ -64,7 +75,8 @@ function rates(before, after) {
   };
 }
 
-function total(measured, bounds) {
+/** Adds up rates, and computes the quantiles of their latencies. */
+export function total(measured, bounds) {
   const sum = (pick) => measured.reduce((all, one) => all + pick(one), 0);
   const counts = [...bounds, Infinity].map((_, bucket) => sum((one) => one.latency[bucket] ?? 0));
   return {

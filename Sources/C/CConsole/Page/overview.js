@@ -1,37 +1,41 @@
 // The first page: whether all is well, how busy the cluster is, and what it consists of.
 
-import { card, h, patch, table } from "./dom.js";
+import { backupsCard, backupsFeed } from "./backups.js";
+import { card, h, patch, table, withCode } from "./dom.js";
+import { eventsCard, eventsFeed } from "./events.js";
 import { clock, latency, named, sentence, size } from "./format.js";
 import { groupsCard } from "./groups.js";
+import { History } from "./history.js";
+import { hotCard, hotFeed } from "./hot.js";
 import { bar, nodesSection } from "./nodes.js";
-import { trafficCards } from "./traffic.js";
+import { trafficSection } from "./traffic.js";
 
 const listedMax = 8;
 const symbols = { good: "M7 12.5l3.5 3.5 6.5-7.5", warn: "M12 6.5v7M12 17.5h0", bad: "M8 8l8 8M16 8l-8 8" };
 
 export function overviewPage() {
   const element = h("div.stack");
-  let last;
-  const view = {
-    change(choices) {
-      Object.assign(view, choices);
-      update(...last);
-    },
-  };
+  const stop = new AbortController();
+  const redraw = () => last && update(...last);
+  const view = { change: (choices) => (Object.assign(view, choices), redraw()) };
+  const [history, events, backups] = [new History(stop.signal, redraw), eventsFeed(stop.signal, redraw), backupsFeed(stop.signal, redraw)];
+  let last, hot;
 
   function update(monitor, judged) {
     last = [monitor, judged];
-    const { cluster, failure } = monitor;
+    const { cluster, failure, now } = monitor;
+    if (cluster.administrator) hot ??= hotFeed(stop.signal, redraw);
     patch(element,
       verdict(judged, failure && otherConsoles(judged.nodes)),
       h(failure ? "div.stack.stale" : "div.stack",
-        trafficCards(monitor),
-        nodesSection(judged.nodes, cluster.node, view),
+        trafficSection(monitor, history.points, view),
+        h("div.trio", eventsCard(events, now), hotCard(hot), backupsCard(backups, now)),
+        nodesSection(judged, monitor, view),
         groupsCard(judged.groups, cluster.layout.owners, view),
         h("div.pair", transfers(cluster), slowRequests(cluster))));
   }
 
-  return { element, update };
+  return { element, update, leave: () => stop.abort() };
 }
 
 function verdict({ verdict: { level, title, text }, problems }, links) {
@@ -42,9 +46,6 @@ function verdict({ verdict: { level, title, text }, problems }, links) {
     !links && problems.length > 0 && h("ul.problems", { "aria-label": "Problems and their remedies" },
       problems.map((problem) => h("li", h("b", problem.title === title ? "What to do" : problem.title), h("p", withCode(problem.text))))));
 }
-
-/** Sets the commands that a message quotes as code. */
-const withCode = (text) => text.split(/'(kv(?:ctl|node) [^']*)'/).map((part, index) => (index % 2 ? h("code", part) : part));
 
 function otherConsoles(nodes) {
   const others = nodes.filter((node) => node.contact === "up" && node.http).slice(0, listedMax);

@@ -2,7 +2,7 @@
 //
 // An element is an array with one word for each of `columns`. `page` gives the command for the page at a cursor, and `read`
 // turns its reply into elements and the next cursor. `fields` are the labels in the form for a new element, and
-// `editable` is the column that `edit` changes.
+// `editable` is the column that `edit` changes. A search ignores the columns before `firstSearched`.
 
 import { brief } from "./words.js";
 
@@ -26,7 +26,7 @@ export const collections = {
     remove: (key, [field]) => [["HDEL", key, field]],
   },
   list: {
-    label: "list", unit: ["element"], columns: ["Index", "Element"], fields: ["Element"], editable: 1, length: "LLEN",
+    label: "list", unit: ["element"], columns: ["Index", "Element"], fields: ["Element"], editable: 1, firstSearched: 1, length: "LLEN",
     page: (key, size, start = 0) => ["LRANGE", key, `${start}`, `${start + size}`],
     read: (reply, size, start = 0) => ranged(reply.map((word, index) => [`${start + index}`, word]), size, start + size),
     add: (key, [element]) => [["RPUSH", key, element]],
@@ -61,6 +61,7 @@ export const collections = {
   },
 };
 
-const entryText = (flat) => pairs(flat).map(([field, value]) => `${brief(field)}: ${brief(value, 1000)}`).join("\n");
+const entryText = (flat) => pairs(flat).map(([field, value]) => `${brief(field)}: ${brief(value, Infinity)}`).join("\n");
 
+export const typeNames = ["string", ...Object.keys(collections)];
 export const typeLabel = (type) => collections[type]?.label ?? type;

@@ -21,6 +21,14 @@ export function textOf(bytes, isCut = false) {
 
 export const wordOf = (bytes) => textOf(bytes) ?? { base64: base64(bytes) };
 
+/** The word in an answer's field, which is base64 and has a second field if it is also text. */
+export const wordIn = (answer, field) => answer[`${field}Utf8`] ?? { base64: answer[field] };
+
+export function startsWith(word, start) {
+  const bytes = bytesOf(word);
+  return bytesOf(start).every((byte, index) => bytes[index] === byte);
+}
+
 export const isSame = (one, other) => (one.base64 ? one.base64 === other.base64 : one === other);
 
 /** Whether a text area shows this word, and gives it back unchanged. */
