@@ -84,7 +84,7 @@ groups:
   - name: kv-alarms
     rules:
       - alert: KVAlarm
-        expr: kv_alarm{job="kv", alarm!~"group_stopped|tablet_failing|log_disk_full|commit_stalled|superseded|cluster_diverged|no_majority|slots_locked"} == 1
+        expr: kv_alarm{job="kv", alarm!~"backup_behind|group_stopped|tablet_failing|log_disk_full|commit_stalled|superseded|cluster_diverged|no_majority|slots_locked"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -96,6 +96,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} raised {{ $labels.alarm }}"
           description: "See kvctl status or GET /readyz for details."
+      # Every node judges the backups, and one that is cut off from the others knows too little.
+      - alert: KVBackupBehind
+        expr: avg(kv_alarm{job="kv", alarm="backup_behind"}) >= 0.5
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "the scheduled backups have fallen behind"
+          description: "Recent writes may not be restorable. kvctl snapshot status gives the cause."
       - alert: KVDiskFillsUp
         expr: >-
           predict_linear(kv_disk_free_bytes{job="kv"}[1h], 6 * 3600) < 0

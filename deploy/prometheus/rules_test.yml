@@ -380,3 +380,20 @@ tests:
             exp_annotations:
               summary: "a raised slots_locked"
               description: "See kvctl status or GET /readyz for details."
+
+  - name: the backups fall behind, which one node alone does not prove
+    interval: 1m
+    input_series:
+      - {series: 'kv_alarm{job="kv", instance="a", alarm="backup_behind"}', values: "1x20"}
+      - {series: 'kv_alarm{job="kv", instance="b", alarm="backup_behind"}', values: "0x9 1x10"}
+      - {series: 'kv_alarm{job="kv", instance="c", alarm="backup_behind"}', values: "0x9 1x10"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: KVBackupBehind}
+      - {eval_time: 16m, alertname: KVAlarm}
+      - eval_time: 16m
+        alertname: KVBackupBehind
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "the scheduled backups have fallen behind"
+              description: "Recent writes may not be restorable. kvctl snapshot status gives the cause."

@@ -261,12 +261,14 @@ extension KVClient {
 
     /// Tries each node in turn until one accepts an idempotent change, or the request times out.
     ///
-    /// `mayHaveBeenDone` is true if an earlier attempt had an unknown outcome.
+    /// `mayHaveBeenDone` is true if an earlier attempt had an unknown outcome. A node that has received the change gets
+    /// at least `waiting` to answer.
     func order(
         _ method: String,
         _ path: String,
         _ body: [String: String]?,
-        force: Bool = false
+        force: Bool = false,
+        waiting: Duration = .zero
     ) async throws(ClientError) -> (answer: [UInt8], mayHaveBeenDone: Bool) {
         let deadline = ContinuousClock.now + configuration.requestTimeout
         let bytes = body.map { Self.encode($0, force: force) }
@@ -276,7 +278,8 @@ extension KVClient {
             for endpoint in await adminEndpoints(until: deadline) {
                 guard failure.leavesTime(left(deadline), of: configuration.requestTimeout) else { break asking }
                 do throws(ClientError) {
-                    let answer = try await http.send(method, path, bytes, to: endpoint, within: left(deadline))
+                    let limit = max(left(deadline), waiting)
+                    let answer = try await http.send(method, path, bytes, to: endpoint, within: limit)
                     if (200..<300).contains(answer.status) { return (Array(answer.body), failure.mayHaveBeenDone) }
                     throw .httpStatus(answer.status, message: HTTPAccess.message(answer))
                 } catch {

@@ -56,6 +56,12 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case oneZone = "one_zone"
     /// The placement driver has started no step towards an unmet goal for an hour.
     case placementStuck = "placement_stuck"
+    /// The scheduled backups have fallen behind.
+    case backupBehind = "backup_behind"
+    /// This node cannot use a setting that the cluster stores.
+    case settingRefused = "setting_refused"
+    /// One slot causes over half of the load of a busy node.
+    case hotSlot = "hot_slot"
 }
 
 /// A threshold with hysteresis, so that a value near the limit does not make an alarm flap.

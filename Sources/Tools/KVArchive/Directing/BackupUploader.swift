@@ -1,0 +1,131 @@
+import KVAdminModel
+import KVBackup
+import KVBase
+import KVRequests
+
+/// Has nodes take snapshots that cover every shard, and store the files that the destination lacks.
+struct BackupUploader {
+    private static let filesPerNode = 2
+    /// Another replica shares no table with the earlier backups, so one failure is no reason to change.
+    private static let failuresTolerated = 1
+
+    private let director: Director
+    private var sources = BackupSources(preferring: .followers)
+    /// The node that supplied each group in the latest attempt.
+    private var earlier: [UInt32: String] = [:]
+    /// Each node's failures since the last success.
+    private var failures: [String: Int] = [:]
+    private var latest: Stamp?
+
+    init(_ director: Director) { self.director = director }
+
+    /// Stores a backup's files, and returns its record, which still lacks what the log contributes.
+    mutating func upload(
+        because cause: BackupRecord.Cause,
+        from base: Ledger.Base,
+        _ survey: Survey
+    ) async throws -> (Stamp, BackupRecord) {
+        let before = [latest, survey.tables.newestBackup].compactMap { $0 }.max()
+        let stamp = Stamp(term: director.term, nowMs: director.host.clock.wallMilliseconds, after: before)
+        latest = stamp
+        let isFull = cause.request?.isFull == true && cause.request != survey.timeline.backups.last?.cause.request
+        let sharable = survey.tables.sharable.filter { !isFull || $0.value.stamp > survey.tables.newestBackup ?? stamp }
+        let chosen = choose(try await director.picture(), survey)
+        let captures = try await capture(chosen, stamp)
+        let snapshots = captures.compactMap { try? $0.get() }
+        do {
+            try check(captures)
+            let files = SourceFile.all(in: snapshots)
+            director.ledger.withLock { $0.noteCapture(totalBytes: files.map(\.size).reduce(0, +)) }
+            let objects = try await store(files, stamp, sharing: sharable)
+            await release(snapshots)
+            failures = [:]
+            let record = BackupRecord(
+                cause: cause,
+                base: base.stamp,
+                state: Base64.encode(base.state),
+                snapshots: snapshots,
+                files: objects,
+                first: LogMark(timeMs: 0, indexes: [:]),
+                fromMs: snapshots.flatMap(\.groups).flatMap(\.tablets).map(\.loggedTimeMs).max() ?? 0
+            )
+            _ = try record.manifest(createdAtMs: stamp.timeMs)
+            return (stamp, record)
+        } catch {
+            await release(snapshots)
+            if let failure = error as? JobFailure, ![.moving, .diskFull].contains(failure.cause.code) {
+                failures[failure.node, default: 0] += 1
+                if !isTrusted(failure.node) { sources.noteFailure(of: failure.node) }
+            }
+            throw error
+        }
+    }
+
+    private func isTrusted(_ node: String) -> Bool { failures[node, default: 0] <= Self.failuresTolerated }
+
+    /// The groups to capture on each node.
+    private mutating func choose(_ picture: ClusterPicture, _ survey: Survey) -> [String: [UInt32]] {
+        var replicas: [BackupSources.Replica] = []
+        for (id, group) in picture.groups.ordered(by: { $0.key < $1.key }) where group.isOwner {
+            let nodes = picture.reachable(id)
+            let same = nodes.filter { $0 == earlier[id] ?? survey.sources[id] && isTrusted($0) }
+            replicas += (same.isEmpty ? nodes : same).map {
+                .init(node: $0, group: id, isLeader: $0 == group.leader, term: 0, appliedIndex: 0)
+            }
+        }
+        let chosen = sources.choose(among: replicas)
+        for (node, groups) in chosen {
+            for group in groups { earlier[group] = node }
+        }
+        return chosen
+    }
+
+    /// Waits for all nodes, so that the snapshots of the others can be released if one fails.
+    private func capture(_ chosen: [String: [UInt32]], _ stamp: Stamp) async throws -> [Result<HeldSnapshot, any Error>]
+    {
+        try await chosen.ordered { $0.key < $1.key }.map(inParallel: .max) { [director] node, groups in
+            do { return .success(try await director.order(.capture(backup: stamp, groups: groups), on: node)) } catch {
+                return .failure(error)
+            }
+        }
+    }
+
+    private func check(_ captures: [Result<HeldSnapshot, any Error>]) throws {
+        let snapshots = try captures.map { try $0.get() }
+        guard let shard = ShardCoverage(snapshots).missing(of: snapshots.first?.shardCount ?? 1).first else { return }
+        throw ServiceError(
+            .unavailable,
+            "no connected node supplied shard \(shard), which may be moving; see 'kvctl placement status'"
+        )
+    }
+
+    /// Returns each file's object, by its path in a backup folder.
+    private func store(
+        _ files: [SourceFile],
+        _ stamp: Stamp,
+        sharing sharable: [ArchiveName.Content: ArchiveName]
+    ) async throws -> [String: ArchiveName] {
+        let director = director
+        let byNode = Dictionary(grouping: files, by: \.node).values
+        let stored = try await byNode.map(inParallel: .max) { files in
+            try await files.map(inParallel: Self.filesPerNode) { file -> (String, ArchiveName) in
+                let name: ArchiveName
+                if file.isTable, let shared = sharable[file.content], shared.size == file.size {
+                    name = shared
+                } else {
+                    let rate = director.ledger.withLock { $0.record.schedule.bytesPerSecond }
+                    let job = ArchiveJob.upload(claim: director.claim, backup: stamp, file: file, bytesPerSecond: rate)
+                    name = try await director.order(job, on: file.node)
+                }
+                director.ledger.withLock { $0.report.running?.doneBytes += file.size }
+                return (file.folderPath, name)
+            }
+        }
+        return Dictionary(stored.joined()) { one, _ in one }
+    }
+
+    /// If this fails, the node deletes the snapshot at its next capture, or after ten minutes.
+    private func release(_ snapshots: [HeldSnapshot]) async {
+        for held in snapshots { let _: Done? = try? await director.order(.release(snapshot: held.id), on: held.node) }
+    }
+}

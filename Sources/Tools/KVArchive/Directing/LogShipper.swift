@@ -1,0 +1,152 @@
+import KVBase
+import KVObjectStore
+import KVRequests
+import KVService
+import Logging
+
+/// Ships the log in rounds: one object from each source node, and then a mark that links to the round before.
+struct LogShipper {
+    /// When the next round is due.
+    enum Pace: Equatable {
+        case immediately
+        /// After this many milliseconds, or sooner if something moves or waits.
+        case normally(UInt64)
+        /// After this many milliseconds, whatever happens.
+        case retry(UInt64)
+    }
+
+    /// A replica may be deleted soon after a move, and its log with it.
+    private static let hurriedMs: UInt64 = 500
+    private static let hurryLastsMs: UInt64 = 5_000
+    /// Under heavy writes, the nodes keep only seconds of the log.
+    private static let (heavyMs, heavyBytesMin): (UInt64, Int) = (1_000, 4 << 20)
+    private static let (busyMs, idleMs): (UInt64, UInt64) = (5_000, 10_000)
+
+    private let director: Director
+    private var planner = LogPlanner()
+    /// The round that the next one continues.
+    private var previous: Stamp?
+    /// The latest stamp, which is never used again even if its round was abandoned.
+    private var latest: Stamp?
+    /// The users and settings that the chain has; a new director stores them again.
+    private var state: [UInt8]?
+    private var picture = ClusterPicture()
+    private var hurriesUntilMs: UInt64 = 0
+    private var failureCount: UInt64 = 0
+    private var host: ArchiveHost { director.host }
+
+    init(_ director: Director) { self.director = director }
+
+    mutating func shipRound() async -> Pace {
+        do {
+            let pace = try await attemptRound()
+            failureCount = 0
+            return pace
+        } catch let gap as LogPlanner.Gap {
+            host.log.warning("the saved log has a gap, so a new backup starts", metadata: ["reason": "\(gap.reason)"])
+            director.ledger.withLock { $0.noteGap(gap.reason) }
+            planner.restart()
+            previous = nil
+            return .immediately
+        } catch {
+            if let failure = error as? JobFailure { planner.noteFailure(of: failure.node) }
+            failureCount += 1
+            // Unless the storage is at fault, one failure is usual: a node has stopped, and another takes over.
+            if failureCount > 1 || (error as? JobFailure)?.cause.code == .conflict || error is ObjectStoreError {
+                director.note(.log, error)
+            }
+            return .retry(min(125 << min(failureCount, 6), Self.busyMs))
+        }
+    }
+
+    /// Waits until the next round is due.
+    mutating func wait(after pace: Pace) async {
+        switch pace {
+        case .immediately: return
+        case .retry(let milliseconds): _ = await pause(.milliseconds(milliseconds))
+        case .normally(let milliseconds):
+            let startMs = host.steadyMs
+            while await pause(Director.tick), await !isWanted() {
+                let nowMs = host.steadyMs
+                if nowMs >= startMs + (nowMs < hurriesUntilMs ? Self.hurriedMs : milliseconds) { return }
+            }
+        }
+    }
+
+    private mutating func isWanted() async -> Bool {
+        // If the node cannot answer, the next round fails with the reason.
+        if let current = try? await director.picture() { look(at: current) }
+        let current = try? await answer { host.backups.readClusterState(isStale: true, completion: $0) }
+        return current != state || director.ledger.withLock { $0.wantsRound }
+    }
+
+    private mutating func look(at current: ClusterPicture) {
+        if current.isMoving || current.hasMoved(since: picture) { hurriesUntilMs = host.steadyMs + Self.hurryLastsMs }
+        picture = current
+    }
+
+    private mutating func attemptRound() async throws -> Pace {
+        let store = try await director.store()
+        if !director.ledger.withLock({ $0.hasResumed }) { try await resume(store) }
+        // The time comes first: every write before it is in a group that the confirmed picture has.
+        director.ledger.withLock { $0.beginRound() }
+        let stamp = Stamp(term: director.term, nowMs: host.clock.wallMilliseconds, after: latest)
+        latest = stamp
+        let current = try await director.confirm()
+        look(at: try await director.picture())
+        let shipments = try await ship(try planner.plan(picture, nowMs: host.steadyMs), stamp)
+        var answers: [UInt32: (node: String, progress: LogProgress)] = [:]
+        for (node, shipment) in shipments {
+            for (group, progress) in shipment.groups { answers[group] = (node, progress) }
+        }
+        let outcome = try planner.conclude(answers, picture, nowMs: host.steadyMs)
+        if let position = outcome.position {
+            var link = ArchiveName.Link(previous: previous, isWhole: outcome.isWhole, objectCount: 0)
+            link.objectCount = shipments.count { $0.shipment.bytes > 0 } + (current == state ? 0 : 1)
+            if current != state { try await store.store(current, as: .state, stamp) }
+            try await store.store(try position.encoded(), as: .mark(link), stamp)
+            planner.advance(to: position)
+            (previous, state) = (stamp, current)
+            director.ledger.withLock { [link] in $0.endRound(stamp, link, position, state: current) }
+        }
+        if outcome.hasBacklog { return .immediately }
+        if let problem = outcome.problem { throw ServiceError(.unavailable, problem) }
+        guard outcome.isWhole else { return .retry(Self.hurriedMs) }
+        director.note(.log, nil)
+        let bytes = shipments.map(\.shipment.bytes).reduce(0, +)
+        return .normally(bytes >= Self.heavyBytesMin ? Self.heavyMs : bytes > 0 ? Self.busyMs : Self.idleMs)
+    }
+
+    /// If a node's answer is missing, its object may or may not exist, so the whole round is abandoned.
+    private func ship(
+        _ orders: [String: [LogRead]],
+        _ stamp: Stamp
+    ) async throws -> [(node: String, shipment: Shipment)] {
+        try await orders.ordered { $0.key < $1.key }.map(inParallel: .max) { [director] node, reads in
+            (node, try await director.order(.ship(claim: director.claim, round: stamp, reads: reads), on: node))
+        }
+    }
+
+    /// Finds the newest round at the destination, starting from the previous director's report or the newest backup.
+    private mutating func resume(_ store: any ObjectStore) async throws {
+        var timeline = director.ledger.withLock { $0.report.timeline }
+        var start = timeline.head
+        if start == nil {
+            let names = try await store.listAll(prefix: ArchiveFormat.backupsPrefix).compactMap { ArchiveName($0.name) }
+            if let name = names.last, let record: BackupRecord = try await store.document(name) { start = record.base }
+        }
+        var newest: ArchiveName?
+        try await store.forEachRound(from: start) { round in
+            guard let link = round.link else { return }
+            if round.stamp != timeline.head { timeline.add(round.stamp, link) }
+            newest = round.mark?.name
+        }
+        if let newest, let position: LogPosition = try await store.document(newest) {
+            guard newest.stamp.term <= director.term else {
+                throw ServiceError(.unavailable, "a later leader of group 0 has written to \(store.location)")
+            }
+            (planner, previous, latest) = (LogPlanner(at: position), newest.stamp, newest.stamp)
+        }
+        director.ledger.withLock { [timeline] in ($0.report.timeline, $0.hasResumed) = (timeline, true) }
+    }
+}

@@ -1,0 +1,52 @@
+import KVObjectStore
+
+/// Slowly reads every object in turn, to find wrong bytes that no listing shows.
+///
+/// Without it, a damaged table would be shared by one backup after another.
+struct Scrubber {
+    /// About 11 GB a day, which bounds the cost of the traffic.
+    private static let bytesPerSecond: UInt64 = 128 << 10
+    /// Bounds the number of requests for small objects.
+    private static let chargedBytesMin: UInt64 = 32 << 10
+    private static let restSecondsMax: UInt64 = 3_600
+    private static let retryDelay = Duration.seconds(30)
+
+    private let director: Director
+    private var page: (store: any ObjectStore, objects: ArraySlice<StoredObject>)?
+
+    init(_ director: Director) { self.director = director }
+
+    /// Reads one object, and returns how long to wait before the next.
+    mutating func step() async -> Duration {
+        guard director.ledger.withLock({ !$0.report.timeline.backups.isEmpty }) else { return Self.retryDelay }
+        do {
+            let delay = try await readNext()
+            director.note(.scrub, nil)
+            return delay
+        } catch {
+            page = nil
+            director.note(.scrub, error)
+            return Self.retryDelay
+        }
+    }
+
+    private mutating func readNext() async throws -> Duration {
+        if page?.objects.isEmpty != false {
+            let (store, last) = (try await director.store(), director.ledger.withLock { $0.report.scrubbed })
+            page = (store, try await store.list(prefix: "", after: last, countMax: ObjectPage.countMax).objects[...])
+        }
+        guard let store = page?.store, let object = page?.objects.popFirst() else {
+            return director.ledger.withLock {
+                $0.report.scrubbed = nil
+                return .seconds(min($0.record.schedule.intervalSeconds, Self.restSecondsMax))
+            }
+        }
+        // A second reading rules out an error in transit.
+        if let name = ArchiveName(object.name), try await store.isDamaged(name), try await store.isDamaged(name) {
+            try await director.store().put(ArchiveFormat.damagedPrefix + object.name, [])
+            director.ledger.withLock { $0.wantsAudit = true }
+        }
+        director.ledger.withLock { $0.report.scrubbed = object.name }
+        return .seconds(Double(max(object.size, Self.chargedBytesMin)) / Double(Self.bytesPerSecond))
+    }
+}

@@ -1,0 +1,24 @@
+/// The numbers and names of a destination's layout (docs/formats/archive.md).
+enum ArchiveFormat {
+    /// The version of all JSON objects, of the schedule's record and of the messages between nodes.
+    static let version = 1
+
+    static let ownerName = "kv-cluster"
+    static let backupsPrefix = "backups/"
+    static let tablesPrefix = "tables/"
+    static let logPrefix = "log/"
+    /// An empty object of this prefix and another object's name marks that object as damaged.
+    static let damagedPrefix = "damaged/"
+    static let probesPrefix = "probes/"
+
+    static let termDigits = 12
+    static let timeDigits = 13
+    /// Rounds share a folder if their times differ only in these last digits, which span 2.8 hours.
+    static let folderTimeDigits = 7
+
+    static let logMagic = Array("KVL1".utf8)
+    static let logCompressionLevel: Int32 = 1
+
+    static let recordName = "backup-schedule"
+    static let serviceName = "backup"
+}

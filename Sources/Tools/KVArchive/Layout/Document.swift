@@ -1,0 +1,22 @@
+package import KVBackup
+
+/// A value that is stored or sent as versioned JSON with a checksum.
+package protocol Document: Codable, Sendable {}
+
+private struct Envelope<Body: Codable>: Codable {
+    let format: Int
+    let body: Body
+}
+
+extension Document {
+    /// Decodes bytes that `name` identifies in errors.
+    /// - Throws: `damage` if they are corrupt, `usage` if a newer release wrote them.
+    package init(decoding bytes: [UInt8], _ name: String) throws(BackupError) {
+        let envelope: Envelope<Self> = try ChecksummedJSON.decode(bytes, formatMax: ArchiveFormat.version, name)
+        self = envelope.body
+    }
+
+    package func encoded() throws(BackupError) -> [UInt8] {
+        try ChecksummedJSON.encode(Envelope(format: ArchiveFormat.version, body: self))
+    }
+}

@@ -1,0 +1,84 @@
+import KVBackup
+import KVBase
+import KVObjectStore
+
+/// The object that says which cluster may write and delete at a destination.
+struct Owner: Document, Equatable {
+    let cluster: String
+    /// A random number that tells this destination from any other of the cluster, and from itself once it is emptied.
+    let token: UInt64
+
+    private static let sizeMax = 64 << 10
+
+    /// The destination's owner, if it has one.
+    static func read(from store: any ObjectStore) async throws -> Owner? {
+        guard let bytes = try await store.getIfPresent(ArchiveFormat.ownerName, sizeMax: sizeMax) else { return nil }
+        do throws(BackupError) { return try Owner(decoding: bytes, ArchiveFormat.ownerName) } catch {
+            guard error.kind == .damage else { throw error }
+            throw BackupError(
+                .damage,
+                "\(store.location)/\(ArchiveFormat.ownerName) is damaged: delete it, and repeat 'kvctl snapshot schedule'"
+            )
+        }
+    }
+
+    /// Makes this the owner, unless the cluster owns the destination already; returns the owner.
+    /// - Throws: if the destination belongs to another cluster.
+    func claim(_ store: any ObjectStore) async throws -> Owner {
+        try await store.prepare()
+        if try await Self.read(from: store) == nil {
+            // Somebody may have deleted the owner's object, and left that cluster's backups.
+            if let other = try await Self.clusterOfBackups(in: store), other != cluster {
+                throw taken(store, by: other)
+            }
+            do { try await store.putIfAbsent(ArchiveFormat.ownerName, encoded()) } catch let error as ObjectStoreError
+                where error.kind == .exists
+            {
+                // The next lines find out who was first.
+            }
+        }
+        guard let owner = try await Self.read(from: store) else { throw absence(store) }
+        guard owner.cluster == cluster else { throw taken(store, by: owner.cluster) }
+        return owner
+    }
+
+    /// - Throws: unless this is the destination's owner.
+    func check(_ store: any ObjectStore) async throws {
+        let found = try await Self.read(from: store)
+        if let found, found.cluster != cluster { throw taken(store, by: found.cluster) }
+        guard found == self else { throw absence(store) }
+    }
+
+    /// The cluster of the oldest readable backup.
+    /// - Throws: `wrongKey` or `missingKey` if there are backups, and the key fits none of them.
+    static func clusterOfBackups(in store: any ObjectStore) async throws -> String? {
+        var mismatch: ObjectStoreError?
+        for name in try await store.listAll(prefix: ArchiveFormat.backupsPrefix).compactMap({ ArchiveName($0.name) }) {
+            do {
+                return try BackupRecord(decoding: try await store.read(name), "\(name)").snapshots.first?.cluster
+            } catch  where error.isLoss {
+                if let error = error as? ObjectStoreError, [.wrongKey, .missingKey].contains(error.kind) {
+                    mismatch = error
+                }
+            }
+        }
+        if let mismatch { throw mismatch }
+        return nil
+    }
+
+    func taken(_ store: any ObjectStore, by other: String) -> BackupError {
+        BackupError(
+            .usage,
+            "\(store.location) belongs to cluster \(other), and this is cluster \(cluster): run 'kvctl snapshot schedule'"
+                + " with another folder or prefix. A restored or recovered cluster counts as a new one"
+        )
+    }
+
+    private func absence(_ store: any ObjectStore) -> BackupError {
+        BackupError(
+            .usage,
+            "\(store.location) lacks this cluster's \(ArchiveFormat.ownerName) file: all nodes must see the same storage"
+                + " there. If it was emptied or replaced on purpose, repeat 'kvctl snapshot schedule'"
+        )
+    }
+}

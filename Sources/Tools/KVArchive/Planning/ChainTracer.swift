@@ -1,0 +1,57 @@
+import DequeModule
+
+/// Follows the links of listed rounds in bounded memory, to find out how far the log continues each backup.
+///
+/// A chain forks if two directors overlap, or if the answer to a mark's write is lost. Every branch is true.
+struct ChainTracer {
+    /// A round links to a recent one, unless a deposed director wrote this many rounds in between.
+    private static let rememberedMax = 4096
+
+    private(set) var timeline: Timeline
+    /// The positions of the backups that start at a round.
+    private var bases: [Stamp: [Int]] = [:]
+    /// The positions of the backups that a round continues.
+    private var continued: [Stamp: [Int]] = [:]
+    private var remembered = Deque<Stamp>()
+    private let oldestBase: Stamp?
+
+    init(_ backups: [Timeline.Backup]) {
+        timeline = Timeline(backups: backups)
+        for (position, backup) in backups.enumerated() {
+            if let base = backup.base { bases[base, default: []].append(position) }
+        }
+        oldestBase = bases.keys.min()
+    }
+
+    /// Adds the next round of the listing, and returns a description of any damage that it reveals.
+    mutating func add(_ round: StoredRound) -> String? {
+        guard let mark = round.mark else { return nil }
+        let before = mark.link.previous.flatMap(backups(continuedBy:))
+        let positions = round.link == nil ? [] : before ?? []
+        for position in positions where mark.link.isWhole {
+            timeline.backups[position].untilMs = max(timeline.backups[position].untilMs, round.stamp.timeMs)
+        }
+        (continued[round.stamp], timeline.head) = (positions, round.stamp)
+        remembered.append(round.stamp)
+        if remembered.count > Self.rememberedMax { continued[remembered.removeFirst()] = nil }
+        guard let oldestBase, round.stamp > oldestBase else { return nil }
+        if let name = round.damaged { return "\(name) is damaged" }
+        if round.link == nil { return "an object of \(round.stamp.roundPrefix)_… is missing" }
+        guard before == nil, let previous = mark.link.previous, previous > oldestBase else { return nil }
+        return "the mark of \(previous.roundPrefix)_… is missing"
+    }
+
+    /// The timeline as of a round, or of the last one that was listed.
+    func finish(at head: Stamp?) -> Timeline {
+        var timeline = timeline
+        timeline.head = head ?? timeline.head
+        for position in timeline.head.flatMap(backups(continuedBy:)) ?? [] { timeline.backups[position].isOpen = true }
+        return timeline
+    }
+
+    /// Nil if the round is unknown.
+    private func backups(continuedBy round: Stamp) -> [Int]? {
+        guard let starting = bases[round] else { return continued[round] }
+        return continued[round, default: []] + starting
+    }
+}

@@ -1,0 +1,121 @@
+import KVAdminModel
+import KVBackup
+
+/// The state that a director's activities share: shipping the log, writing backups, and auditing.
+struct Ledger: Sendable {
+    /// A round from which a backup can start.
+    struct Base: Sendable {
+        let stamp: Stamp
+        let state: [UInt8]
+    }
+
+    /// What the log has yet to do for the backup that is being written.
+    enum Draft: Equatable, Sendable {
+        case capturing
+        /// The snapshots exist, and need a whole round with a higher number.
+        case captured(afterRound: Int)
+        /// The backup is complete once a whole round has reached `fromMs`.
+        case sealed(first: LogMark, fromMs: UInt64)
+        /// The chain broke, so the backup must start again.
+        case broken
+    }
+
+    var record: ScheduleRecord
+    var report: DirectorReport
+    /// Whether the director has looked for the end of the log at the destination.
+    var hasResumed = false
+    /// Whether an activity waits for the next round.
+    var wantsRound = false
+    var wantsAudit = true
+    /// This director's latest round; nil before the first, and after a gap.
+    private(set) var base: Base?
+    private(set) var draft: Draft?
+    /// The time of this director's latest whole round.
+    private(set) var reachedMs: UInt64 = 0
+    private var roundsBegun = 0
+    private var isChainLost = false
+    /// The rounds since the running audit began.
+    private var unaudited: [(Stamp, ArchiveName.Link)]?
+
+    init(_ record: ScheduleRecord, term: UInt64, inheriting earlier: DirectorReport?) {
+        self.record = record
+        report = earlier ?? DirectorReport(owner: record.claim.owner)
+        (report.term, report.running) = (term, nil)
+    }
+
+    // MARK: The log
+
+    mutating func beginRound() { (roundsBegun, wantsRound) = (roundsBegun + 1, false) }
+
+    /// Records that the mark of the round that began last is stored.
+    mutating func endRound(_ stamp: Stamp, _ link: ArchiveName.Link, _ position: LogPosition, state: [UInt8]) {
+        report.timeline.add(stamp, link)
+        unaudited?.append((stamp, link))
+        (base, isChainLost) = (Base(stamp: stamp, state: state), false)
+        guard link.isWhole else { return }
+        reachedMs = stamp.timeMs
+        guard case .captured(let number) = draft, roundsBegun > number else { return }
+        // The leaders' clocks may be ahead, and a restore cuts the log by their times.
+        draft = .sealed(first: position.mark(at: stamp), fromMs: max(stamp.timeMs, position.entryTimeMs))
+    }
+
+    mutating func noteGap(_ reason: String) {
+        (base, isChainLost, report.timeline.gap) = (nil, true, reason)
+        report.timeline.close()
+        if draft != nil { draft = .broken }
+    }
+
+    // MARK: Backups
+
+    /// Returns the round from which the backup starts; nil if there is none yet.
+    mutating func beginBackup(_ reason: String) -> Base? {
+        guard let base else { return nil }
+        (draft, report.running) = (.capturing, .init(reason: reason))
+        return base
+    }
+
+    mutating func noteCapture(totalBytes: UInt64) {
+        if draft == .capturing { draft = .captured(afterRound: roundsBegun) }
+        report.running?.totalBytes = totalBytes
+        wantsRound = true
+    }
+
+    mutating func endBackup() { (draft, report.running) = (nil, nil) }
+
+    func cause(nowMs: UInt64) -> BackupRecord.Cause? {
+        report.timeline.cause(nowMs: nowMs, intervalMs: record.intervalMs, request: record.request)
+    }
+
+    // MARK: Audits
+
+    /// Returns the last round that the audit must look at.
+    mutating func beginAudit() -> Stamp? {
+        (unaudited, wantsAudit) = ([], false)
+        return report.timeline.head
+    }
+
+    /// Replaces the timeline with what an audit has found; nil if it failed.
+    mutating func endAudit(_ survey: Survey?) {
+        defer { unaudited = nil }
+        guard let survey else { return }
+        var timeline = survey.timeline
+        for (stamp, link) in unaudited ?? [] { timeline.add(stamp, link) }
+        if isChainLost { timeline.close() }
+        timeline.gap = timeline.backups.last?.isOpen == true ? nil : report.timeline.gap
+        (report.timeline, report.isAudited) = (timeline, true)
+        (report.storedBytes, report.problems) = (survey.storedBytes, survey.problems)
+    }
+
+    // MARK: Failures
+
+    /// Records an activity's outcome, and returns whether it differs from the one before.
+    mutating func note(_ activity: DirectorReport.Activity, failure message: String?, nowMs: UInt64) -> Bool {
+        let wasFailing = report.failure(of: activity) != nil
+        if let message {
+            report.failures[activity] = .init(time: backupTimeText(nowMs), message: message)
+        } else {
+            report.failures[activity]?.resolved = true
+        }
+        return wasFailing != (message != nil)
+    }
+}

@@ -1,0 +1,123 @@
+import KVBackup
+import KVBase
+
+/// Decides which node ships which part of the log in a round, what the round proves, and when the chain is broken.
+struct LogPlanner {
+    /// Entries are lost to the backup, so a new chain must start.
+    struct Gap: Error, Equatable {
+        let reason: String
+    }
+
+    struct Outcome: Equatable {
+        /// The position after the round; nil if the round achieved nothing.
+        var position: LogPosition?
+        var isWhole = false
+        /// Whether another round would get further immediately.
+        var hasBacklog = false
+        /// Why a group's log could not be read.
+        var problem: String?
+    }
+
+    /// How long to wait for a replica that is down, if no other replica has the next entry.
+    static let patienceMs: UInt64 = 30_000
+
+    /// Nil until a chain has started.
+    private(set) var position: LogPosition?
+    private var sources = BackupSources(preferring: .followers)
+    /// The replicas that lack the entry after a group's cursor.
+    private var lacking: [UInt32: (nodes: Set<String>, sinceMs: UInt64)] = [:]
+
+    init(at position: LogPosition? = nil) { self.position = position }
+
+    /// The orders for each node.
+    func plan(_ picture: ClusterPicture, nowMs: UInt64) throws(Gap) -> [String: [LogRead]] {
+        try checkRemovedGroups(picture)
+        var replicas: [BackupSources.Replica] = []
+        for (id, group) in picture.groups.ordered(by: { $0.key < $1.key }) {
+            if let (nodes, sinceMs) = lacking[id], !group.nodes.isEmpty {
+                let isWaitOver = nowMs >= sinceMs + Self.patienceMs
+                guard !nodes.isSuperset(of: isWaitOver ? picture.reachable(id) : group.nodes) else {
+                    throw Gap(
+                        reason: "no running node had the log of group \(id) after index \(cursor(of: id).index);"
+                            + " log.retain sets how long nodes keep it"
+                    )
+                }
+            }
+            replicas += picture.reachable(id).filter { lacking[id]?.nodes.contains($0) != true }.map {
+                .init(node: $0, group: id, isLeader: $0 == group.leader, term: 0, appliedIndex: 0)
+            }
+        }
+        return sources.choose(among: replicas).mapValues { groups in
+            groups.map { LogRead(group: $0, after: position == nil ? nil : cursor(of: $0).index) }
+        }
+    }
+
+    /// Makes later rounds prefer other nodes.
+    mutating func noteFailure(of node: String) { sources.noteFailure(of: node) }
+
+    /// Judges the nodes' answers, by group; the position changes only with `advance`.
+    mutating func conclude(
+        _ answers: [UInt32: (node: String, progress: LogProgress)],
+        _ picture: ClusterPicture,
+        nowMs: UInt64
+    ) throws(Gap) -> Outcome {
+        var next = position ?? LogPosition()
+        (next.cursors, next.nextGroup) = ([], picture.nextGroup)
+        var outcome = Outcome(isWhole: true)
+        for (id, group) in picture.groups.ordered(by: { $0.key < $1.key }) {
+            var cursor = cursor(of: id)
+            let isUnused = !group.isOwner && !group.isTarget
+            cursor.isEmpty = cursor.isEmpty && isUnused && position != nil && !mayHaveMovedTwice(picture)
+            var problem: String?
+            switch answers[id] {
+            case (_, .shipped(let last, let end, let recoveries, let entryTimeMs))?:
+                guard recoveries == cursor.recoveries ?? recoveries, end >= cursor.index else {
+                    throw Gap(reason: "group \(id) was recovered, so its log does not continue the saved log")
+                }
+                (cursor.index, cursor.recoveries, lacking[id]) = (last, recoveries, nil)
+                next.entryTimeMs = max(next.entryTimeMs, entryTimeMs)
+                cursor.isEmpty = isUnused && last >= end
+                if last < end { (outcome.isWhole, outcome.hasBacklog) = (false, true) }
+            case (let node, .lacking)?:
+                if lacking[id, default: ([], nowMs)].nodes.insert(node).inserted { outcome.hasBacklog = true }
+                if !cursor.isEmpty { outcome.isWhole = false }
+            case (let node, .failed(let text))?:
+                sources.noteFailure(of: node)
+                problem = "node \(node) cannot read the log of group \(id): \(text)"
+            case nil: problem = "no connected node has the log of group \(id); see 'kvctl status'"
+            }
+            // An empty group has no writes to miss. It may be new, and still electing its leader.
+            if let problem, !cursor.isEmpty { (outcome.isWhole, outcome.problem) = (false, problem) }
+            next.cursors.append(cursor)
+        }
+        if outcome.isWhole { next.epochs = picture.epochs }
+        if outcome.isWhole || (position != nil && next.cursors != position?.cursors) { outcome.position = next }
+        return outcome
+    }
+
+    /// Records that a round's mark is stored.
+    mutating func advance(to position: LogPosition) { self.position = position }
+
+    /// Starts a new chain at the logs' ends.
+    mutating func restart() { (position, lacking) = (nil, [:]) }
+
+    /// A new group's log is shipped from its first entry.
+    private func cursor(of group: UInt32) -> LogPosition.Cursor {
+        position?.cursors.first { $0.group == group } ?? LogPosition.Cursor(group: group)
+    }
+
+    /// Whether a shard may have entered and left a group since the last whole round.
+    private func mayHaveMovedTwice(_ picture: ClusterPicture) -> Bool {
+        zip(position?.epochs ?? [], picture.epochs).contains { $1 > $0 &+ 1 }
+    }
+
+    /// A removed group's log is gone, which is harmless only if none of the rest was about a shard.
+    private func checkRemovedGroups(_ picture: ClusterPicture) throws(Gap) {
+        guard let position else { return }
+        let unseen = (position.nextGroup..<max(position.nextGroup, picture.nextGroup)).map(cursor)
+        for cursor in position.cursors + unseen where picture.groups[cursor.group] == nil {
+            guard !cursor.isEmpty || mayHaveMovedTwice(picture) else { continue }
+            throw Gap(reason: "group \(cursor.group) was removed before the end of its log was saved")
+        }
+    }
+}

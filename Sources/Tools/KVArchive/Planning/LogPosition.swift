@@ -1,0 +1,43 @@
+import KVBackup
+
+/// How far a chain of rounds has shipped the logs; the content of a round's mark.
+package struct LogPosition: Document, Equatable {
+    struct Cursor: Codable, Equatable, Sendable {
+        var group: UInt32
+        /// The last entry that is stored.
+        var index: UInt64 = 0
+        /// How often the group had been recovered; nil until its log has been read.
+        var recoveries: UInt64?
+        /// Whether the group has no shard, and all its entries about shards are stored.
+        var isEmpty = true
+    }
+
+    /// In the order of the groups' numbers.
+    var cursors: [Cursor] = []
+    var nextGroup: UInt32 = 0
+    /// The shards' epochs before the last whole round.
+    var epochs: [UInt64] = []
+    /// The latest time of any stored entry, in milliseconds since 1970.
+    var entryTimeMs: UInt64 = 0
+
+    /// What a whole round with this position proves.
+    func mark(at round: Stamp) -> LogMark {
+        LogMark(timeMs: round.timeMs, indexes: Dictionary(cursors.map { ($0.group, $0.index) }, uniquingKeysWith: max))
+    }
+}
+
+/// An order to ship a group's log.
+struct LogRead: Codable, Equatable, Sendable {
+    let group: UInt32
+    /// The last entry that is stored; nil only asks where the log ends.
+    let after: UInt64?
+}
+
+/// The outcome of a `LogRead`.
+enum LogProgress: Codable, Equatable, Sendable {
+    /// The entries through `last` are stored, and `end` covers every write that was acknowledged before the order.
+    case shipped(last: UInt64, end: UInt64, recoveries: UInt64, entryTimeMs: UInt64)
+    /// The replica no longer has the next entry, or never had it.
+    case lacking
+    case failed(String)
+}

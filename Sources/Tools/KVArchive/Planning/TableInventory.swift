@@ -1,0 +1,42 @@
+/// The tablets' files at a destination, and the rules for sharing and deleting them.
+///
+/// Two rules keep one director from deleting a file that another is about to use, without relying on clocks. Both
+/// refer to the newest backup at the destination:
+///
+/// 1. A file is deleted only if it is not newer than that backup, and no backup that is kept uses it.
+/// 2. A new backup shares only files that this backup uses, or that an unfinished later backup has left.
+struct TableInventory: Sendable {
+    private struct Item {
+        let isIntact: Bool
+        var newestUser: Stamp?
+    }
+
+    private var items: [ArchiveName: Item] = [:]
+    /// The newest backup, whether or not it is intact.
+    var newestBackup: Stamp?
+
+    mutating func add(_ name: ArchiveName, isIntact: Bool) { items[name] = Item(isIntact: isIntact) }
+
+    /// Records that a backup uses a file, and returns what is wrong with the file; call it for older backups first.
+    mutating func use(_ name: ArchiveName, by backup: Stamp) -> String? {
+        items[name]?.newestUser = backup
+        guard let item = items[name] else { return "\(name) is missing" }
+        return item.isIntact ? nil : "\(name) is damaged"
+    }
+
+    /// The files that a new backup may share.
+    var sharable: [ArchiveName.Content: ArchiveName] {
+        var found: [ArchiveName.Content: ArchiveName] = [:]
+        for (name, item) in items where item.isIntact && (item.newestUser == newestBackup || !isSettled(name)) {
+            if name.stamp >= found[name.content]?.stamp ?? name.stamp { found[name.content] = name }
+        }
+        return found
+    }
+
+    /// The files that can be deleted if the backups from `oldestKept` on are kept.
+    func unused(keeping oldestKept: Stamp) -> [ArchiveName] {
+        items.filter { name, item in isSettled(name) && item.newestUser.map { $0 < oldestKept } ?? true }.map(\.key)
+    }
+
+    private func isSettled(_ name: ArchiveName) -> Bool { newestBackup.map { name.stamp <= $0 } ?? false }
+}

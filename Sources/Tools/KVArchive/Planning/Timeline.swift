@@ -1,0 +1,127 @@
+import KVAdminModel
+import KVBackup
+import KVBase
+
+/// The backups at a destination, and the times that each of them can restore.
+///
+/// Times are in milliseconds since 1970.
+struct Timeline: Codable, Equatable, Sendable {
+    struct Backup: Codable, Equatable, Sendable {
+        let name: ArchiveName
+        var cause = BackupRecord.Cause(reason: "unknown")
+        /// Nil if the backup's record is damaged.
+        var base: Stamp?
+        var fromMs: UInt64 = 0
+        /// The time of the latest whole round that continues the backup.
+        var untilMs: UInt64 = 0
+        /// Whether the newest round continues the backup.
+        var isOpen = false
+        var bytes: UInt64 = 0
+        var uploadedBytes: UInt64 = 0
+        /// The missing or damaged object that makes the backup useless.
+        var problem: String?
+
+        var stamp: Stamp { name.stamp }
+        var span: ClosedRange<UInt64>? { problem == nil && fromMs <= untilMs ? fromMs...untilMs : nil }
+    }
+
+    private static let lostLog = "a part of the log is missing or damaged at the destination"
+
+    /// Oldest first.
+    var backups: [Backup] = []
+    /// The newest round.
+    var head: Stamp?
+    /// Why the director last started a new chain, until a backup continues that chain.
+    var gap: String?
+
+    /// Adds a round that was written after the others.
+    mutating func add(_ stamp: Stamp, _ link: ArchiveName.Link) {
+        if link.previous == nil || link.previous != head { close() }
+        for index in backups.indices where backups[index].isOpen && link.isWhole {
+            backups[index].untilMs = max(backups[index].untilMs, stamp.timeMs)
+        }
+        head = stamp
+    }
+
+    /// Records that no later round continues any of the backups.
+    mutating func close() { for index in backups.indices { backups[index].isOpen = false } }
+
+    /// The restorable periods, oldest first, each with the backup that starts it.
+    private var merged: [(span: ClosedRange<UInt64>, first: Backup)] {
+        var merged: [(span: ClosedRange<UInt64>, first: Backup)] = []
+        for backup in backups.ordered(by: { $0.fromMs < $1.fromMs }) {
+            guard let span = backup.span else { continue }
+            if let last = merged.last?.span, span.lowerBound <= last.upperBound {
+                merged[merged.count - 1].span = last.lowerBound...max(last.upperBound, span.upperBound)
+            } else {
+                merged.append((span, backup))
+            }
+        }
+        return merged
+    }
+
+    var spans: [ClosedRange<UInt64>] { merged.map(\.span) }
+
+    /// The newest backup that can restore a time.
+    func backup(for timeMs: UInt64) -> Backup? { backups.last { $0.span?.contains(timeMs) == true } }
+
+    /// Why a backup must start now, if one must.
+    func cause(nowMs: UInt64, intervalMs: UInt64, request: BackupRequest?) -> BackupRecord.Cause? {
+        var cause = BackupRecord.Cause(reason: "the first backup", request: request)
+        guard let newest = backups.last else { return cause }
+        if newest.problem != nil {
+            cause.reason = "the previous backup is damaged"
+        } else if !newest.isOpen || newest.span == nil {
+            (cause.reason, cause.gap) = ("the log has a gap", gap)
+        } else if request != nil, request != newest.cause.request {
+            cause.reason = "requested"
+        } else if nowMs >= newest.stamp.timeMs &+ intervalMs {
+            cause.reason = "scheduled"
+        } else {
+            return nil
+        }
+        return cause
+    }
+
+    /// The oldest backup to keep, so that every time since `horizonMs` stays restorable; nil if none is restorable.
+    func oldestNeeded(since horizonMs: UInt64) -> Stamp? {
+        let usable = backups.filter { $0.span != nil }
+        let recent = usable.filter { $0.fromMs > horizonMs }
+        let anchor = usable.filter { $0.fromMs <= horizonMs }.max { ($0.untilMs, $0.stamp) < ($1.untilMs, $1.stamp) }
+        let needed = anchor.flatMap { $0.untilMs >= horizonMs || recent.isEmpty ? $0 : nil }
+        return [needed?.stamp, recent.first?.stamp].compactMap { $0 }.min()
+    }
+
+    // MARK: Reports
+
+    var reportedSpans: [BackupScheduleStatus.Span] {
+        spans.map { .init(from: backupTimeText($0.lowerBound), until: backupTimeText($0.upperBound)) }
+    }
+
+    var reportedGaps: [BackupScheduleStatus.Gap] {
+        let merged = merged
+        var gaps = zip(merged, merged.dropFirst()).map { before, after in
+            BackupScheduleStatus.Gap(
+                from: backupTimeText(before.span.upperBound),
+                until: backupTimeText(after.span.lowerBound),
+                reason: after.first.cause.gap ?? Self.lostLog
+            )
+        }
+        if let last = merged.last, !backups.contains(where: { $0.isOpen && $0.span != nil }) {
+            gaps.append(.init(from: backupTimeText(last.span.upperBound), until: nil, reason: gap ?? Self.lostLog))
+        }
+        return gaps
+    }
+
+    var reportedBackups: [BackupScheduleStatus.Backup] {
+        backups.map {
+            .init(
+                time: backupTimeText($0.stamp.timeMs),
+                bytes: $0.bytes,
+                uploadedBytes: $0.uploadedBytes,
+                reason: $0.cause.reason,
+                problem: $0.problem ?? ($0.span == nil ? Self.lostLog : nil)
+            )
+        }
+    }
+}

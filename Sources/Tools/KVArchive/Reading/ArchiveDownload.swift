@@ -1,0 +1,166 @@
+import KVBackup
+import KVBase
+import KVEnvironment
+import KVObjectStore
+
+/// Downloads a route into a backup folder, and keeps what an interrupted download has left there.
+struct ArchiveDownload: Sendable {
+    /// An object of the route is missing or damaged, so another route is needed.
+    struct Loss: Error {
+        let name: ArchiveName
+        let cause: any Error
+    }
+
+    /// What the folder holds; it also proves that a download made the folder.
+    private struct Checkpoint: Document {
+        let backup: ArchiveName
+        /// The last round whose entries are all in `logs`.
+        var round: Stamp?
+        var logs: [BackupLogIndex.File] = []
+    }
+
+    private static let checkpointName = "download.json"
+    /// Limits both the compressed objects and the entries in memory.
+    private static let batchBytesMax: UInt64 = 64 << 20
+    private static let batchRoundsMax = 256
+
+    private let route: RestoreRoute
+    private let store: any ObjectStore
+    private let folder: BackupFolder
+    private var fileSystem: any FileSystem { folder.fileSystem }
+    private var checkpointPath: String { folder.path + "/" + Self.checkpointName }
+
+    init(_ route: RestoreRoute, from store: any ObjectStore, into folder: BackupFolder) {
+        (self.route, self.store, self.folder) = (route, store, folder)
+    }
+
+    func run(_ shards: Set<UInt32>?, _ progress: @escaping ArchiveReader.Progress) async throws {
+        let files = SourceFile.all(in: route.record.snapshots).filter { shards?.contains($0.shard) != false }
+        let counter = ByteCounter(total: files.map(\.size).reduce(0, &+) &+ bytes(of: route.rounds), progress)
+        do {
+            var checkpoint = try prepare()
+            for directory in Set(files.map { parentDirectory(of: $0.folderPath) }) {
+                try fileSystem.createDurableDirectory(folder.path + "/" + directory)
+            }
+            try await files.forEach(inParallel: ArchiveReader.parallelReads) { try await fetch($0, counter) }
+            try await fetchLog(&checkpoint, counter)
+            try await finish(checkpoint.logs)
+        } catch let error as FileError {
+            throw BackupError(.file, "\(error)")
+        }
+    }
+
+    /// Empties the folder of everything that does not belong to this route.
+    private func prepare() throws -> Checkpoint {
+        try fileSystem.createDurableDirectory(folder.path)
+        let names = try fileSystem.list(folder.path)
+        guard names.isEmpty || names.contains(where: { $0.hasPrefix(Self.checkpointName) }) else {
+            throw BackupError(.usage, "\(folder.path) is not empty, and holds no earlier download: use another folder")
+        }
+        // Without a readable checkpoint, the download starts from the beginning.
+        let found = try? Checkpoint(decoding: try fileSystem.readAll(checkpointPath), checkpointPath)
+        var checkpoint = Checkpoint(backup: route.backup)
+        // The manifest goes first, so that an interrupted download never looks complete.
+        try remove([BackupManifest.fileName, BackupLogIndex.fileName])
+        if found?.backup != route.backup { try remove(["data"]) }
+        if let found, found.backup == route.backup, route.rounds.contains(where: { $0.stamp == found.round }),
+            found.logs.allSatisfy({ holds("log/" + $0.name, size: $0.size, checksum: $0.crc32c) })
+        {
+            checkpoint = found
+        } else {
+            try remove(["log"])
+        }
+        try fileSystem.replace(checkpointPath, with: checkpoint.encoded())
+        return checkpoint
+    }
+
+    private func remove(_ names: [String]) throws(FileError) {
+        for name in names where fileSystem.exists(folder.path + "/" + name) {
+            try fileSystem.removeTree(folder.path + "/" + name)
+        }
+    }
+
+    private func holds(_ name: String, size: UInt64, checksum: UInt32) -> Bool {
+        // A file that cannot be read is downloaded again.
+        (try? folder.read(folder.path + "/" + name) { _ in }).map { $0 == (size, checksum) } ?? false
+    }
+
+    /// The file needs no sync, because a resumed download and the restore both verify it.
+    private func fetch(_ source: SourceFile, _ counter: ByteCounter) async throws {
+        guard let name = route.record.files[source.folderPath] else { return }
+        guard !holds(source.folderPath, size: name.size, checksum: name.checksum) else { return counter.add(name.size) }
+        try remove([source.folderPath])
+        let file = try fileSystem.open(folder.path + "/" + source.folderPath, .createNew)
+        defer { file.close() }
+        var offset: UInt64 = 0
+        do {
+            try await store.read(name) { piece in
+                try piece.withUnsafeBytes { try file.write($0, at: offset) }
+                offset += UInt64(piece.count)
+                counter.add(piece.count)
+            }
+        } catch  where error.isLoss {
+            throw Loss(name: name, cause: error)
+        }
+    }
+
+    private func fetchLog(_ checkpoint: inout Checkpoint, _ counter: ByteCounter) async throws {
+        let doneCount = route.rounds.firstIndex { $0.stamp == checkpoint.round }.map { $0 + 1 } ?? 0
+        counter.add(bytes(of: route.rounds.prefix(doneCount)))
+        var left = route.rounds.dropFirst(doneCount)
+        var (pages, pendingBytes): ([UInt32: [[UInt8]]], UInt64) = ([:], 0)
+        func flush() throws {
+            for (group, pages) in pages.ordered(by: { $0.key < $1.key }) {
+                checkpoint.logs.append(try BackupAssembly(fileSystem, folder.path).writeLog(pages, of: group))
+            }
+            (pages, pendingBytes) = ([:], 0)
+        }
+        while !left.isEmpty {
+            let batch = takeBatch(from: &left)
+            let names = batch.flatMap(\.objects).filter { $0.content != .state }
+            let objects = try await names.map(inParallel: ArchiveReader.parallelReads) { name in
+                defer { counter.add(name.size) }
+                return try LogObject(decoding: try await read(name), "\(store.location)/\(name)")
+            }
+            counter.add(bytes(of: batch) - names.map(\.size).reduce(0, &+))
+            for page in objects.flatMap(\.pages) {
+                let bytes = try page.bytes()
+                pages[page.group, default: []].append(bytes)
+                pendingBytes += UInt64(bytes.count)
+                if pendingBytes >= Self.batchBytesMax { try flush() }
+            }
+            try flush()
+            checkpoint.round = batch.last?.stamp
+            try fileSystem.replace(checkpointPath, with: checkpoint.encoded())
+        }
+    }
+
+    private func takeBatch(from rounds: inout ArraySlice<StoredRound>) -> [StoredRound] {
+        var (batch, size): ([StoredRound], UInt64) = ([], 0)
+        while size < Self.batchBytesMax, batch.count < Self.batchRoundsMax, let round = rounds.popFirst() {
+            batch.append(round)
+            size &+= round.bytes
+        }
+        return batch
+    }
+
+    private func finish(_ logs: [BackupLogIndex.File]) async throws {
+        guard let mark = route.rounds.last?.mark?.name else { preconditionFailure("a route ends with a marked round") }
+        let position = try LogPosition(decoding: try await read(mark), "\(store.location)/\(mark)")
+        let state = if let name = route.state { try await read(name) } else { Base64.decode(route.record.state) ?? [] }
+        try folder.writeClusterState(state)
+        try BackupAssembly(fileSystem, folder.path).finish(
+            route.point.manifest,
+            of: route.record.snapshots,
+            logs: logs,
+            first: route.record.first,
+            last: position.mark(at: mark.stamp)
+        )
+    }
+
+    private func read(_ name: ArchiveName) async throws -> [UInt8] {
+        do { return try await store.read(name) } catch  where error.isLoss { throw Loss(name: name, cause: error) }
+    }
+
+    private func bytes(of rounds: some Sequence<StoredRound>) -> UInt64 { rounds.map(\.bytes).reduce(0, &+) }
+}

@@ -1,0 +1,82 @@
+import KVAdminModel
+import KVBase
+import KVObjectStore
+
+/// Everything that the listings and the backups' records tell about a destination.
+///
+/// It reads no table and no log, and its memory does not grow with the log.
+struct Survey: Sendable {
+    private static let problemsMax = 20
+
+    private(set) var timeline = Timeline()
+    private(set) var tables = TableInventory()
+    /// The objects that are known to be damaged although their size is right.
+    private(set) var damaged: Set<String>
+    private(set) var cluster: String?
+    /// The node that supplied each group of the newest readable backup.
+    private(set) var sources: [UInt32: String] = [:]
+    private(set) var storedBytes: UInt64 = 0
+    private(set) var objectCount = 0
+    /// The first few missing and damaged objects.
+    private(set) var problems: [String] = []
+
+    /// Surveys a destination, and its log through the round `head` if that is given.
+    init(_ store: any ObjectStore, through head: Stamp? = nil, damaged known: Set<String> = []) async throws {
+        let notes = try await store.listAll(prefix: ArchiveFormat.damagedPrefix)
+        damaged = known.union(notes.map { String($0.name.dropFirst(ArchiveFormat.damagedPrefix.count)) })
+        // Backups are listed before their files, because they are written after them.
+        let names = try await store.listAll(prefix: ArchiveFormat.backupsPrefix).compactMap { ArchiveName($0.name) }
+        try await listTables(store)
+        tables.newestBackup = names.last?.stamp
+        var backups: [Timeline.Backup] = []
+        for name in names { backups.append(describe(name, try await store.document(name))) }
+        var tracer = ChainTracer(backups)
+        try await store.forEachRound(from: nil, through: head, damaged: damaged) { round in
+            count(round.bytes, objects: round.objects.count + 1)
+            note(tracer.add(round))
+        }
+        timeline = tracer.finish(at: head)
+    }
+
+    private mutating func listTables(_ store: any ObjectStore) async throws {
+        try await store.forEachPage(prefix: ArchiveFormat.tablesPrefix) { objects in
+            for object in objects {
+                guard let name = ArchiveName(object.name) else { continue }
+                count(object.size)
+                tables.add(name, isIntact: object.size == name.size && !damaged.contains(object.name))
+            }
+            return true
+        }
+    }
+
+    private mutating func describe(_ name: ArchiveName, _ record: BackupRecord?) -> Timeline.Backup {
+        count(name.size)
+        var backup = Timeline.Backup(name: name)
+        guard let record else {
+            backup.problem = "\(name) is damaged"
+            note(backup.problem)
+            return backup
+        }
+        (backup.cause, backup.base, backup.fromMs) = (record.cause, record.base, record.fromMs)
+        for (_, file) in record.files.ordered(by: { $0.key < $1.key }) {
+            backup.bytes &+= file.size
+            if file.stamp == name.stamp { backup.uploadedBytes &+= file.size }
+            let problem = tables.use(file, by: name.stamp)
+            backup.problem = backup.problem ?? problem
+            note(problem)
+        }
+        (cluster, sources) = (record.snapshots.first?.cluster, [:])
+        for held in record.snapshots {
+            for group in held.groups { sources[group.group] = held.node }
+        }
+        return backup
+    }
+
+    private mutating func count(_ bytes: UInt64, objects: Int = 1) {
+        (storedBytes, objectCount) = (storedBytes &+ bytes, objectCount + objects)
+    }
+
+    private mutating func note(_ problem: String?) {
+        if let problem, problems.count < Self.problemsMax, !problems.contains(problem) { problems.append(problem) }
+    }
+}

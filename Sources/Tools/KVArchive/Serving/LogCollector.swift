@@ -1,0 +1,79 @@
+import KVAdminModel
+import KVBackup
+import KVBase
+import KVRequests
+import KVService
+import Synchronization
+
+/// Reads, verifies and compresses this node's part of one round.
+final class LogCollector: Sendable {
+    /// The node encodes each page on its home scheduler, so a larger one would delay clients.
+    private static let pageBytes = 512 << 10
+    /// Once the compressed pages reach this size, groups that have a page stop, and the next round follows immediately.
+    private static let objectBytes = 16 << 20
+    private static let parallelGroups = 16
+
+    private struct Part: Sendable {
+        var progress: LogProgress
+        var pages: [LogObject.Page] = []
+        var bytes = 0
+    }
+
+    private let host: ArchiveHost
+    private let compressedBytes = Atomic(0)
+
+    init(_ host: ArchiveHost) { self.host = host }
+
+    func collect(_ reads: [LogRead]) async throws -> (LogObject, Shipment) {
+        let parts = try await reads.map(inParallel: Self.parallelGroups) { await self.read($0) }
+        // The terms are taken last, so that they show a recovery during the reads.
+        let replicas = await host.status().groups
+        var (object, shipment) = (LogObject(), Shipment())
+        for (read, var part) in zip(reads, parts) {
+            let term = replicas.first { $0.id == "\(read.group)" }?.term
+            switch (part.progress, term) {
+            case (.failed, _): break
+            case (_, nil): part = Part(progress: .failed("the node has no replica of it"))
+            case (.lacking, _): break
+            case (.shipped(let last, let end, _, let timeMs), let term?):
+                let recoveries = RecoveryTerms.recoveries(before: term)
+                part.progress = .shipped(last: last, end: end, recoveries: recoveries, entryTimeMs: timeMs)
+            }
+            object.pages += part.pages
+            (shipment.groups[read.group], shipment.bytes) = (part.progress, shipment.bytes + part.bytes)
+        }
+        return (object, shipment)
+    }
+
+    private func read(_ order: LogRead) async -> Part {
+        var part = Part(progress: .lacking)
+        do {
+            var piece = try await read(order.group, from: order.after.map { $0 &+ 1 } ?? .max)
+            // The first answer fixes the goal. Under steady writes, the log's end would keep moving away.
+            let end = piece.applied
+            var (last, timeMs) = (order.after ?? end, UInt64(0))
+            part.progress = .shipped(last: last, end: end, recoveries: 0, entryTimeMs: 0)
+            while !piece.bytes.isEmpty {
+                last = try RetainedLog.check(piece.bytes, group: order.group, after: last)
+                timeMs = try RetainedLog.entries(piece.bytes, GroupID(order.group)).last?.time ?? timeMs
+                let page = try LogObject.Page(piece.bytes, of: order.group)
+                part.pages.append(page)
+                part.bytes += piece.bytes.count
+                part.progress = .shipped(last: last, end: end, recoveries: 0, entryTimeMs: timeMs)
+                let total = compressedBytes.add(page.compressed.count, ordering: .relaxed).newValue
+                guard last < end, total < Self.objectBytes else { break }
+                piece = try await read(order.group, from: last + 1)
+            }
+        } catch {
+            // After some pages, the next round meets the failure again.
+            guard part.pages.isEmpty else { return part }
+            let code = (error as? ServiceError)?.code
+            part.progress = code == .notFound || code == .corruption || error.isLoss ? .lacking : .failed(error.text)
+        }
+        return part
+    }
+
+    private func read(_ group: UInt32, from index: UInt64) async throws -> LogPiece {
+        try await answer { host.backups.readLog(GroupID(group), from: index, bytesMax: Self.pageBytes, completion: $0) }
+    }
+}

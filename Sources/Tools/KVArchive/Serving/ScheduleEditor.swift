@@ -1,0 +1,84 @@
+import KVAdminModel
+import KVBase
+import KVObjectStore
+import KVRequests
+import KVService
+
+/// Changes the schedule in group 0, after every running node has tried the destination.
+struct ScheduleEditor {
+    /// The store would retry for a minute, but an operator is waiting.
+    static let patience = Duration.seconds(20)
+
+    let host: ArchiveHost
+
+    func set(_ wanted: BackupSchedule) async throws {
+        let (schedule, destination) = try wanted.checked()
+        let status = await host.status()
+        let candidate = Owner(cluster: status.cluster, token: .random(in: 0..<1 << 53))
+        let store = try await host.open(destination)
+        let claim = Claim(
+            destination: destination,
+            owner: try await Self.patiently(destination) { try await candidate.claim(store) }
+        )
+        do { try await probe(claim) } catch {
+            // Nothing was scheduled, so another cluster may have the destination. If this fails, it stays reserved.
+            if claim.owner == candidate { try? await store.delete([ArchiveFormat.ownerName]) }
+            throw error
+        }
+        let nowMs = host.clock.wallMilliseconds
+        try await change { old in
+            var record = ScheduleRecord(schedule: schedule, claim: claim, sinceMs: nowMs)
+            if let old, old.claim.owner == claim.owner { (record.sinceMs, record.request) = (old.sinceMs, old.request) }
+            return record
+        }
+    }
+
+    func turnOff() async throws { try await host.cluster.change(record: ArchiveFormat.recordName) { _ in [] } }
+
+    func requestBackup(isFull: Bool) async throws {
+        let request = BackupRequest(token: .random(in: 0..<1 << 53), isFull: isFull)
+        try await change { old in
+            guard var record = old else {
+                throw ServiceError(.conflict, "no backups are scheduled: run 'kvctl snapshot schedule DESTINATION'")
+            }
+            record.request = request
+            return record
+        }
+    }
+
+    /// Runs a step at the destination, and gives up if it does not end in time.
+    static func patiently<Value: Sendable>(
+        _ destination: Destination,
+        _ step: @escaping @Sendable () async throws -> Value
+    ) async throws -> Value {
+        guard let value = try await within(patience, step) else {
+            throw ObjectStoreError(
+                .unavailable,
+                "\(destination) did not answer within \(patience); check that the storage is running, and that"
+                    + " the nodes can reach it"
+            )
+        }
+        return value
+    }
+
+    private func change(_ edit: @escaping @Sendable (ScheduleRecord?) throws -> ScheduleRecord) async throws {
+        try await host.cluster.change(record: ArchiveFormat.recordName) { bytes in
+            try edit(bytes.isEmpty ? nil : ScheduleRecord(decoding: bytes, "the schedule")).encoded()
+        }
+    }
+
+    /// A node that is down is skipped, because each job checks the destination again.
+    private func probe(_ claim: Claim) async throws {
+        let answers = await host.cluster.callAll(
+            ArchiveFormat.serviceName,
+            try ArchiveJob.probe(claim: claim).encoded()
+        )
+        let down = Set(await host.status().peers.filter { !$0.isConnected }.map(\.id))
+        for (node, answer) in answers.ordered(by: { $0.key < $1.key }) where !down.contains(node.description) {
+            guard case .failure(let error) = answer else { continue }
+            // A node of this release reports every failed probe with one of these codes.
+            let hint = [.conflict, .diskFull].contains(error.code) ? "" : ". If it runs an older release, upgrade it"
+            throw ServiceError(.conflict, "node \(node) cannot use the destination: \(error.message)\(hint)")
+        }
+    }
+}

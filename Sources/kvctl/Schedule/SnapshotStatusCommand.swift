@@ -1,0 +1,20 @@
+import ArgumentParser
+import KVClient
+
+struct SnapshotStatusCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "status",
+        abstract: "Show the schedule of backups, and the times that can be restored."
+    )
+
+    @OptionGroup var global: GlobalOptions
+
+    func run() async throws {
+        try await global.perform { session in
+            try session.requireHTTP()
+            let status = try await session.client.backupStatus()
+            try ScheduleText(status).show(as: global.output)
+            return .ok
+        }
+    }
+}

@@ -1,0 +1,94 @@
+import KVAdminModel
+import KVFakeObjectStore
+import KVObjectStore
+import KVRequests
+import Testing
+
+@testable import KVArchive
+
+struct ScheduleTests {
+    private func refusal(_ rig: Rig) async -> String {
+        await #expect(throws: ServiceError.self) { try await rig.schedule() }?.message ?? ""
+    }
+
+    @Test func `repeating a schedule changes nothing`() async throws {
+        let rig = Rig()
+        try await rig.schedule()
+        let (record, objects) = (try rig.record, rig.store.objects)
+        rig.model.advance(seconds: 9)
+        try await rig.schedule()
+        #expect(try rig.record == record && rig.store.objects == objects)
+    }
+
+    @Test func `a second cluster is refused, even if the owner's object was deleted`() async throws {
+        let first = Rig()
+        _ = try await first.start()
+        let second = Rig(cluster: 8, store: first.store)
+        for _ in 0..<2 {
+            let before = first.store.objects
+            #expect(await refusal(second).contains("belongs to cluster \(first.model.id)"))
+            #expect(first.store.objects == before)
+            first.store.objects[ArchiveFormat.ownerName] = nil
+        }
+    }
+
+    @Test func `nothing is written or deleted once the destination was emptied, or given to another cluster`()
+        async throws
+    {
+        let first = Rig()
+        var steps = try await first.start(every: 10, keep: 10)
+        first.store.objects = [:]
+        await first.run(&steps, 3, secondsApart: 60)
+        #expect(first.store.objects.isEmpty)
+        #expect(try first.status(steps).alarm?.contains("repeat 'kvctl snapshot schedule'") == true)
+        _ = try await Rig(cluster: 8, store: first.store).start()
+        let before = first.store.objects
+        await first.run(&steps, 3, secondsApart: 60)
+        #expect(first.store.objects == before)
+    }
+
+    @Test func `a destination that one node does not share is refused, and left unclaimed`() async {
+        let rig = Rig(other: MemoryStore())
+        #expect(await refusal(rig).hasPrefix("node 3 cannot use the destination"))
+        #expect(rig.store.objects.isEmpty && rig.model.state.withLock { $0.record.isEmpty })
+    }
+
+    @Test func `a node that is down does not prevent a schedule`() async throws {
+        let rig = Rig(other: MemoryStore())
+        rig.model.state.withLock { $0.down = [3] }
+        try await rig.schedule()
+        #expect(try rig.record.schedule.destination == "/backups")
+    }
+
+    @Test func `a destination that refuses deletions is refused`() async {
+        let rig = Rig()
+        rig.store.inject { $0.kind == .delete ? .fail(.refused) : nil }
+        #expect(await refusal(rig).contains("injected refused"))
+    }
+
+    @Test func `a schedule is normalized, and a wrong one names its fault`() throws {
+        #expect(try BackupSchedule(destination: "/a//b/").checked().schedule.destination == "/a/b")
+        let edits: [(String, (inout BackupSchedule) -> Void)] = [
+            ("relative path", { $0.destination = "backups" }), ("relative path", { $0.keyFile = "key" }),
+            ("between 1 second", { $0.intervalSeconds = 0 }), ("100 years", { $0.retentionSeconds = .max }),
+            ("keep 20160 backups", { $0.intervalSeconds = 60 }), ("--alarm-after", { $0.alarmAfterSeconds = 5 }),
+            ("rate", { $0.bytesPerSecond = 1 }), ("path or virtual", { $0.addressing = "dns" }),
+        ]
+        for (words, edit) in edits {
+            var schedule = BackupSchedule(destination: "/a")
+            edit(&schedule)
+            let error = #expect(throws: ServiceError.self) { try schedule.checked() }
+            #expect(error?.code == .badRequest && error?.message.contains(words) == true, "\(words)")
+        }
+    }
+
+    @Test func `every node raises the alarm if there is no director`() async throws {
+        let rig = Rig()
+        try await rig.schedule()
+        #expect(await rig.services[2].status().state == "starting")
+        rig.model.advance(seconds: 121)
+        for service in rig.services { #expect(await service.status().alarm?.contains("leader of group 0") == true) }
+        #expect(try await rig.services[0].setSchedule(nil) == BackupScheduleStatus())
+        await #expect(throws: ServiceError.self) { try await rig.services[0].requestBackup(isFull: false) }
+    }
+}
