@@ -2,6 +2,9 @@
 # (KVNODE_RAFT_HEARTBEAT=100ms), which overrides this file, which overrides the defaults. Sizes are written in B, KiB,
 # MiB, GiB or TiB and durations in ms, s, m or h; the unit is required. An unknown key is an error.
 # `kvnode --print-config` shows every value and where it came from. This file is generated from the code.
+#
+# `kvctl config set` changes a setting that is marked "Live" without a restart. With --persist, the cluster stores
+# the value, which then overrides this file and the environment, but not a flag.
 
 # Allows non-loopback listeners without TLS or authentication. Anyone who can reach such a listener can read
 # and write.
@@ -35,6 +38,11 @@ cluster:
   # Default: A single-node cluster at peer.advertise.
   # nodes:
   #   - {id: 1, peer: "127.0.0.1:7400"}
+  # The peer addresses of members, separated by spaces or commas. A node without data joins their cluster, as
+  # with --join.
+  # Takes text of 1 to 16384 bytes. Environment: KVNODE_CLUSTER_JOIN.
+  # Default: The node is one of cluster.nodes.
+  # join: "kv1.example.net:7400 kv2.example.net:7400"
   # The number of shards. It cannot be changed after the cluster is created.
   # Takes a number from 1 to 1024. Environment: KVNODE_CLUSTER_SHARDS.
   shards: 16
@@ -48,23 +56,23 @@ placement:
   replicas: auto
   # How long a node may be unreachable before its replicas are rebuilt on other nodes. Set it higher than the
   # time that a reboot takes.
-  # Takes a duration from 1s to 8760h. Environment: KVNODE_PLACEMENT_REPAIR_AFTER.
+  # Takes a duration from 1s to 8760h. Environment: KVNODE_PLACEMENT_REPAIR_AFTER. Live.
   repair_after: 10m
   # Allows the cluster to divide a group, so that more nodes can share its data. Dividing cannot be undone.
   # Transactions and scripts across groups are slower, and outside MULTI, MSET, MGET and DEL are atomic only
   # within a group. ask waits for 'kvctl placement divide' if atomic requests used several slots in the last
   # week.
-  # Takes one of ask, auto, never. Environment: KVNODE_PLACEMENT_DIVIDE.
+  # Takes one of ask, auto, never. Environment: KVNODE_PLACEMENT_DIVIDE. Live.
   divide: ask
   # The maximum number of shards in a group. 0 means that groups are divided only as far as balance needs.
-  # Takes a number from 0 to 1024. Environment: KVNODE_PLACEMENT_SHARDS_PER_GROUP.
+  # Takes a number from 0 to 1024. Environment: KVNODE_PLACEMENT_SHARDS_PER_GROUP. Live.
   shards_per_group: 0
   # How long a group that has moved stays in place before it may move again for balance. Adding or removing a
   # node ends the wait.
-  # Takes a duration from 0ms to 24h. Environment: KVNODE_PLACEMENT_REST_AFTER_MOVE.
+  # Takes a duration from 0ms to 24h. Environment: KVNODE_PLACEMENT_REST_AFTER_MOVE. Live.
   rest_after_move: 10m
   # The disk space that this node offers to the cluster. Set it if the disk is shared. 0B means the whole disk.
-  # Takes a size from 0B to 1024TiB. Environment: KVNODE_PLACEMENT_CAPACITY.
+  # Takes a size from 0B to 1024TiB. Environment: KVNODE_PLACEMENT_CAPACITY. Live.
   capacity: 0B
 
 # The listener for Redis clients.
@@ -80,16 +88,16 @@ resp:
   # Takes true or false. Environment: KVNODE_RESP_TLS.
   tls: false
   # How long a connection may be idle before it is closed. 0ms means no limit.
-  # Takes a duration from 0ms to 24h. Environment: KVNODE_RESP_IDLE_TIMEOUT.
+  # Takes a duration from 0ms to 24h. Environment: KVNODE_RESP_IDLE_TIMEOUT. Live.
   idle_timeout: 1h
   # How long a connection may be silent before TCP probes it, in whole seconds. 0ms turns the probes off.
   # Takes a duration from 0ms to 2h. Environment: KVNODE_RESP_TCP_KEEPALIVE.
   tcp_keepalive: 5m
   # How long a client may take to send a complete command.
-  # Takes a duration from 100ms to 1h. Environment: KVNODE_RESP_COMMAND_TIMEOUT.
+  # Takes a duration from 100ms to 1h. Environment: KVNODE_RESP_COMMAND_TIMEOUT. Live.
   command_timeout: 60s
   # How long a client may leave replies unread.
-  # Takes a duration from 100ms to 1h. Environment: KVNODE_RESP_WRITE_TIMEOUT.
+  # Takes a duration from 100ms to 1h. Environment: KVNODE_RESP_WRITE_TIMEOUT. Live.
   write_timeout: 60s
   # The keyspace notifications to publish, in Redis's letters, such as Ex. Use the same value on all nodes.
   # Takes text of 1 to 32 bytes. Environment: KVNODE_RESP_NOTIFY_KEYSPACE_EVENTS.
@@ -151,13 +159,13 @@ http:
   # host_names: "kv.example.com"
   # How long a connection may be idle between requests. Set it higher than your load balancer's idle timeout. An
   # unfinished request may pause for this long, but at most for 60s.
-  # Takes a duration from 100ms to 1h. Environment: KVNODE_HTTP_IDLE_TIMEOUT.
+  # Takes a duration from 100ms to 1h. Environment: KVNODE_HTTP_IDLE_TIMEOUT. Live.
   idle_timeout: 620s
   # How long a client may take to send a request body.
-  # Takes a duration from 100ms to 1h. Environment: KVNODE_HTTP_BODY_TIMEOUT.
+  # Takes a duration from 100ms to 1h. Environment: KVNODE_HTTP_BODY_TIMEOUT. Live.
   body_timeout: 30s
   # How long a client may leave a response unread.
-  # Takes a duration from 100ms to 1h. Environment: KVNODE_HTTP_WRITE_TIMEOUT.
+  # Takes a duration from 100ms to 1h. Environment: KVNODE_HTTP_WRITE_TIMEOUT. Live.
   write_timeout: 60s
 
 # The listener for gRPC: docs/use/grpc.md.
@@ -179,10 +187,10 @@ grpc:
   # Takes a duration from 100ms to 24h. Environment: KVNODE_GRPC_IDLE_TIMEOUT.
   idle_timeout: 5m
   # How long a client may take to send its message after starting a call.
-  # Takes a duration from 100ms to 1h. Environment: KVNODE_GRPC_MESSAGE_TIMEOUT.
+  # Takes a duration from 100ms to 1h. Environment: KVNODE_GRPC_MESSAGE_TIMEOUT. Live.
   message_timeout: 30s
   # How long a client may leave a response unread.
-  # Takes a duration from 100ms to 1h. Environment: KVNODE_GRPC_WRITE_TIMEOUT.
+  # Takes a duration from 100ms to 1h. Environment: KVNODE_GRPC_WRITE_TIMEOUT. Live.
   write_timeout: 60s
 
 # The listener for other nodes, and the connections to them.
@@ -207,10 +215,10 @@ peer:
   # Takes a size from 1MiB to 4GiB. Environment: KVNODE_PEER_QUEUE_BYTES_MAX.
   queue_bytes_max: 64MiB
   # The rate limit for sending snapshots, per peer.
-  # Takes a size from 64KiB to 64GiB. Environment: KVNODE_PEER_BULK_BYTES_PER_SECOND.
+  # Takes a size from 64KiB to 64GiB. Environment: KVNODE_PEER_BULK_BYTES_PER_SECOND. Live.
   bulk_bytes_per_second: 32MiB
 
-# TLS certificates. Renewed files are loaded without a restart. scripts/certificates generates a set.
+# TLS certificates. Renewed files are loaded without a restart. 'kvctl init' generates a set.
 tls:
   # The PEM file with this node's certificate and any intermediate certificates.
   # Takes text of 1 to 4096 bytes. Environment: KVNODE_TLS_CERTIFICATE.
@@ -287,18 +295,18 @@ log:
   retain:
     # How much log is kept for slow followers, unless the disk is full. A follower that falls further behind gets
     # a snapshot. At least two times log.segment_bytes.
-    # Takes a size from 2MiB to 1TiB. Environment: KVNODE_LOG_RETAIN_BYTES.
+    # Takes a size from 2MiB to 1TiB. Environment: KVNODE_LOG_RETAIN_BYTES. Live.
     bytes: 512MiB
     # Limits the log kept for slow followers to this many entries per group. log.retain.bytes also applies. 0
     # means no limit.
-    # Takes a number from 0 to 1000000000000. Environment: KVNODE_LOG_RETAIN_ENTRIES.
+    # Takes a number from 0 to 1000000000000. Environment: KVNODE_LOG_RETAIN_ENTRIES. Live.
     entries: 0
     # Limits the age of the log kept for slow followers. log.retain.bytes also applies. 0ms means no limit.
-    # Takes a duration from 0ms to 8760h. Environment: KVNODE_LOG_RETAIN_TIME.
+    # Takes a duration from 0ms to 8760h. Environment: KVNODE_LOG_RETAIN_TIME. Live.
     time: 0ms
   # How large the log may grow while a snapshot is being sent. Beyond this size, the follower also gets a newer
   # snapshot, without the tables that it already has. At least log.retain.bytes.
-  # Takes a size from 4MiB to 4TiB. Environment: KVNODE_LOG_RETAINED_MAX.
+  # Takes a size from 4MiB to 4TiB. Environment: KVNODE_LOG_RETAINED_MAX. Live.
   retained_max: 2GiB
 
 # The memory of this node: docs/operations/sizing.md.
@@ -329,25 +337,25 @@ storage:
   compression: zstd
   l0:
     # The number of level-0 tables that triggers a compaction.
-    # Takes a number from 2 to 100. Environment: KVNODE_STORAGE_L0_COMPACT_AT.
+    # Takes a number from 2 to 100. Environment: KVNODE_STORAGE_L0_COMPACT_AT. Live.
     compact_at: 4
     # The number of level-0 tables at which kv_storage_pressure starts to rise. More than storage.l0.compact_at.
-    # Takes a number from 3 to 200. Environment: KVNODE_STORAGE_L0_SLOW_AT.
+    # Takes a number from 3 to 200. Environment: KVNODE_STORAGE_L0_SLOW_AT. Live.
     slow_at: 8
     # The number of level-0 tables at which writes stall. Writes that stall too long are refused as overloaded.
     # More than storage.l0.slow_at.
-    # Takes a number from 4 to 400. Environment: KVNODE_STORAGE_L0_STOP_AT.
+    # Takes a number from 4 to 400. Environment: KVNODE_STORAGE_L0_STOP_AT. Live.
     stop_at: 20
   # The read rate of the background check for corrupt tables, which runs every few minutes. 0B turns the check
   # off.
-  # Takes a size from 0B to 1TiB. Environment: KVNODE_STORAGE_CHECK_BYTES_PER_SECOND.
+  # Takes a size from 0B to 1TiB. Environment: KVNODE_STORAGE_CHECK_BYTES_PER_SECOND. Live.
   check_bytes_per_second: 4MiB
   threads:
     # How many threads read blocks from disk.
-    # Takes a number from 1 to 256. Environment: KVNODE_STORAGE_THREADS_READ.
+    # Takes a number from 1 to 256. Environment: KVNODE_STORAGE_THREADS_READ. Live.
     read: 4
     # The number of compaction threads, which run at low priority. Flushes have their own thread.
-    # Takes a number from 1 to 64. Environment: KVNODE_STORAGE_THREADS_BACKGROUND.
+    # Takes a number from 1 to 64. Environment: KVNODE_STORAGE_THREADS_BACKGROUND. Live.
     background: 2
 
 # Limits on clients and their requests.
@@ -368,28 +376,28 @@ limits:
   # Default: 32 times limits.atomic_bytes.
   # atomic_read_bytes: 8GiB
   # The most memory that Lua may use for one script, including garbage.
-  # Takes a size from 1MiB to 2GiB. Environment: KVNODE_LIMITS_SCRIPT_MEMORY.
+  # Takes a size from 1MiB to 2GiB. Environment: KVNODE_LIMITS_SCRIPT_MEMORY. Live.
   # Default: Four times limits.atomic_bytes, and at least 128MiB.
   # script_memory: 256MiB
   # The most steps of one script. A Lua instruction is one step, and a command at least 250.
-  # Takes a number from 1000 to 1000000000000. Environment: KVNODE_LIMITS_SCRIPT_STEPS.
+  # Takes a number from 1000 to 1000000000000. Environment: KVNODE_LIMITS_SCRIPT_STEPS. Live.
   script_steps: 100000000
   # The most processor time of one script. Its group's writes wait meanwhile, so keep request.timeout higher.
-  # Takes a duration from 10ms to 10m. Environment: KVNODE_LIMITS_SCRIPT_TIME.
+  # Takes a duration from 10ms to 10m. Environment: KVNODE_LIMITS_SCRIPT_TIME. Live.
   script_time: 4s
   # The total size of the scripts that SCRIPT LOAD keeps until SCRIPT FLUSH. Each counts 256 bytes more than its
   # text.
-  # Takes a size from 1KiB to 256MiB. Environment: KVNODE_LIMITS_LOADED_SCRIPT_BYTES.
+  # Takes a size from 1KiB to 256MiB. Environment: KVNODE_LIMITS_LOADED_SCRIPT_BYTES. Live.
   loaded_script_bytes: 32MiB
   # The maximum number of connections per listener. Further ones are refused, or wait (HTTP).
-  # Takes a number from 1 to 1000000. Environment: KVNODE_LIMITS_CONNECTIONS.
+  # Takes a number from 1 to 1000000. Environment: KVNODE_LIMITS_CONNECTIONS. Live.
   connections: 10000
   # The maximum number of keys that one connection can WATCH.
-  # Takes a number from 1 to 99000. Environment: KVNODE_LIMITS_WATCHED_KEYS.
+  # Takes a number from 1 to 99000. Environment: KVNODE_LIMITS_WATCHED_KEYS. Live.
   watched_keys: 65536
   # The maximum number of unanswered requests per connection. At the limit, the node pauses reading from the
   # connection.
-  # Takes a number from 1 to 65536. Environment: KVNODE_LIMITS_PIPELINE.
+  # Takes a number from 1 to 65536. Environment: KVNODE_LIMITS_PIPELINE. Live.
   pipeline: 1024
 
 # Request timeouts.
@@ -413,15 +421,15 @@ threads:
 
 # Log messages, written to standard error.
 logging:
-  # The lowest level that is logged. 'kvctl log-level' changes it on a running node.
-  # Takes one of trace, debug, info, notice, warning, error, critical. Environment: KVNODE_LOGGING_LEVEL.
+  # The lowest level that is logged.
+  # Takes one of trace, debug, info, notice, warning, error, critical. Environment: KVNODE_LOGGING_LEVEL. Live.
   level: info
   # Plain text, or one JSON object per line.
   # Takes one of text, json. Environment: KVNODE_LOGGING_FORMAT.
   format: text
   # Requests that take at least this long go into the slow log, with the time spent in each stage. 0ms turns the
   # slow log off.
-  # Takes a duration from 0ms to 1h. Environment: KVNODE_LOGGING_SLOW_REQUEST.
+  # Takes a duration from 0ms to 1h. Environment: KVNODE_LOGGING_SLOW_REQUEST. Live.
   slow_request: 250ms
 
 # Metrics and health checks.
@@ -439,12 +447,12 @@ metrics:
 alarms:
   # Raises disk_low if the data disk or log disk has less free space than this. The threshold is capped at 10%
   # of the disk.
-  # Takes a size from 0B to 1024TiB. Environment: KVNODE_ALARMS_DISK_FREE.
+  # Takes a size from 0B to 1024TiB. Environment: KVNODE_ALARMS_DISK_FREE. Live.
   disk_free: 1GiB
   # Raises memory_high when the process uses this percentage of its memory limit.
-  # Takes a number from 1 to 100. Environment: KVNODE_ALARMS_MEMORY_PERCENT.
+  # Takes a number from 1 to 100. Environment: KVNODE_ALARMS_MEMORY_PERCENT. Live.
   memory_percent: 90
   # Raises descriptors_low when this percentage of file descriptors is in use. Descriptors reserved for data
   # files are not counted.
-  # Takes a number from 1 to 100. Environment: KVNODE_ALARMS_DESCRIPTORS_PERCENT.
+  # Takes a number from 1 to 100. Environment: KVNODE_ALARMS_DESCRIPTORS_PERCENT. Live.
   descriptors_percent: 80

@@ -8,89 +8,85 @@ import KVTelemetry
 import Logging
 import Synchronization
 
-/// Serves operators' requests to change settings at runtime and to compact.
+/// Serves operators' requests to change settings and to compact, and follows the settings that the cluster stores.
 final class Operations: OperationsService {
-    private let node: Node
-    private let log: Logger
-    private let state: Mutex<State>
-
     private struct State {
-        var loaded: LoadedConfiguration
+        var running: RunningConfiguration
+        var stored = StoredSettings()
         /// Callbacks for configuration changes, which receive the old and the new configuration.
         var followers: [@Sendable (NodeConfiguration, NodeConfiguration) -> Void] = []
     }
 
+    private static let levelName = "logging.level"
+
+    private let node: Node
+    private let log: Logger
+    private let started: NodeConfiguration
+    private let state: Mutex<State>
+
+    /// If the node starts after this call, the cluster's settings apply from its first request on.
     init(_ loaded: LoadedConfiguration, _ node: Node, _ log: Logger) {
-        state = Mutex(State(loaded: loaded))
+        state = Mutex(State(running: RunningConfiguration(loaded)))
+        started = loaded.configuration
         self.node = node
         self.log = log
+        follow(\.self) { node.follow($0.nodeSettings) }
+        follow(\.placementSettings) { node.setPlacementSettings($0) }
+        node.clusterService?.observe(record: StoredSettings.recordName) { [weak self] in self?.adopt($0) }
     }
 
-    /// Observes the part of the configuration that `part` selects, and calls `body` for each change, in order.
+    /// Calls `body` for each change of the part of the configuration that `part` selects, in order.
     ///
-    /// `body` runs under a lock, so it should only store values.
+    /// If the part has changed since the process started, the first call is immediate. `body` runs under a lock, so it
+    /// should only store values.
     func follow<Part: Equatable & SendableMetatype>(
         _ part: @escaping @Sendable (NodeConfiguration) -> Part,
         _ body: @escaping @Sendable (Part) -> Void
     ) {
+        let follower: @Sendable (NodeConfiguration, NodeConfiguration) -> Void = { old, new in
+            let changed = part(new)
+            if changed != part(old) { body(changed) }
+        }
         state.withLock {
-            $0.followers.append { old, new in
-                let changed = part(new)
-                if changed != part(old) { body(changed) }
-            }
+            follower(started, $0.running.configuration)
+            $0.followers.append(follower)
         }
     }
 
-    var settings: [NodeSetting] {
-        // `kvctl log-level` bypasses the configuration, so read the level in effect.
-        let level = LogLevelControl.shared.level.rawValue
-        return state.withLock { $0.loaded.shown }.map { setting in
-            let isOther = setting.path == "logging.level" && setting.value != level
-            return NodeSetting(
-                name: setting.path,
-                value: isOther ? level : setting.value,
-                origin: isOther ? Origin.live.description : setting.origin,
-                live: setting.isLive
-            )
-        }
-    }
+    var settings: [NodeSetting] { state.withLock { $0.running.shown }.map(Self.report) }
 
-    func changeSetting(_ name: String, to value: String) throws(ServiceError) -> NodeSetting {
-        let refusal = state.withLock { state -> ServiceError? in
-            do throws(LoadedConfiguration.ChangeError) {
-                let old = state.loaded.configuration
-                state.loaded = try state.loaded.changing(name, to: value)
-                // Notifying under the lock keeps concurrent changes in order.
-                for follow in state.followers { follow(old, state.loaded.configuration) }
-                // Always sets the level, because `kvctl log-level` may have changed it without changing the
-                // configuration.
-                if name == "logging.level" { LogLevelControl.shared.level = state.loaded.configuration.loggerLevel }
-                return nil
-            } catch {
-                return Self.refusal(name, error)
+    func changeSetting(_ name: String, to value: String?) throws(ServiceError) -> NodeSetting {
+        do {
+            try state.withLock { state throws(RunningConfiguration.ChangeError) in
+                var next = state.running
+                try next.change(name, to: value)
+                publish(next, renewed: [name], &state)
             }
+        } catch {
+            throw Self.refusal(name, error)
         }
-        if let refusal { throw refusal }
-        log.notice("a setting was changed", metadata: ["setting": "\(name)", "value": "\(value)"])
-        guard let changed = settings.first(where: { $0.name == name }) else {
-            throw ServiceError(.internalError, "the setting \(name) was changed, but cannot be read back")
-        }
+        let changed = setting(name)
+        log.notice("a setting was changed", metadata: ["setting": "\(name)", "value": "\(changed.value ?? "")"])
         return changed
     }
 
-    private static func refusal(_ name: String, _ error: LoadedConfiguration.ChangeError) -> ServiceError {
-        switch error {
-        case .unknown(let nearest):
-            let hint = nearest.map { "; nearest: \($0)" } ?? ""
-            return ServiceError(.notFound, "there is no setting '\(name)'\(hint)")
-        case .isFixed where name == "placement.replicas":
-            let remedy = "run 'kvctl placement on --replicas N' instead"
-            return ServiceError(.conflict, "\(name) is read only when the cluster is created; \(remedy)")
-        case .isFixed:
-            let live = LoadedConfiguration.livePaths.ordered().joined(separator: ", ")
-            return ServiceError(.conflict, "\(name) cannot change without a restart; these settings can: \(live)")
-        case .wrong(let text): return ServiceError(.badRequest, text)
+    func storeSetting(_ name: String, as value: String?) async throws(ServiceError) -> NodeSetting {
+        guard let cluster = node.clusterService else { throw ServiceError(.unavailable, "this node has no cluster") }
+        let running = state.withLock { $0.running }
+        do {
+            try await cluster.change(record: StoredSettings.recordName) { bytes in
+                var stored = try StoredSettings(decoding: bytes)
+                do throws(RunningConfiguration.ChangeError) {
+                    stored.set(name, to: try running.checkStoring(name, as: value, among: stored.values))
+                } catch {
+                    throw Self.refusal(name, error)
+                }
+                return stored.encoded
+            }
+        } catch {
+            throw error as? ServiceError ?? ServiceError(.internalError, "cannot store \(name): \(error)")
         }
+        return setting(name)
     }
 
     func compact(
@@ -98,5 +94,62 @@ final class Operations: OperationsService {
         completion: @escaping @Sendable (Result<[CompactedShard], ServiceError>) -> Void
     ) {
         node.compact(shard, completion: completion)
+    }
+
+    private func adopt(_ record: [UInt8]) {
+        guard let stored = try? StoredSettings(decoding: record) else {
+            let text = "this node cannot read the settings that the cluster stores, and keeps its own: upgrade it"
+            return node.setHostAlarm(.settingRefused, text)
+        }
+        let renewed = state.withLock { state in
+            let renewed = stored.names(changedSince: exchange(&state.stored, with: stored))
+            var next = state.running
+            next.adopt(stored.values, renewed: renewed)
+            publish(next, renewed: renewed, &state)
+            return renewed
+        }
+        for name in renewed.ordered() {
+            let value = stored.values[name] ?? "none"
+            log.notice("following a setting of the cluster", metadata: ["setting": "\(name)", "stored": "\(value)"])
+        }
+    }
+
+    /// Puts a configuration into effect; the caller's lock keeps concurrent changes in order.
+    private func publish(_ next: RunningConfiguration, renewed: Set<String>, _ state: inout State) {
+        let old = exchange(&state.running, with: next).configuration
+        for follow in state.followers { follow(old, next.configuration) }
+        // `kvctl log-level` may have changed the level without changing the configuration.
+        if renewed.contains(Self.levelName) { LogLevelControl.shared.level = next.configuration.loggerLevel }
+        let problems = next.problems.ordered { $0.key < $1.key }.map { "the cluster's \($0.key) (\($0.value))" }
+        let text =
+            "this node does not use \(problems.joined(separator: " and ")): correct its configuration, upgrade it, or"
+            + " run 'kvctl config unset'"
+        node.setHostAlarm(.settingRefused, problems.isEmpty ? nil : text)
+    }
+
+    private func setting(_ name: String) -> NodeSetting { Self.report(state.withLock { $0.running.shown(name) }) }
+
+    private static func report(_ setting: ShownSetting) -> NodeSetting {
+        // `kvctl log-level` bypasses the configuration, so read the level in effect.
+        let level = LogLevelControl.shared.level.rawValue
+        let isOther = setting.path == levelName && setting.value != level
+        return NodeSetting(
+            name: setting.path,
+            value: isOther ? level : setting.value,
+            origin: (isOther ? .live : setting.origin).description,
+            live: setting.isLive,
+            stored: setting.stored,
+            problem: setting.problem
+        )
+    }
+
+    private static func refusal(_ name: String, _ error: RunningConfiguration.ChangeError) -> ServiceError {
+        let code: ServiceError.Code =
+            switch error {
+            case .unknown: .notFound
+            case .isFixed: .conflict
+            case .wrong: .badRequest
+            }
+        return ServiceError(code, error.text(about: name))
     }
 }

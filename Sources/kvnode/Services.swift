@@ -4,6 +4,7 @@ import KVHTTP
 import KVNode
 import KVPeer
 import KVRESP
+import KVRedisCommands
 import KVRequests
 import KVService
 import KVTelemetry
@@ -77,6 +78,8 @@ struct ConsensusService: Service {
         await stop()
     }
 
+    func limitSnapshots(toBytesPerSecond rate: Int) { transport.limitBulk(toBytesPerSecond: rate) }
+
     /// Answers pending requests, closes the data directory, and then closes the connections.
     func stop() async {
         await withCheckedContinuation { continuation in
@@ -102,6 +105,8 @@ struct RESPService: Service {
     func makeCommandRunner(_ loop: any EventLoop) -> any CommandRunner { server.makeCommandRunner(loop) }
 
     func limitConnections(to count: Int) { server.limitConnections(to: count) }
+
+    func follow(_ changed: RESPSettings) { server.follow(changed) }
 
     /// - Throws: `StartError` if the address cannot be bound.
     func start(on group: any EventLoopGroup) async throws {
@@ -129,6 +134,8 @@ struct HTTPService: Service {
         self.address = address
         self.server = server
     }
+
+    func follow(_ changed: HTTPSettings) { server.follow(changed) }
 
     func run() async throws {
         do {
@@ -172,6 +179,8 @@ struct GRPCService: Service {
     }
 
     func limitConnections(to count: Int) { listener.limitConnections(to: count) }
+
+    func follow(_ changed: GRPCSettings) { listener.follow(changed) }
 
     func run() async throws {
         do {

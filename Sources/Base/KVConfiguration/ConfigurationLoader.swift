@@ -50,7 +50,7 @@ package enum ConfigurationLoader {
         // A required key with an invalid value has already been reported.
         gatherer.problems += missing.filter { !gatherer.failedPaths.contains($0.path) }.map(\.problem)
         if gatherer.problems.isEmpty {
-            loaded.complete(isLatecomer: sources.isLatecomer)
+            loaded.complete(isLatecomer: sources.isLatecomer || loaded.configuration.cluster.join != nil)
             gatherer.problems += loaded.contradictions()
         }
         guard gatherer.problems.isEmpty else { throw ConfigurationError(problems: gatherer.problems) }

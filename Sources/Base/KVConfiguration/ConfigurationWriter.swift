@@ -9,11 +9,15 @@ package enum ConfigurationWriter {
             # (KVNODE_RAFT_HEARTBEAT=100ms), which overrides this file, which overrides the defaults. Sizes are written in B, KiB,
             # MiB, GiB or TiB and durations in ms, s, m or h; the unit is required. An unknown key is an error.
             # `kvnode --print-config` shows every value and where it came from. This file is generated from the code.
+            #
+            # `kvctl config set` changes a setting that is marked "Live" without a restart. With --persist, the cluster stores
+            # the value, which then overrides this file and the environment, but not a flag.
 
             """
         text += lines { setting in
+            let live = LoadedConfiguration.livePaths.contains(setting.path) ? " Live." : ""
             var comment = wrapped(setting.documentation)
-            comment += wrapped("Takes \(setting.kind.expectation). Environment: \(setting.variable).")
+            comment += wrapped("Takes \(setting.kind.expectation). Environment: \(setting.variable)." + live)
             switch setting.fallback {
             case .text(let text): return Line(comment: comment, value: text, isSet: true, note: nil)
             case .required(let example):
@@ -56,6 +60,7 @@ package enum ConfigurationWriter {
     .map { (prefix: $0.0, port: $0.1) }
 
     private static let exampleTexts = [
+        "cluster.join": "kv1.example.net:7400 kv2.example.net:7400",
         "node.zone": "rack-a", "log.dir": "/fast-disk/log", "resp.notify_keyspace_events": "Ex",
         "http.cors_origins": "https://app.example.com", "http.host_names": "kv.example.com",
         "tls.certificate": "/etc/kv/certificate.pem", "tls.key": "/etc/kv/key.pem", "tls.ca": "/etc/kv/ca.pem",

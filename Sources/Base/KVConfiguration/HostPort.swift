@@ -12,6 +12,12 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
+    /// Parses `host:port` or `[IPv6]:port`; nil if the text is not an address.
+    package init?(_ text: String) {
+        guard case .right(let address) = Self.parse(text) else { return nil }
+        self = address
+    }
+
     /// The host without a dot at its end.
     package var plainHost: Substring { host.utf8.last == UInt8(ascii: ".") ? host.dropLast() : host[...] }
 

@@ -34,6 +34,12 @@ extension LoadedConfiguration {
     private func memberContradictions() -> [ConfigurationProblem] {
         var problems: [ConfigurationProblem] = []
         let nodes = configuration.cluster.nodes
+        if let join = configuration.cluster.join {
+            let addresses = configuration.cluster.joinAddresses
+            if let wrong = addresses.isEmpty ? join : addresses.first(where: { HostPort($0) == nil }) {
+                problems.append(problem("cluster.join", "\(quoted(wrong)) is not an address; expected host:port"))
+            }
+        }
         if nodes.count > Member.countMax {
             problems.append(problem("cluster.nodes", "\(nodes.count) nodes; expected at most \(Member.countMax)"))
         }

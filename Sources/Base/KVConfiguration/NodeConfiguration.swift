@@ -55,6 +55,12 @@ package struct NodeConfiguration: Sendable, Equatable {
         ///
         /// If the setting is absent, the loader lists just this node, so the array is never empty.
         package var nodes: [Member] = []
+        /// The value of `cluster.join`.
+        package var join: String?
+        /// The addresses in `cluster.join`.
+        package var joinAddresses: [String] {
+            (join ?? "").split { $0 == "," || $0.isWhitespace }.map(String.init)
+        }
         /// The value of `cluster.shards`.
         package var shards = 0
     }

@@ -23,6 +23,8 @@ package enum Origin: Hashable, Sendable, CustomStringConvertible {
     case environment(String)
     /// A `--set` flag for the given path.
     case flag(String)
+    /// Stored for the whole cluster.
+    case cluster
     /// Set by an administrator at run time.
     case live
 
@@ -33,6 +35,7 @@ package enum Origin: Hashable, Sendable, CustomStringConvertible {
         case .file(let name, let position): "\(name):\(position.line):\(position.column)"
         case .environment(let name): "environment \(name)"
         case .flag(let path): "flag --set \(path)"
+        case .cluster: "stored in the cluster"
         case .live: "changed while running"
         }
     }

@@ -35,7 +35,7 @@ enum Schema {
         ("http", "The listener for HTTP: API, administration, metrics and health."),
         ("grpc", "The listener for gRPC: docs/use/grpc.md."),
         ("peer", "The listener for other nodes, and the connections to them."),
-        ("tls", "TLS certificates. Renewed files are loaded without a restart. scripts/certificates generates a set."),
+        ("tls", "TLS certificates. Renewed files are loaded without a restart. 'kvctl init' generates a set."),
         ("auth", "Authentication. See 'kvctl user' and docs/operations/security.md."),
         ("raft", "Consensus."),
         ("log", "The log that all groups of this node share."),
@@ -90,6 +90,14 @@ enum Schema {
             "A single-node cluster at peer.advertise.",
             "The initial members and their peer addresses. The list must be the same on every node. In an "
                 + "environment variable, write 1=host:port,2=host:port."
+        ),
+        .optionalText(
+            "cluster.join",
+            \.cluster.join,
+            .none("The node is one of cluster.nodes."),
+            bytesMax: 16_384,
+            "The peer addresses of members, separated by spaces or commas. A node without data joins their cluster, "
+                + "as with --join."
         ),
         .count(
             "cluster.shards",
@@ -446,7 +454,7 @@ enum Schema {
             "logging.level",
             \.logging.level,
             .info,
-            "The lowest level that is logged. 'kvctl log-level' changes it on a running node."
+            "The lowest level that is logged."
         ),
         .choice("logging.format", \.logging.format, .text, "Plain text, or one JSON object per line."),
         .duration(

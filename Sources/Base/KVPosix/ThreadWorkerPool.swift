@@ -1,15 +1,20 @@
 import Glibc
 import KVEnvironment
 
-/// A fixed number of threads that share one job queue.
+/// Threads that share one job queue.
 ///
 /// The queue is unbounded, so callers must limit their outstanding jobs.
-// SENDABLE: `gate` guards all mutable state, except `threads`, which is set in `init` and read by `stop`.
+// SENDABLE: `gate` guards all mutable state; `threads` no longer changes once the pool is stopping.
 package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
+    private let name: String
+    private let niceness: Int32
     private let gate = ThreadGate()
     private var jobs: [@Sendable () -> Void] = []
     /// The number of jobs at the front of `jobs` that threads have already taken.
     private var takenCount = 0
+    private var runningCount = 0
+    /// How many jobs may run together; the pool keeps surplus threads, but they stay idle.
+    private var runningMax = 0
     private var isStopping = false
     private var isJoined = false
     private var threads: [pthread_t] = []
@@ -19,9 +24,21 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
     /// `niceness` (0 … 19) lowers the priority of these threads only.
     /// - Precondition: `count > 0`.
     package init(name: String, count: Int, niceness: Int32 = 0) {
-        precondition(count > 0, "a pool of \(count) threads runs nothing")
         precondition((0...19).contains(niceness), "niceness \(niceness) is outside 0 … 19")
-        for number in 0..<count {
+        (self.name, self.niceness) = (name, niceness)
+        resize(to: count)
+    }
+
+    /// Changes how many jobs run together; running jobs are not interrupted.
+    /// - Precondition: `count > 0`.
+    package func resize(to count: Int) {
+        precondition(count > 0, "a pool of \(count) threads runs nothing")
+        gate.lock()
+        defer { gate.unlock() }
+        guard !isStopping else { return }
+        runningMax = count
+        gate.broadcast()
+        for number in threads.count..<max(threads.count, count) {
             threads.append(
                 startThread("\(name)-\(number)") { [self] in
                     // An id of 0 means the calling thread. A failure affects only performance.
@@ -57,18 +74,25 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
     }
 
     private func run() {
-        while let job = take() { job() }
+        var hasRun = false
+        while let job = take(afterJob: hasRun) {
+            job()
+            hasRun = true
+        }
     }
 
-    private func take() -> (@Sendable () -> Void)? {
+    private func take(afterJob: Bool) -> (@Sendable () -> Void)? {
         gate.lock()
         defer { gate.unlock() }
-        while takenCount == jobs.count {
+        if afterJob { runningCount -= 1 }
+        while takenCount == jobs.count || runningCount >= runningMax {
+            // The threads that are running jobs finish the queue.
             if isStopping { return nil }
             gate.wait()
         }
         let job = jobs[takenCount]
         takenCount += 1
+        runningCount += 1
         if takenCount == jobs.count || takenCount >= 1024 {
             jobs.removeFirst(takenCount)
             takenCount = 0

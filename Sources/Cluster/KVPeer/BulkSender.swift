@@ -10,7 +10,11 @@ final class BulkSender: @unchecked Sendable {
     private let loop: any EventLoop
     private let settings: PeerSettings
     private let dial: (BulkSender) -> PeerConnection?
-    private var queue: [PeerMessage] = []
+    var bytesPerSecond: Int
+    /// Each message with the rate at which it was queued.
+    ///
+    /// A chunk's size suits that rate. At a much lower one, its sender would take it for lost and send it again.
+    private var queue: [(message: PeerMessage, bytesPerSecond: Int)] = []
     private var queueHead = 0
     private var queuedBytes = 0
     private(set) var connection: PeerConnection?
@@ -25,13 +29,14 @@ final class BulkSender: @unchecked Sendable {
         self.loop = loop
         self.settings = settings
         self.dial = dial
+        bytesPerSecond = settings.bulkBytesPerSecond
     }
 
     /// Queues a message; returns false if the queue is full or the message exceeds the frame limit.
     func send(_ message: PeerMessage) -> Bool {
         let bytes = message.wireBytesMax
         guard bytes <= settings.frameBytesMax, queuedBytes + bytes <= settings.bulkQueueBytesMax else { return false }
-        queue.append(message)
+        queue.append((message, bytesPerSecond))
         queuedBytes += bytes
         lastUse = .now()
         if connection == nil { connection = dial(self) }
@@ -83,7 +88,7 @@ final class BulkSender: @unchecked Sendable {
             }
             return
         }
-        let message = queue[queueHead]
+        let (message, queuedRate) = queue[queueHead]
         queueHead += 1
         queuedBytes -= message.wireBytesMax
         if queueHead == queue.count {
@@ -93,10 +98,10 @@ final class BulkSender: @unchecked Sendable {
             queue.removeFirst(queueHead)
             queueHead = 0
         }
-        write(message, to: connection, now: now)
+        write(message, to: connection, rate: max(1, queuedRate, bytesPerSecond), now: now)
     }
 
-    private func write(_ message: PeerMessage, to connection: PeerConnection, now: NIODeadline) {
+    private func write(_ message: PeerMessage, to connection: PeerConnection, rate: Int, now: NIODeadline) {
         var frame = ByteBuffer()
         do {
             var payloads: [[UInt8]] = []
@@ -108,7 +113,7 @@ final class BulkSender: @unchecked Sendable {
             preconditionFailure("\(error)")
         }
         lastUse = now
-        let wait = Int64(frame.readableBytes) * 1_000_000_000 / Int64(max(1, settings.bulkBytesPerSecond))
+        let wait = Int64(frame.readableBytes) * 1_000_000_000 / Int64(rate)
         nextSend = max(now, nextSend) + .nanoseconds(wait)
         guard let written = connection.send(frame) else { return }
         isWriting = true

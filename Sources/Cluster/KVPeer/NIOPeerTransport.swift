@@ -16,7 +16,7 @@ import NIOPosix
 package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
     // SENDABLE: all state is confined to `loop`; `start` and `stop` hop to it, and other methods assert it.
     private let loop: any EventLoop
-    private let settings: PeerSettings
+    private var settings: PeerSettings
     private let logger: Logger
     private let ownNode: NodeID
     private(set) var links: [NodeID: PeerLink] = [:]
@@ -102,6 +102,14 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
             }
             server = nil
             return EventLoopFuture.andAllComplete(ends, on: loop)
+        }
+    }
+
+    /// Changes how fast snapshots are sent to each peer, including running ones; callable from any thread.
+    package func limitBulk(toBytesPerSecond rate: Int) {
+        loop.execute { [self] in
+            settings.bulkBytesPerSecond = rate
+            for link in links.values { link.bulk.bytesPerSecond = rate }
         }
     }
 

@@ -32,9 +32,19 @@ public struct UserDescription: Codable, Sendable, Equatable {
     public let tokens: [String]
     /// The user's Redis ACL rules, without passwords; nil if the user has only a role and grants.
     public let rules: String?
+    /// True if the user was given the right to back up; else nil.
+    public let backup: Bool?
 
-    package init(name: String, admin: Bool, hasPassword: Bool, grants: [Grant], tokens: [String], rules: String? = nil)
-    {
+    package init(
+        name: String,
+        admin: Bool,
+        hasPassword: Bool,
+        grants: [Grant],
+        tokens: [String],
+        rules: String? = nil,
+        backup: Bool = false
+    ) {
+        self.backup = backup ? true : nil
         self.rules = rules
         self.name = name
         self.admin = admin

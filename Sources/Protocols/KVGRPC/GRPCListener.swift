@@ -56,6 +56,9 @@ package final class GRPCListener: Sendable {
         self.onListening = onListening
     }
 
+    /// Takes the slow log's threshold, the pipeline limit, and the timeouts for messages and writes from `changed`.
+    package func follow(_ changed: GRPCSettings) { server.settings.live.follow(changed.live) }
+
     /// Listens and serves until `stop` is called or the task is cancelled.
     /// - Throws: the system's error if the address cannot be bound.
     package func run() async throws {

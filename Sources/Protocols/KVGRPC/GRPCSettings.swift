@@ -1,3 +1,4 @@
+import KVListening
 package import KVRequests
 package import NIOCore
 
@@ -8,7 +9,10 @@ package struct GRPCSettings: Sendable {
     /// The maximum number of concurrent calls on one connection, as advertised to clients.
     package var streamsMax = 128
     /// The maximum number of unanswered requests in a pipeline; at this limit, the server pauses reading.
-    package var pipelineMax = 1_024
+    package var pipelineMax: Int {
+        get { live.pipelineMax }
+        set { live.pipelineMax = newValue }
+    }
     /// The limit on pipeline responses that clients have not read yet, in bytes across all connections.
     package var unreadBytesMax = 512 << 20
     /// The maximum total size of partly received messages across all connections.
@@ -24,9 +28,15 @@ package struct GRPCSettings: Sendable {
     /// How long a connection may stay open while it has no active calls.
     package var idleTimeout: Duration = .seconds(300)
     /// How long a client may take to finish a message that it has started.
-    package var messageTimeout: Duration = .seconds(30)
+    package var messageTimeout: Duration {
+        get { live.inputTimeout }
+        set { live.inputTimeout = newValue }
+    }
     /// How long a client may leave an answer unread.
-    package var writeTimeout: Duration = .seconds(60)
+    package var writeTimeout: Duration {
+        get { live.writeTimeout }
+        set { live.writeTimeout = newValue }
+    }
     /// How long a connection may be silent before the server pings it.
     package var keepaliveInterval: Duration = .seconds(60)
     /// How long the client may take to answer a keepalive ping.
@@ -40,11 +50,16 @@ package struct GRPCSettings: Sendable {
     /// How often a health watch checks for a change.
     package var healthInterval: Duration = .seconds(1)
     /// Calls that take at least this long are logged as slow; 0 turns that off.
-    package var slowNanoseconds: UInt64 = 0
+    package var slowNanoseconds: UInt64 {
+        get { live.slowNanoseconds }
+        set { live.slowNanoseconds = newValue }
+    }
     /// How long a shutdown lets calls finish.
     package var stopDeadline: Duration = .seconds(5)
     /// Adds TLS to a new connection; nil for plaintext.
     package var secure: (@Sendable (any Channel) throws -> Void)?
+    /// The limits that can change at run time, which all copies of these settings share.
+    let live = ListenerLimits(inputTimeout: .seconds(30), writeTimeout: .seconds(60))
 
     package init() {}
 }

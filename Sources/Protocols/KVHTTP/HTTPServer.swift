@@ -38,6 +38,7 @@ package struct HTTPServer: Service {
         authenticator: Authenticator? = nil,
         users: (any AccessAdministration)? = nil,
         backup: (any BackupService)? = nil,
+        scheduling: (any BackupScheduling)? = nil,
         operations: (any OperationsService)? = nil,
         commands: (any CommandRunner)? = nil,
         relay: Relay? = nil,
@@ -61,6 +62,7 @@ package struct HTTPServer: Service {
             logger
         )
         server.commands = commands
+        server.scheduling = scheduling
         server.relay = relay
         self.server = server
         self.settings = settings
@@ -74,6 +76,11 @@ package struct HTTPServer: Service {
 
     /// Changes the connection limit without closing open connections.
     package func limitConnections(to count: Int) { connectionsMax.count.store(count, ordering: .relaxed) }
+
+    /// Takes the timeouts and the slow log's threshold from `changed`.
+    ///
+    /// Open connections keep their idle and write timeouts.
+    package func follow(_ changed: HTTPSettings) { settings.live.follow(changed.live) }
 
     /// Answers an administrator's request that another node has forwarded.
     package func answerRelayed(_ request: [UInt8], from sender: NodeID, completion: @escaping RelayCompletion) {

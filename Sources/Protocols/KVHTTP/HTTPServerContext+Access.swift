@@ -37,7 +37,12 @@ extension HTTPServerContext {
             endpoint = .console
             return file
         }
-        let session = ClientSession(service, authenticator?.control, isForOneRequest: true)
+        let session = ClientSession(
+            service,
+            authenticator?.control,
+            isForOneRequest: true,
+            connection: HTTPConnection(channel: context.channel)
+        )
         let (started, method) = (NIODeadline.now(), request.method)
         defer { noteIfSlow(method, endpoint, session, UInt64(max(0, (NIODeadline.now() - started).nanoseconds))) }
         var server = self
@@ -46,6 +51,9 @@ extension HTTPServerContext {
             if let credentials = request.headers[.authorization] {
                 proven = try await principal(credentials, authenticator, request, context)
                 session.begin(as: proven)
+            } else if let user = try await loggedInUser(request, authenticator.control) {
+                proven = user
+                session.begin(as: user)
             }
             if session.isLocked {
                 guard Self.openPaths.contains(path) else {
@@ -71,8 +79,10 @@ extension HTTPServerContext {
         let request = isHead ? request.asking(.get) : request
         let result: Result<Response, HTTPFailure>
         do throws(HTTPFailure) {
-            if server.adminCall != nil, !session.isAdministrator, !isOwnPassword(path, of: server.user) {
-                throw refused(ServiceError(.permissionDenied, "only administrators may use this route"), request)
+            if server.adminCall != nil, !session.isAdministrator,
+                let denial = denial(of: request.method, path, to: server.user, mayBackUp: session.principal?.mayBackUp)
+            {
+                throw refused(denial, request)
             }
             // Ignoring the header would replace the whole value with a fragment (RFC 9110, 14.4).
             if request.method == .put, request.headers[.contentRange] != nil {
@@ -91,11 +101,18 @@ extension HTTPServerContext {
         return isHead ? Response(status: response.status, headers: response.headers) : response
     }
 
-    /// Whether the path changes the user's own password, which is the only `/admin` route open to ordinary users.
+    /// Why a user who is not an administrator may not use a route under `/admin`; nil if the user may.
     ///
-    /// It is closed to users with ACL rules, which do not grant it.
-    func isOwnPassword(_ path: String, of name: String) -> Bool {
-        path == "\(Endpoint.users.rawValue)/\(name)/password" && authenticator?.control.user(name)?.rules == nil
+    /// Users may change their own password, unless they have ACL rules, which do not grant that.
+    func denial(of method: HTTPRequest.Method, _ path: String, to name: String, mayBackUp: Bool?) -> ServiceError? {
+        if path == "\(Endpoint.users.rawValue)/\(name)/password", authenticator?.control.user(name)?.rules == nil {
+            return nil
+        }
+        guard BackupRight.allows(method, path[...]) else {
+            return ServiceError(.permissionDenied, "only administrators may use this route")
+        }
+        let text = "only administrators may use this route, and users after 'kvctl user backup NAME on'"
+        return mayBackUp == true ? nil : ServiceError(.permissionDenied, text)
     }
 
     private func principal(

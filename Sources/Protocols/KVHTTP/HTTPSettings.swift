@@ -1,3 +1,4 @@
+import KVListening
 package import KVRequests
 package import NIOCore
 
@@ -7,17 +8,26 @@ package struct HTTPSettings: Sendable {
     ///
     /// This must exceed the idle timeout of load balancers (60 s, or 600 s at Google), or they may reuse a closing
     /// connection.
-    package var idleTimeout: Duration = .seconds(620)
+    package var idleTimeout: Duration {
+        get { live.idleTimeout }
+        set { live.idleTimeout = newValue }
+    }
     /// How long a new connection may stay silent; capped by `idleTimeout`.
     package var silenceTimeout: Duration = .seconds(75)
     /// How long to wait for the rest of a request's head or for its next part; capped by `idleTimeout`.
     package var requestTimeout: Duration = .seconds(60)
     /// How long a request's body may take to arrive.
-    package var bodyTimeout: Duration = .seconds(30)
+    package var bodyTimeout: Duration {
+        get { live.inputTimeout }
+        set { live.inputTimeout = newValue }
+    }
     /// Adds TLS to a new connection; nil for plaintext.
     package var secure: (@Sendable (any Channel) throws -> Void)?
     /// How long a client may leave an answer unread.
-    package var writeTimeout: Duration = .seconds(60)
+    package var writeTimeout: Duration {
+        get { live.writeTimeout }
+        set { live.writeTimeout = newValue }
+    }
     /// How long a refused body is drained before the connection closes.
     package var lingerTimeout: Duration = .seconds(5)
     /// The origins allowed by CORS; `*` allows all.
@@ -43,13 +53,18 @@ package struct HTTPSettings: Sendable {
     /// The maximum number of open connections; further connections wait in the listen queue.
     package var connectionsMax = 10_000
     /// Requests that take at least this long are logged as slow; 0 turns that off.
-    package var slowNanoseconds: UInt64 = 0
+    package var slowNanoseconds: UInt64 {
+        get { live.slowNanoseconds }
+        set { live.slowNanoseconds = newValue }
+    }
     /// How long the response of `/metrics` is cached, so that frequent scrapes cost little.
     package var scrapeLifetime: Duration = .zero
     /// The number of keys in a page if the request sets no limit.
     package var pageLimitDefault = 100
     /// The maximum number of keys in a page.
     package var pageLimitMax = 10_000
+    /// The limits that can change at run time, which all copies of these settings share.
+    let live = ListenerLimits(idleTimeout: .seconds(620), inputTimeout: .seconds(30), writeTimeout: .seconds(60))
 
     package init() {}
 }

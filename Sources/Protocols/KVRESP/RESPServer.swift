@@ -23,6 +23,7 @@ package final class RESPServer: Sendable {
     /// Nil if clients connect without TLS.
     private let secure: Securing?
     private let listeners = Mutex<[any Channel]>([])
+    private let timeoutTask = Mutex<RepeatedTask?>(nil)
 
     /// Creates a server that is not listening yet.
     package init(
@@ -73,13 +74,7 @@ package final class RESPServer: Sendable {
             }
         let channel = try await bootstrap.bind(host: host, port: port).get()
         listeners.withLock { $0.append(channel) }
-        let limits = ClientTimeouts(shared.settings)
-        if let interval = limits.interval {
-            // The task ends when the server or its event loop stops.
-            channel.eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [shared] task in
-                if shared.isStopping { task.cancel() } else { limits.enforce(on: shared) }
-            }
-        }
+        enforceTimeouts()
         if shared.settings.isRedirecting { followStatus(on: channel.eventLoop) }
         guard let address = channel.localAddress else { throw ChannelError.unknownLocalAddress }
         shared.logger.info(
@@ -87,6 +82,26 @@ package final class RESPServer: Sendable {
             metadata: .keys([.address: "\(address)"])
         )
         return address
+    }
+
+    /// Applies changed timeouts and limits, also to the open connections.
+    package func follow(_ changed: RESPSettings) {
+        shared.follow(changed)
+        enforceTimeouts()
+    }
+
+    /// Restarts the periodic check of the clients' timeouts, which ends when the server or its event loop stops.
+    private func enforceTimeouts() {
+        guard let eventLoop = listeners.withLock({ $0.first?.eventLoop }) else { return }
+        timeoutTask.withLock { running in
+            running?.cancel()
+            let limits = shared.current(ClientTimeouts.init)
+            running = limits.interval.map { interval in
+                eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [shared] task in
+                    if shared.isStopping { task.cancel() } else { limits.enforce(on: shared) }
+                }
+            }
+        }
     }
 
     /// Refreshes the node's status and the cluster map every second, until the server or the event loop stops.

@@ -63,7 +63,12 @@ package final class RESPShared: Sendable {
     let service: any KeyValueService
     /// Checks passwords; nil if the server has no access control.
     let authenticator: Authenticator?
+    /// The settings at startup; `current` has the present values of those that can change.
     package let settings: RESPSettings
+    private let changedSettings: Mutex<RESPSettings>
+    /// The two changing settings that every command reads, and so must read without a lock.
+    let slowNanoseconds: Atomic<UInt64>
+    let requestsInFlightMax: Atomic<Int>
     let limits: RequestLimits
     package let logger: Logger
     let table: CommandTable
@@ -132,6 +137,9 @@ package final class RESPShared: Sendable {
         self.service = service
         self.authenticator = authenticator
         self.settings = settings
+        changedSettings = Mutex(settings)
+        slowNanoseconds = Atomic(settings.slowNanoseconds)
+        requestsInFlightMax = Atomic(settings.requestsInFlightMax)
         heldBytes = ByteBudget(bytesMax: settings.inputBytesTotalMax, partOf: settings.buffers)
         // If there is a reply budget, `QueuedOutput` counts unread replies against that budget. This keeps the buffer
         // budget free for incoming requests.
@@ -181,6 +189,18 @@ package final class RESPShared: Sendable {
         authenticator?.control.adopt(RuleCheck.shared.catalog)
         superviseListeners()
         service.eviction?.observe { [limit = oversight.dataLimit] in limit.follow($0) }
+    }
+
+    /// The present value of a setting that an operator can change at run time.
+    package func current<Value: Sendable>(_ read: (RESPSettings) -> Value) -> Value {
+        changedSettings.withLock { read($0) }
+    }
+
+    /// Takes the timeouts, the slow log's threshold, and the limits on pipelines, WATCH and scripts from `changed`.
+    package func follow(_ changed: RESPSettings) {
+        changedSettings.withLock { $0 = changed }
+        if settings.sentinel == nil { slowNanoseconds.store(changed.slowNanoseconds, ordering: .relaxed) }
+        requestsInFlightMax.store(changed.requestsInFlightMax, ordering: .relaxed)
     }
 
     /// Counts a request that the service did not serve.

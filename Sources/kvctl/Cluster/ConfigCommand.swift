@@ -7,7 +7,7 @@ struct ConfigCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "config",
         abstract: "Show or change the settings of running nodes, or validate a configuration file.",
-        subcommands: [ConfigShow.self, ConfigSet.self, ConfigValidate.self]
+        subcommands: [ConfigShow.self, ConfigSet.self, ConfigUnset.self, ConfigValidate.self]
     )
 }
 
@@ -17,6 +17,7 @@ private struct ConfigShow: AsyncParsableCommand {
         abstract: "Show each node's settings and their sources. Settings contain no secrets.",
         discussion:
             "The table omits defaults unless you pass --all. A * marks the settings that 'config set' can change."
+            + " The settings in which the nodes differ come last."
     )
     @OptionGroup var global: GlobalOptions
     @Flag(help: "Include settings that have their default value.") var all = false
@@ -25,22 +26,22 @@ private struct ConfigShow: AsyncParsableCommand {
     func run() async throws {
         try await global.perform { session in
             try session.requireHTTP()
-            let answers = await session.client.settings().map { answer in
-                NodeAnswer(
-                    endpoint: answer.endpoint,
-                    result: answer.result.map { $0.filter { $0.name.hasPrefix(prefix ?? "") } },
-                    elapsed: answer.elapsed
-                )
-            }
-            return try showAnswers(answers, global.output) { endpoint, settings in
-                let shown = settings.filter { all || prefix != nil || $0.origin != "default" }
+            let report = SettingsReport(await session.client.settings()) { $0.hasPrefix(prefix ?? "") }
+            let exit = try showAnswers(report.answers, global.output) { endpoint, settings in
+                let shown = settings.filter { all || prefix != nil || $0.origin != "default" || $0.stored != nil }
                 let width = shown.map(\.name.count).max() ?? 0
                 return "\(endpoint)\n"
                     + shown.map { setting in
                         let name = setting.name + String(repeating: " ", count: width - setting.name.count)
-                        return " \(setting.live ? "*" : " ")\(name)  \(setting.value ?? "-")  (\(setting.origin))\n"
+                        let line = " \(setting.live ? "*" : " ")\(name)  \(setting.value ?? "-")  (\(setting.origin))"
+                        return line + (setting.objection.map { "; \($0)\n" } ?? "\n")
                     }.joined()
             }
+            let differences = report.differences
+            if global.output == .table, !differences.isEmpty {
+                write("the nodes differ in\n" + differences.map { "  \($0)\n" }.joined())
+            }
+            return exit
         }
     }
 }
@@ -48,23 +49,66 @@ private struct ConfigShow: AsyncParsableCommand {
 private struct ConfigSet: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "set",
-        abstract: "Change a setting on all running nodes. The change lasts until a node restarts.",
+        abstract: "Change a setting on all running nodes, until they restart or permanently.",
         discussion:
-            "To make the change permanent, also edit the configuration files. To change only some nodes, select them with --http-endpoints."
+            "Without --persist, a change lasts until a node restarts, and --http-endpoints selects the nodes."
             + " Placement settings other than placement.capacity always go to all members."
+            + " With --persist, exit with 7 if the value was stored, but a member does not use it or does not answer."
     )
     @OptionGroup var global: GlobalOptions
+    @Flag(help: "Store the value for the whole cluster, so that it survives restarts and reaches new hosts.")
+    var persist = false
     @Argument(help: "Change this setting, such as logging.level.") var name: String
     @Argument(help: "Use this as the new value.") var value: String
 
     func run() async throws {
         try await global.perform(changing: .administration) { session in
             try session.requireHTTP()
-            let answers = await session.client.changeSetting(name, to: value)
-            return try showAnswers(answers, global.output) { endpoint, settings in
-                settings.map { "\(endpoint): \($0.name) is \($0.value ?? "-")\n" }.joined()
+            guard persist else {
+                let answers = await session.client.changeSetting(name, to: value)
+                return try showAnswers(answers, global.output) { endpoint, settings in
+                    settings.map { "\(endpoint): \($0.name) is \($0.value ?? "-")\n" }.joined()
+                }
             }
+            let stored = try await storeSetting(name, as: value, session.client)
+            let report = try await SettingsReport(of: name, session.client, whenStoredIs: stored)
+            if global.output == .table { write("stored \(name) = \(stored ?? value) for the cluster\n") }
+            let isUsed = report.settings.allSatisfy { $0.stored == stored && $0.objection == nil }
+            return try report.show(global.output, trouble: isUsed ? nil : "not all nodes use the stored value")
         }
+    }
+}
+
+private struct ConfigUnset: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "unset",
+        abstract: "Undo 'config set', with or without --persist, so that all members use their own configuration again."
+    )
+    @OptionGroup var global: GlobalOptions
+    @Argument(help: "Reset this setting, such as logging.level.") var name: String
+
+    func run() async throws {
+        try await global.perform(changing: .administration) { session in
+            try session.requireHTTP()
+            let client = session.client
+            // Changes at run time can be undone without a majority, so group 0 is involved only if it has to be.
+            let stored = SettingsReport(await client.settingsOfMembers()) { $0 == name }.settings.filter {
+                $0.stored != nil
+            }
+            guard !stored.isEmpty else {
+                return try SettingsReport(await client.resetSetting(name)) { $0 == name }.show(global.output)
+            }
+            try await storeSetting(name, as: nil, client)
+            return try await SettingsReport(of: name, client, whenStoredIs: nil).show(global.output)
+        }
+    }
+}
+
+@discardableResult
+private func storeSetting(_ name: String, as value: String?, _ client: KVClient) async throws -> String? {
+    do { return try await client.storeSetting(name, as: value) } catch {
+        guard case .httpStatus(400, let message) = error, message.contains("'persist'") else { throw error }
+        throw ClientError.httpStatus(409, message: "conflict: a node is too old to store settings: upgrade all nodes")
     }
 }
 

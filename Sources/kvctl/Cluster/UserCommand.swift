@@ -11,7 +11,7 @@ struct UserCommand: AsyncParsableCommand {
             "Changes take effect within milliseconds, even on open connections. See docs/operations/security.md.",
         subcommands: [
             UserList.self, UserAdd.self, UserPassword.self, UserGrant.self, UserRevoke.self, UserAdmin.self,
-            UserRemove.self, UserToken.self, UserSet.self, UserImport.self,
+            UserBackup.self, UserRemove.self, UserToken.self, UserSet.self, UserImport.self,
         ]
     )
 }
@@ -24,6 +24,10 @@ private func change(_ global: GlobalOptions, _ body: (KVClient) async throws -> 
         if global.output == .json { try writeJSON(Nothing()) } else { write("ok\n") }
         return .ok
     }
+}
+
+private func checkOnOrOff(_ state: String) throws {
+    guard ["on", "off"].contains(state) else { throw ValidationError("'\(state)': expected on or off") }
 }
 
 private struct UserList: AsyncParsableCommand {
@@ -51,8 +55,11 @@ private struct UserList: AsyncParsableCommand {
         let grants = user.grants.map { grant in
             "\(grant.permissions):\(grant.utf8.map { shownText(Array($0.utf8)) } ?? "base64:" + grant.prefix)"
         }.joined(separator: " ")
-        let rights = user.admin ? "administrator" : grants.isEmpty ? "no rights" : grants
-        let what = user.rules.map { (user.admin ? "administrator  " : "") + shownText(Array($0.utf8)) } ?? rights
+        let rights = [
+            user.admin ? "administrator" : "", user.backup == true ? "backup" : "",
+            user.rules.map { shownText(Array($0.utf8)) } ?? (user.admin ? "" : grants),
+        ].filter { !$0.isEmpty }
+        let what = rights.isEmpty ? "no rights" : rights.joined(separator: "  ")
         return "\(user.name)  \(what)  \(user.hasPassword ? "password" : "no password")"
             + (user.tokens.isEmpty ? "\n" : "  tokens \(user.tokens.joined(separator: " "))\n")
     }
@@ -66,6 +73,8 @@ private struct UserAdd: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
     @Argument(help: "Name the new user with letters, digits, '-', '.', '_' and '@'.") var name: String
     @Flag(help: "Make the user an administrator, with all permissions.") var admin = false
+    @Flag(help: "Let the user take backups, which hold all data and password hashes.") var backup = false
+    @Flag(help: "Succeed without a change if the user already exists.") var ifMissing = false
     @Flag(help: "Create the user without a password, to log in with tokens only.") var noPassword = false
     @Option(
         help: ArgumentHelp(
@@ -90,8 +99,15 @@ private struct UserAdd: AsyncParsableCommand {
         }
         let password = noPassword ? nil : try newPassword(newPasswordFile)
         try await change(global) { client in
+            if ifMissing, try await client.users().contains(where: { $0.name == name }) { return }
             try await client.addUser(name, password: password, isAdministrator: admin)
             for (permissions, prefix) in grants { try await client.grant(permissions, prefix: prefix, to: name) }
+            guard backup else { return }
+            do { try await client.allowBackups(name, true) } catch {
+                let remedy = "run 'kvctl user backup \(name) on'"
+                write("kvctl: the user was created, but may not back up yet; \(remedy)\n", to: .standardError)
+                throw error
+            }
         }
     }
 }
@@ -152,11 +168,27 @@ private struct UserAdmin: AsyncParsableCommand {
     @Argument(help: "Select the user by name.") var name: String
     @Argument(help: "Turn the administrator role on or off.") var state: String
 
-    func validate() throws {
-        guard ["on", "off"].contains(state) else { throw ValidationError("'\(state)': expected on or off") }
-    }
+    func validate() throws { try checkOnOrOff(state) }
 
     func run() async throws { try await change(global) { try await $0.setAdministrator(name, state == "on") } }
+}
+
+private struct UserBackup: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup",
+        abstract: "Give or take away a user's right to back up.",
+        discussion: """
+            With this right, a user can run 'snapshot save', 'snapshot log', 'snapshot status' and 'snapshot schedule \
+            --now'. It allows no other administration and no use of keys, but a backup holds all data and password hashes.
+            """
+    )
+    @OptionGroup var global: GlobalOptions
+    @Argument(help: "Select the user by name.") var name: String
+    @Argument(help: "Turn the right to back up on or off.") var state: String
+
+    func validate() throws { try checkOnOrOff(state) }
+
+    func run() async throws { try await change(global) { try await $0.allowBackups(name, state == "on") } }
 }
 
 private struct UserRemove: AsyncParsableCommand {

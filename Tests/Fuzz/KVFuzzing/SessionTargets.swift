@@ -73,9 +73,12 @@ enum SessionTargets {
             let loaded = try ConfigurationLoader.load(sources)
             consume(ConfigurationWriter.listing(loaded))
             do throws(LoadedConfiguration.ChangeError) {
-                let changed = try loaded.changing(name, to: value)
+                var running = RunningConfiguration(loaded)
+                running.adopt([name: value], renewed: [name])
+                consume(running.shown)
+                try running.change(name, to: value)
                 require(LoadedConfiguration.livePaths.contains(name), "\(name) was changed while running")
-                consume(changed.shown)
+                consume(running.shown)
             } catch {
                 consume(error)
             }

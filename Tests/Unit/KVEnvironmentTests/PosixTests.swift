@@ -180,6 +180,35 @@ struct PosixTests {
         #expect(count.load(ordering: .relaxed) == 5000)
     }
 
+    @Test func `a pool runs as many jobs together as its latest size`() {
+        let pool = ThreadWorkerPool(name: "pool", count: 1)
+        let (started, released) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
+        for _ in 0..<3 {
+            pool.submit {
+                started.signal()
+                released.wait()
+            }
+        }
+        pool.resize(to: 3)
+        for _ in 0..<3 { #expect(started.wait(timeout: .now() + 60) == .success) }
+        pool.resize(to: 1)
+        let running = Atomic(0)
+        let overlaps = Atomic(0)
+        let done = Atomic(0)
+        for _ in 0..<200 {
+            pool.submit {
+                if running.add(1, ordering: .relaxed).oldValue > 0 { overlaps.add(1, ordering: .relaxed) }
+                usleep(50)
+                running.subtract(1, ordering: .relaxed)
+                done.add(1, ordering: .relaxed)
+            }
+        }
+        for _ in 0..<3 { released.signal() }
+        pool.stop()
+        let counts: [Int] = [overlaps.load(ordering: .relaxed), done.load(ordering: .relaxed)]
+        #expect(counts == [0, 200])
+    }
+
     @Test func `the clock goes forward`() {
         let clock = PosixClock()
         let first = clock.monotonicNanoseconds

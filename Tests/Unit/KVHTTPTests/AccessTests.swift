@@ -122,6 +122,36 @@ final class Users: AccessAdministration {
         }
     }
 
+    @Test func `the right to back up opens the routes of backups, and nothing else`() async throws {
+        try await run { http async throws in
+            let saver = Self.basic("saver:longenough")
+            let relay = "/admin/v1/members/2/relay"
+            let open: [(HTTPRequest.Method, String)] = [
+                (.post, "/admin/v1/snapshots"), (.get, "/admin/v1/snapshots/1f"), (.delete, "/admin/v1/snapshots/1f"),
+                (.get, "/admin/v1/log"), (.get, "/admin/v1/cluster-state"), (.get, "/admin/v1/backups"),
+                (.post, "/admin/v1/backups"), (.get, relay + "/status"), (.post, relay + "/admin/v1/snapshots"),
+            ]
+            let closed: [(HTTPRequest.Method, String)] = [
+                (.put, "/admin/v1/backups/schedule"), (.delete, "/admin/v1/backups/schedule"),
+                (.get, "/admin/v1/users"), (.put, "/admin/v1/users/saver/admin?is=true"), (.get, "/admin/v1/config"),
+                (.post, relay + "/admin/v1/stop"), (.get, relay + "/admin/v1/users"), (.get, "/v1/kv/app/1"),
+                (.delete, "/admin/v1/members/2"), (.put, "/v1/kv/app/1"),
+            ]
+            #expect(try await http.send(.put, "/admin/v1/users/saver", Self.root, body: "longenough").status == 201)
+            for isOn in [true, false] {
+                let change = try await http.send(.put, "/admin/v1/users/saver/backup?is=\(isOn)", Self.root)
+                #expect(change.status == 204)
+                #expect(try await http.send(.get, "/admin/v1/users", Self.root).body.contains("backup") == isOn)
+                for (method, path) in open {
+                    #expect(try await (http.send(method, path, saver).status != 403) == isOn, "\(method) \(path)")
+                }
+                for (method, path) in closed {
+                    #expect(try await http.send(method, path, saver).status == 403, "\(method) \(path)")
+                }
+            }
+        }
+    }
+
     @Test func `an administrator makes users, rights and tokens, and takes them away`() async throws {
         try await run { http async throws in
             #expect(try await http.send(.put, "/admin/v1/users/eve", Self.root, body: "short").status == 400)

@@ -137,10 +137,12 @@ struct PeerTransportTests {
         try await four.stop()
     }
 
-    @Test func `snapshot chunks arrive in order over their own connection`() async throws {
+    @Test func `snapshot chunks arrive in order over their own connection, at the latest rate`() async throws {
         var settings = PeerSettings.forTests
-        settings.bulkBytesPerSecond = 1 << 30
+        // At this rate, the second chunk would never leave.
+        settings.bulkBytesPerSecond = 1
         let (one, two) = try await pair(settings)
+        one.transport.limitBulk(toBytesPerSecond: 1 << 30)
         let chunks = (0..<40).map {
             PeerMessage.snapshotChunk(Samples.chunk(UInt64($0), bytes: Array(repeating: 1, count: 100_000)))
         }

@@ -121,6 +121,24 @@ struct TabletTests {
         #expect(harness.tablet.pressure == 1)
     }
 
+    @Test func `an open tablet follows new limits on level 0`() throws {
+        let shared = SharedResources(blockCacheBytes: 0)
+        let harness = try TabletHarness(seed: 5) { ($0.shared, $0.levelZeroCompactAt) = (shared, 100) }
+        for number in 0..<6 {
+            try put(harness, 1, [UInt8(number)])
+            harness.tablet.flush()
+            harness.run()
+        }
+        #expect(harness.tablet.pressure == 0 && harness.tablet.roomOutlook == .now)
+        shared.levelZeroLimits = LevelZeroLimits(compactAt: 100, slowAt: 4, stopAt: 8)
+        #expect(harness.tablet.pressure == 0.5)
+        shared.levelZeroLimits = LevelZeroLimits(compactAt: 2, slowAt: 4, stopAt: 6)
+        #expect(harness.tablet.roomOutlook == .soon)
+        harness.tablet.maintain()
+        harness.run()
+        #expect(harness.tablet.pressure == 0 && harness.tablet.roomOutlook == .now)
+    }
+
     @Test func `a shared memory budget makes the larger tablets flush early`() throws {
         let shared = SharedResources(blockCacheBytes: 0, memtableBytesMax: 8 << 10)
         let harness = try TabletHarness(seed: 6) {

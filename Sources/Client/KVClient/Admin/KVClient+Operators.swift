@@ -34,42 +34,6 @@ extension KVClient {
 }
 
 extension KVClient {
-    private struct SettingsBody: Decodable, Sendable {
-        let settings: [NodeSetting]
-    }
-
-    /// Queries all configured endpoints in parallel for their settings.
-    public func settings(within limit: Duration? = nil) async -> [NodeAnswer<[NodeSetting]>] {
-        let answers: [NodeAnswer<SettingsBody>] = await ask(
-            "/admin/v1/config",
-            configuration.httpEndpoints,
-            limit ?? configuration.requestTimeout
-        )
-        return answers.map { NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.settings), elapsed: $0.elapsed) }
-    }
-
-    /// Changes a live setting on all endpoints in parallel; the change lasts until a node restarts.
-    ///
-    /// The placement driver can run on any member, so its settings also go to members that are not among the endpoints.
-    public func changeSetting(
-        _ name: String,
-        to value: String,
-        within limit: Duration? = nil
-    ) async -> [NodeAnswer<[NodeSetting]>] {
-        let query =
-            "?name=" + HTTPAccess.percentEncoded(Array(name.utf8)) + "&value="
-            + HTTPAccess.percentEncoded(Array(value.utf8))
-        let isClusterWide = name.hasPrefix("placement.") && name != "placement.capacity"
-        let endpoints = isClusterWide ? await status(within: limit).map(\.endpoint) : configuration.httpEndpoints
-        let answers: [NodeAnswer<SettingsBody>] = await ask(
-            "/admin/v1/config\(query)",
-            endpoints,
-            limit ?? configuration.requestTimeout,
-            method: "PUT"
-        )
-        return answers.map { NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.settings), elapsed: $0.elapsed) }
-    }
-
     /// Compacts one shard or all shards on all endpoints in parallel, and waits until they finish.
     public func compact(shard: String? = nil, within limit: Duration) async -> [NodeAnswer<[CompactedShard]>] {
         struct Body: Decodable, Sendable {

@@ -86,6 +86,21 @@ extension KVClient {
         return LogPiece(last: number(0), applied: number(8), bytes: Array(bytes[16...]))
     }
 
+    /// Reads the users, lasting settings and eviction rules for a backup; nil if the node is too old to supply them.
+    ///
+    /// `stale` reads the node's own copy, which works without a majority.
+    /// - Throws: `ClientError`; `.httpStatus(503, …)` if the node cannot reach a majority of group 0.
+    public func readClusterState(
+        on endpoint: Endpoint,
+        stale: Bool = false,
+        within limit: Duration
+    ) async throws(ClientError) -> [UInt8]? {
+        do { return try await checked("/admin/v1/cluster-state?stale=\(stale)", endpoint, limit) } catch {
+            if case .httpStatus(404, let message) = error, message.contains("unknown path") { return nil }
+            throw error
+        }
+    }
+
     private func checked(
         _ path: String,
         _ endpoint: Endpoint,

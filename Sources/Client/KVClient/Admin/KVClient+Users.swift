@@ -40,6 +40,11 @@ extension KVClient {
         _ = try await change("PUT", "users/\(Self.escaped(name))/admin?is=\(isAdministrator)")
     }
 
+    /// Grants or revokes the right to back up, with which a user can download all data but cannot use keys.
+    public func allowBackups(_ name: String, _ isAllowed: Bool) async throws(ClientError) {
+        _ = try await change("PUT", "users/\(Self.escaped(name))/backup?is=\(isAllowed)")
+    }
+
     /// Lets a user read (`r`), write (`w`) or both (`rw`) the keys that start with a prefix.
     public func grant(_ permissions: String, prefix: [UInt8], to name: String) async throws(ClientError) {
         let query = "permissions=\(Self.escaped(permissions))&prefix=\(HTTPAccess.percentEncoded(prefix))"
@@ -87,9 +92,9 @@ extension KVClient {
         try await administer("PUT", "auth?enabled=\(isEnabled)")
     }
 
-    private static func escaped(_ text: String) -> String { HTTPAccess.percentEncoded(Array(text.utf8)) }
+    static func escaped(_ text: String) -> String { HTTPAccess.percentEncoded(Array(text.utf8)) }
 
-    private func administer<Value: Decodable>(
+    func administer<Value: Decodable>(
         _ method: String,
         _ path: String,
         _ body: [UInt8]? = nil

@@ -5,7 +5,7 @@ import KVReplication
 package import KVRequests
 package import KVService
 
-/// Takes ACL SETUSER and DELUSER from any node to the leader of group 0, and carries them out there.
+/// Takes the changes of users that need a feature level, such as ACL SETUSER, to the leader of group 0.
 ///
 /// The leader raises the feature level only for a change that is valid and needs it. It answers once the nodes that it
 /// reaches have applied the change, so that a client can use a new user, or rely on a new restriction, on any node.
@@ -107,8 +107,8 @@ package final class RuleChanges: @unchecked Sendable {
         guard outcome == .applied else { return reply(.success(count)) }
         // Every feature level can remove one user.
         if case .removeUsers = command, removed.count == 1 { command = .removeUser(removed[0]) }
-        if command.needsRules, controller.state.featureLevel < FeatureLevel.installations {
-            group.proposeControl(try cluster.rise(to: UInt32(FeatureLevel.installations), for: "ACL rules").encoded)
+        if let feature = command.requiredFeature, controller.state.featureLevel < feature.level {
+            group.proposeControl(try cluster.rise(to: UInt32(feature.level), for: feature.name).encoded)
         }
         users.change(command) { [self, count] error in
             if let error { return reply(.failure(error)) }

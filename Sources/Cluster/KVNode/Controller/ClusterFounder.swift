@@ -1,6 +1,7 @@
 import KVBase
 import KVController
 import KVReplication
+import KVService
 import Logging
 
 /// Proposes the first state of a new cluster.
@@ -63,6 +64,8 @@ final class ClusterFounder: @unchecked Sendable {
         if groups.data.contains(where: { (try? $0.lastRounds())?.isEmpty == false }) {
             plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.transactions))
         }
+        // A restore may have written users, settings and eviction rules.
+        plan.featureLevel = max(plan.featureLevel, UInt32(controller.savedState.featureLevel))
         group.proposeControl(ControllerCommand.initialize(plan).encoded)
     }
 

@@ -18,7 +18,7 @@ final class ControllerStateMachine: GroupStateMachine {
     private static let changesRow = TabletRows.internalKey(ControllerState.Row.changes.rawValue)
     private static let evictionRow = TabletRows.internalKey(ControllerState.Row.eviction.rawValue)
     private static let recordsRow = TabletRows.internalKey(ControllerState.Row.records.rawValue)
-    private static let accessRow = TabletRows.internalKey("access")
+    private static let accessRow = TabletRows.internalKey(AccessFormat.rowName)
 
     private var hosted: HostedTablet
     private let supportedLevel: UInt32
@@ -66,6 +66,14 @@ final class ControllerStateMachine: GroupStateMachine {
     }
 
     var tablets: [HostedTablet] { [hosted] }
+
+    /// The part of the state that backups hold.
+    var savedState: SavedClusterState {
+        var saved = SavedClusterState()
+        (saved.access, saved.eviction) = (access, state.eviction.rules)
+        saved.settings = state.records[StoredSettings.recordName].bytes
+        return saved
+    }
 
     func replace(_ tablets: [HostedTablet]) throws {
         guard let first = tablets.first else { throw NodeError("a snapshot of group 0 has no tablet") }
@@ -126,7 +134,7 @@ final class ControllerStateMachine: GroupStateMachine {
         let command = try entry.payload.withUnsafeBytes { try AccessCommand($0) }
         var next = access
         // The leader raises the level first. If that has failed, older nodes could not read the new state.
-        let isTooNew = command.needsRules && state.featureLevel < FeatureLevel.installations
+        let isTooNew = state.featureLevel < command.requiredFeature?.level ?? 0
         let outcome: AccessState.Outcome =
             isTooNew
             ? .refused(ServiceError(.conflict, "the cluster's feature level was not raised; try again"))

@@ -30,6 +30,8 @@ final class Backups: @unchecked Sendable {
     private let cluster: ClusterView
 
     private var openBackups = OpenBackups()
+    /// Saves encoding all users again, because scheduled backups ask several times a second.
+    private var lastRead = (state: SavedClusterState(), bytes: SavedClusterState().encoded)
 
     init(
         _ context: NodeContext,
@@ -332,6 +334,24 @@ final class Backups: @unchecked Sendable {
                     }
                 }
             }
+        }
+    }
+
+    func readClusterState(isStale: Bool, completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void) {
+        home.perform { [self] in
+            if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
+            // A node that has just joined would report a cluster without users.
+            guard controller.state.cluster != nil, let replica = groups[.controller] else {
+                let text = "node \(settings.node) does not know the cluster's users and settings yet; try again"
+                return completion(.failure(ServiceError(.unavailable, text)))
+            }
+            let answer: @Sendable (ServiceError?) -> Void = { [self] error in
+                if let error { return completion(.failure(error)) }
+                let state = controller.savedState
+                if state != lastRead.state { lastRead = (state, state.encoded) }
+                completion(.success(lastRead.bytes))
+            }
+            if isStale { answer(nil) } else { replica.barrier(answer) }
         }
     }
 

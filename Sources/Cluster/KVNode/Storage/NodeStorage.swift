@@ -34,6 +34,22 @@ final class NodeStorage: @unchecked Sendable {
     /// How many bytes of tables were verified in the background.
     var checkedBytes: UInt64 { checker.checkedBytes }
 
+    /// Takes the log's retention, the limits on level 0 and the rate of verification from `changed`.
+    func follow(_ changed: NodeSettings) {
+        let (group, tablet) = (changed.group, changed.tablet)
+        log.retain(
+            bytes: group.retainedLogBytes,
+            entries: group.retainedLogEntries,
+            nanoseconds: group.retainedLogNanoseconds
+        )
+        shared.levelZeroLimits = LevelZeroLimits(
+            compactAt: tablet.levelZeroCompactAt,
+            slowAt: tablet.levelZeroSlowAt,
+            stopAt: tablet.levelZeroStopAt
+        )
+        checker.bytesPerSecond = changed.checkedBytesPerSecond
+    }
+
     /// Performs periodic storage maintenance.
     ///
     /// This deletes old log segments, flushes the tablets that still need the oldest segments, retries failed jobs, and

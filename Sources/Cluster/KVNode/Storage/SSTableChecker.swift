@@ -12,11 +12,13 @@ final class SSTableChecker: @unchecked Sendable {
     /// The pause after startup, and after each pass over all tables.
     private static let restNanoseconds: UInt64 = 300_000_000_000
 
-    private let bytesPerSecond: UInt64
+    /// 0 turns the check off.
+    var bytesPerSecond: UInt64
     private let workers: any WorkerPool
     private let home: any Scheduler
     private var isBusy = false
-    private var dueAt: UInt64
+    /// The next check waits until `bytes` could have been read since `time`.
+    private var pause: (time: UInt64, bytes: UInt64)
     /// The index of the current tablet, and the number of its last checked table.
     private var position = (tablet: 0, table: UInt64(0))
     private(set) var checkedBytes: UInt64 = 0
@@ -25,15 +27,17 @@ final class SSTableChecker: @unchecked Sendable {
         self.bytesPerSecond = bytesPerSecond
         self.workers = workers
         self.home = home
-        dueAt = now + Self.restNanoseconds
+        pause = (now + Self.restNanoseconds, 0)
     }
 
     /// Starts to check the next table if one is due; the order of `tablets` must be stable.
     func tick(_ tablets: [Tablet], now: UInt64) {
-        guard bytesPerSecond > 0, !isBusy, now >= dueAt else { return }
+        guard bytesPerSecond > 0, !isBusy, now >= pause.time,
+            Double(now - pause.time) / 1_000_000_000 >= Double(pause.bytes) / Double(bytesPerSecond)
+        else { return }
         guard position.tablet < tablets.count else {
             position = (0, 0)
-            dueAt = now + Self.restNanoseconds
+            pause = (now + Self.restNanoseconds, 0)
             return
         }
         isBusy = true
@@ -52,6 +56,6 @@ final class SSTableChecker: @unchecked Sendable {
         }
         position.table = checked.number
         checkedBytes += checked.bytes
-        dueAt = now + UInt64(Double(checked.bytes) / Double(bytesPerSecond) * 1_000_000_000)
+        pause = (now, checked.bytes)
     }
 }

@@ -150,7 +150,7 @@ package final class NodeLog: @unchecked Sendable {
     var groups: [GroupID: GroupLogIndex]
     /// For each group, the index through which the log may drop entries; set by `truncatePrefix`.
     private var released: [GroupID: LogIndex] = [:]
-    private let options: NodeLogOptions
+    private var options: NodeLogOptions
     private let preparer: SegmentPreparer
     private var segments: NodeLogSegments
     private var events: NodeLogEvents
@@ -304,6 +304,11 @@ package final class NodeLog: @unchecked Sendable {
 
     /// How many segments are held.
     package var segmentCount: Int { segments.segments.count }
+
+    /// Changes how much log is kept for slow followers; `NodeLogOptions` describes the limits.
+    package func retain(bytes: UInt64, entries: UInt64, nanoseconds: UInt64) {
+        (options.retainedBytes, options.retainedEntries, options.retainedNanoseconds) = (bytes, entries, nanoseconds)
+    }
 
     /// How many bytes are kept for slow followers.
     private var retainedBytesMax: UInt64 { isShortOfRoom || isDiskFull ? 0 : options.retainedBytes }

@@ -25,6 +25,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     private let workers: any WorkerPool
     private let fileSystem: any FileSystem
     private var outgoing: [Target: SnapshotSender] = [:]
+    /// Replaces the settings with which the groups were opened.
+    private var changedSettings: GroupSettings?
     /// The checkpoints being created, with their indexes.
     private var preparing: [Target: LogIndex] = [:]
     private var incoming: [GroupID: SnapshotReceiver] = [:]
@@ -143,7 +145,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             group.snapshotFailed(to: request.replica)
             return false
         }
-        guard host.log.retainedBytes <= group.settings.snapshotLogBytesMax else {
+        guard host.log.retainedBytes <= settings(of: group).snapshotLogBytesMax else {
             note(.postponed(outgrown(host.log.retainedBytes)), target)
             group.snapshotFailed(to: request.replica)
             return false
@@ -165,9 +167,17 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         return true
     }
 
+    /// Takes the chunk size and the limit on retained log from `changed`, also for running transfers.
+    package func follow(_ changed: GroupSettings) {
+        changedSettings = changed
+        for sender in outgoing.values { sender.chunkBytes = changed.snapshotChunkBytes }
+    }
+
+    private func settings(of group: GroupReplica) -> GroupSettings { changedSettings ?? group.settings }
+
     private func hasRoomToSend(_ group: GroupReplica, to replica: ReplicaID) -> Bool {
         guard host.isPlacementOn, group.id != .controller else { return true }
-        return TransferLimits(chunkBytes: group.settings.snapshotChunkBytes).admits(
+        return TransferLimits(chunkBytes: settings(of: group).snapshotChunkBytes).admits(
             .outgoing,
             bytes: group.snapshotBytes,
             isForVoter: group.configuration.isVoter(replica),
@@ -204,7 +214,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             target: target.node,
             manifest: manifest,
             folder: checkpoint.folder,
-            chunkBytes: group.settings.snapshotChunkBytes,
+            chunkBytes: settings(of: group).snapshotChunkBytes,
             fileSystem: fileSystem,
             workers: workers,
             home: host.home,
@@ -353,7 +363,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             $0.group != group.id && !$0.isComplete && !$0.isRefused
                 && now < $0.lastHeard + TransferLimits.silenceNanoseconds
         }
-        return TransferLimits(chunkBytes: group.settings.snapshotChunkBytes).admits(
+        return TransferLimits(chunkBytes: settings(of: group).snapshotChunkBytes).admits(
             .incoming,
             bytes: bytes,
             isForVoter: group.configuration.isVoter(group.replica),
@@ -470,7 +480,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             let isCancelled = host.isPlacementOn && !isOwed(target)
             if !isLeader || isCancelled || now > sender.lastHeard + Self.patienceNanoseconds {
                 end(target, groups[target.group], replicas[target], succeeded: false)
-            } else if let group = groups[target.group], host.log.retainedBytes > group.settings.snapshotLogBytesMax {
+            } else if let group = groups[target.group], host.log.retainedBytes > settings(of: group).snapshotLogBytesMax
+            {
                 let left = sender.totalBytes - min(sender.arrivedBytes, sender.totalBytes)
                 let text = outgrown(host.log.retainedBytes)
                 note(.outgrown(bytesLeft: left, text), target)
@@ -501,7 +512,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     /// Nil if there is no receiver, or if the log already exceeds `snapshotLogBytesMax`.
     package func retainFrom(_ group: GroupID) -> LogIndex? {
         let sending = outgoing.filter { $0.key.group == group }.values.map { $0.manifest.index + 1 }
-        guard let group = groups[group], host.log.retainedBytes <= group.settings.snapshotLogBytesMax else {
+        guard let group = groups[group], host.log.retainedBytes <= settings(of: group).snapshotLogBytesMax else {
             return nil
         }
         let beingPrepared = preparing.filter { $0.key.group == group.id }.values.map { $0 + 1 }

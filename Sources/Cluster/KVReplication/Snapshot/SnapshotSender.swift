@@ -27,7 +27,10 @@ final class SnapshotSender: @unchecked Sendable {
     /// Whether the receiver has been told a second time to install the snapshot.
     var wasToldAgain = false
 
-    private let chunkBytes: Int
+    /// The size of the chunks that have not been read yet.
+    var chunkBytes: Int
+    /// The sizes of unacknowledged chunks by number; the receiver counts chunks, so a resent one must keep its size.
+    private var sizes: [UInt64: Int] = [:]
     private let fileSystem: any FileSystem
     private let workers: any WorkerPool
     private let home: any Scheduler
@@ -144,7 +147,7 @@ final class SnapshotSender: @unchecked Sendable {
         if chunks == 0, acknowledged > 0 { return rewind(to: 0, now: now) }
         if chunks > acknowledged { lastHeard = now }
         if acknowledged == 0, chunks > 0 { leaveOut(held) }
-        for number in acknowledged..<max(acknowledged, chunks) { positions[number] = nil }
+        for number in acknowledged..<max(acknowledged, chunks) { (positions[number], sizes[number]) = (nil, nil) }
         acknowledged = max(acknowledged, chunks)
         if let total, acknowledged == total, !isDelivered {
             isDelivered = true
@@ -195,7 +198,7 @@ final class SnapshotSender: @unchecked Sendable {
         sentCount = number
         acknowledged = number
         if number == 0 {
-            positions = [:]
+            (positions, sizes) = ([:], [:])
             position = (0, 0)
             leaveOut([])
             begin()
@@ -225,7 +228,8 @@ final class SnapshotSender: @unchecked Sendable {
         let turn = reading
         let (path, size) = (files[position.file].path, files[position.file].size)
         let offset = position.offset
-        let count = Int(min(UInt64(chunkBytes), size - offset))
+        let count = sizes[sentCount] ?? Int(min(UInt64(chunkBytes), size - offset))
+        sizes[sentCount] = count
         let (fileSystem, folder) = (fileSystem, folder)
         workers.submit { [weak self, home] in
             let bytes = Result { try Self.read(count, at: offset, of: folder + "/" + path, fileSystem) }

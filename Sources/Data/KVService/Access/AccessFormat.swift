@@ -16,10 +16,11 @@ import KVRequests
 //    10 bootstrap         text name · text hash · u8 is recovery
 //    11 set users         u8 is login demanded · varint count · per user: text name · varint count · per rule: word
 //    12 remove users      varint count · per user: text name
+//    13 allow backups     text name · u8
 //   state        u8 version · u8 is enabled · varint revision · varint count ·
 //                per user: text name · u8 is administrator ·
 //                text hash · varint credential version · grants · varint count · per token: u64 id · 32 bytes digest ·
-//                in version 2: u8 has rules · rules if it has
+//                from version 2: u8 has rules · rules if it has · in version 3: u8 may back up
 //   rules        u8 is on · u8 accepts any password · u8 skips sanitizing · varint count · per password: 32 bytes ·
 //                varint count · per selector: u8 starts with all commands · varint count ·
 //                per command rule: u8 is allowed · text name · key patterns as grants · varint count · per channel: word
@@ -28,14 +29,17 @@ import KVRequests
 //   text         varint length · UTF-8
 //
 // Users are ascending by name, grants by prefix, tokens by id, each once, so that equal states have equal bytes.
-// The state has version 2 only while some user has rules.
+// The state has version 3 only while some user may back up, and otherwise version 2 only while some user has rules.
 
 package enum AccessFormat {
     /// The first byte of an access command; the controller's commands use lower numbers.
     package static let commandNumber: UInt8 = 64
+    /// The name of the state's row in group 0.
+    package static let rowName = "access"
 
     static let stateVersion: UInt8 = 1
     static let stateVersionWithRules: UInt8 = 2
+    static let stateVersionWithBackups: UInt8 = 3
     static let addUser: UInt8 = 1
     static let setPassword: UInt8 = 2
     static let setAdministrator: UInt8 = 3
@@ -48,6 +52,7 @@ package enum AccessFormat {
     static let bootstrap: UInt8 = 10
     static let setUsers: UInt8 = 11
     static let removeUsers: UInt8 = 12
+    static let allowBackups: UInt8 = 13
 }
 
 extension AccessCommand {
@@ -68,6 +73,10 @@ extension AccessCommand {
             bytes.append(AccessFormat.setAdministrator)
             bytes.append(text: name)
             bytes.append(flag: isAdministrator)
+        case .allowBackups(let name, let isAllowed):
+            bytes.append(AccessFormat.allowBackups)
+            bytes.append(text: name)
+            bytes.append(flag: isAllowed)
         case .grant(let name, let grants):
             bytes.append(AccessFormat.grant)
             bytes.append(text: name)
@@ -154,6 +163,7 @@ extension AccessCommand {
         case AccessFormat.setPassword:
             self = .setPassword(name, hash: try reader.readText(atMost: AccessLimits.hashBytesMax))
         case AccessFormat.setAdministrator: self = .setAdministrator(name, try reader.readFlag())
+        case AccessFormat.allowBackups: self = .allowBackups(name, try reader.readFlag())
         case AccessFormat.grant: self = .grant(name, try reader.readGrants())
         case AccessFormat.revoke:
             var prefixes: [[UInt8]] = []
@@ -177,8 +187,13 @@ extension AccessCommand {
 extension AccessState {
     /// The encoded state; equal states always produce the same bytes.
     package var encoded: [UInt8] {
-        let hasRules = hasRules
-        var bytes = [hasRules ? AccessFormat.stateVersionWithRules : AccessFormat.stateVersion]
+        let version =
+            switch featureLevel {
+            case FeatureLevel.operations: AccessFormat.stateVersionWithBackups
+            case FeatureLevel.installations: AccessFormat.stateVersionWithRules
+            default: AccessFormat.stateVersion
+            }
+        var bytes = [version]
         bytes.append(flag: isEnabled)
         bytes.append(varint: revision)
         bytes.append(varint: UInt64(users.count))
@@ -193,8 +208,9 @@ extension AccessState {
                 bytes.append(littleEndian: id)
                 bytes += digest
             }
-            if hasRules { bytes.append(flag: user.rules != nil) }
+            if version >= AccessFormat.stateVersionWithRules { bytes.append(flag: user.rules != nil) }
             if let rules = user.rules { bytes.append(rules: rules) }
+            if version >= AccessFormat.stateVersionWithBackups { bytes.append(flag: user.mayBackUp) }
         }
         return bytes
     }
@@ -205,7 +221,7 @@ extension AccessState {
     package init(_ bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(bytes)
         let version = try reader.readByte()
-        guard version == AccessFormat.stateVersion || version == AccessFormat.stateVersionWithRules else {
+        guard (AccessFormat.stateVersion...AccessFormat.stateVersionWithBackups).contains(version) else {
             throw .invalid(offset: 0, what: "access state of version \(version)")
         }
         let isEnabled = try reader.readFlag()
@@ -233,9 +249,10 @@ extension AccessState {
                 lastToken = id
                 user.tokens[id] = [UInt8](try reader.readBytes(AccessLimits.digestBytes))
             }
-            if version == AccessFormat.stateVersionWithRules, try reader.readFlag() {
+            if version >= AccessFormat.stateVersionWithRules, try reader.readFlag() {
                 user.rules = try reader.readRules()
             }
+            if version >= AccessFormat.stateVersionWithBackups { user.mayBackUp = try reader.readFlag() }
             users[name] = user
         }
         try reader.expectEnd()

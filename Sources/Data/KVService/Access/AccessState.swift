@@ -1,3 +1,4 @@
+import KVBase
 package import KVRequests
 
 /// The users, their permissions, and whether authentication is required.
@@ -49,8 +50,14 @@ package struct AccessState: Sendable, Equatable {
     /// Whether any administrator can log in with a password.
     package var hasAdministrator: Bool { users.values.contains { $0.isAdministrator && $0.isOn && $0.hasPassword } }
 
-    /// Whether the state needs `FeatureLevel.installations`.
+    /// Whether any user has ACL rules.
     package var hasRules: Bool { users.values.contains { $0.rules != nil } }
+
+    /// The feature level that nodes need to decode the state; 0 if any level will do.
+    package var featureLevel: UInt8 {
+        if users.values.contains(where: \.mayBackUp) { return FeatureLevel.operations }
+        return hasRules ? FeatureLevel.installations : 0
+    }
 
     /// Whether clients must authenticate; a node's configuration can also require that.
     package var requiresLogin: Bool { isEnabled || isDefaultClosed }
@@ -80,6 +87,8 @@ package struct AccessState: Sendable, Equatable {
             try change(name) { (user) throws(ServiceError) in user.setPassword(hash: hash, revision: revision) }
         case .setAdministrator(let name, let isAdministrator):
             try change(name) { (user) throws(ServiceError) in user.setAdministrator(isAdministrator) }
+        case .allowBackups(let name, let isAllowed):
+            try change(name) { (user) throws(ServiceError) in user.mayBackUp = isAllowed }
         case .grant(let name, let grants):
             try change(name) { (user) throws(ServiceError) in try user.grant(grants) }
         case .revoke(let name, let prefixes):
@@ -228,6 +237,8 @@ package enum AccessCommand: Sendable, Equatable {
     case addUser(String, isAdministrator: Bool, passwordHash: String, grants: [AccessGrant])
     case setPassword(String, hash: String)
     case setAdministrator(String, Bool)
+    /// Gives or takes the right to back up.
+    case allowBackups(String, Bool)
     /// Adds grants to a user, replacing any existing grants for the same prefixes.
     case grant(String, [AccessGrant])
     /// Removes the grants for exactly these prefixes.
@@ -248,11 +259,12 @@ package enum AccessCommand: Sendable, Equatable {
     /// Removes those of the users that exist, all or nothing.
     case removeUsers([String])
 
-    /// Whether only nodes with `FeatureLevel.installations` can decode the command.
-    package var needsRules: Bool {
+    /// The feature that nodes need to decode the command; nil if all nodes can.
+    package var requiredFeature: (level: UInt8, name: String)? {
         switch self {
-        case .setUsers, .removeUsers: true
-        default: false
+        case .setUsers, .removeUsers: (FeatureLevel.installations, "ACL rules")
+        case .allowBackups: (FeatureLevel.operations, "the right to back up")
+        default: nil
         }
     }
 
@@ -262,6 +274,7 @@ package enum AccessCommand: Sendable, Equatable {
         case .addUser(let name, _, _, _): ("user add", name)
         case .setPassword(let name, _): ("user passwd", name)
         case .setAdministrator(let name, let isOn): (isOn ? "user promote" : "user demote", name)
+        case .allowBackups(let name, let isOn): (isOn ? "user backup on" : "user backup off", name)
         case .grant(let name, _): ("user grant", name)
         case .revoke(let name, _): ("user revoke", name)
         case .removeUser(let name): ("user remove", name)

@@ -55,6 +55,8 @@ package struct AccessUser: Sendable, Equatable {
     package var tokens: [UInt64: [UInt8]]
     /// Nil unless ACL rules have given the user something that the other fields cannot express.
     package var rules: ACLRules?
+    /// Whether the user may take backups without being an administrator.
+    package var mayBackUp = false
 
     package init(isAdministrator: Bool, passwordHash: String, credentialVersion: UInt64 = 1, grants: [AccessGrant] = [])
     {

@@ -5,6 +5,8 @@ package import KVRequests
 package struct Principal: Sendable, Equatable {
     package let name: String
     package let isAdministrator: Bool
+    /// Whether the user may take backups without being an administrator.
+    package let mayBackUp: Bool
     /// The principal's grants, sorted by key prefix.
     package let grants: [AccessGrant]
     /// The version of the credentials that the user logged in with.
@@ -18,6 +20,7 @@ package struct Principal: Sendable, Equatable {
         self.name = name
         self.permit = permit
         isAdministrator = user.isAdministrator
+        mayBackUp = user.mayBackUp
         grants = user.grants
         credentialVersion = user.credentialVersion
     }
@@ -29,6 +32,7 @@ package struct Principal: Sendable, Equatable {
         self.name = name
         self.credentialVersion = credentialVersion
         isAdministrator = false
+        mayBackUp = false
         grants = []
     }
 

@@ -52,7 +52,7 @@ final class GRPCServerContext: Sendable {
         let given = metadata.givenRequestID
         let requestID = given ?? RequestID.make()
         do throws(GRPCFailure) {
-            let call = try begin(method, metadata, requestID, started)
+            let call = try begin(method, metadata, context, requestID, started)
             defer { if !method.isOpen { slowCalls(of: call.session).note(method.rawValue, since: started) } }
             let answer = try await body(call)
             finish(method, requestID, nil, since: started)
@@ -77,7 +77,7 @@ final class GRPCServerContext: Sendable {
         let given = metadata.givenRequestID
         let requestID = given ?? RequestID.make()
         do throws(GRPCFailure) {
-            let call = try begin(method, metadata, requestID, started)
+            let call = try begin(method, metadata, context, requestID, started)
             return StreamingServerResponse(metadata: Self.echo(given)) { [self] writer in
                 do {
                     try await body(call, writer)
@@ -141,10 +141,18 @@ final class GRPCServerContext: Sendable {
     private func begin(
         _ method: GRPCMethod,
         _ metadata: Metadata,
+        _ context: ServerContext,
         _ requestID: String,
         _ started: NIODeadline
     ) throws(GRPCFailure) -> OneCall {
-        let session = Gatekeeper.admitted ?? ClientSession(service, authenticator?.control, isForOneRequest: true)
+        let session =
+            Gatekeeper.admitted
+            ?? ClientSession(
+                service,
+                authenticator?.control,
+                isForOneRequest: true,
+                connection: GRPCConnection.peer(context.remotePeer)
+            )
         if let authenticator, authenticator.control.isRequired, !method.isOpen, Gatekeeper.admitted == nil {
             // Login became required after `Gatekeeper` admitted the call.
             throw GRPCFailure(Gatekeeper.isMissing)
@@ -188,7 +196,7 @@ final class GRPCServerContext: Sendable {
     }
 
     func slowCalls(of session: ClientSession) -> SlowCalls {
-        SlowCalls(session: session, slowNanoseconds: settings.slowNanoseconds)
+        SlowCalls(session: session, limits: settings.live)
     }
 
     /// Records a finished call in the metrics and, if noteworthy, in the log.

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import GRPCCore
+import KVListening
 import KVRequests
 import NIOCore
 
@@ -11,7 +12,7 @@ struct Listing: Sendable {
     /// The number of keys that the client still wants, or nil if there is no limit.
     private var left: UInt64?
     private let pageLimit: Int
-    private let slowNanoseconds: UInt64
+    private let limits: ListenerLimits
     private let messageBytes: Int
 
     init(
@@ -19,7 +20,7 @@ struct Listing: Sendable {
         _ reader: RequestReader,
         _ settings: GRPCSettings
     ) throws(GRPCFailure) {
-        slowNanoseconds = settings.slowNanoseconds
+        limits = settings.live
         pageLimit = settings.scanPageLimit
         messageBytes = settings.scanMessageBytes
         // A scan resumes at the last key plus a zero byte, so a bound may be one byte longer than a key.
@@ -61,7 +62,7 @@ struct Listing: Sendable {
                 // reads.
                 let started = NIODeadline.now()
                 defer {
-                    SlowCalls(session: call.session, slowNanoseconds: slowNanoseconds).note("Scan", since: started)
+                    SlowCalls(session: call.session, limits: limits).note("Scan", since: started)
                 }
                 page = try await call.session.scan(scan)
             } catch {

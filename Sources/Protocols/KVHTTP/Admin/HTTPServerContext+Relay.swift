@@ -92,7 +92,7 @@ extension HTTPServerContext {
         let result: Result<Response, HTTPFailure>
         do throws(HTTPFailure) {
             let target = try Target(relayed.target)
-            try permit(String(target.path), to: claimed)
+            try permit(method == .head ? .get : method, String(target.path), to: claimed)
             result = .success(try await server.route(request, HTTPContext(logger: logger), target, &endpoint))
         } catch {
             result = .failure(error)
@@ -113,7 +113,7 @@ extension HTTPServerContext {
     }
 
     /// Checks the user's credentials and rights again, because the sender's view of them may be outdated.
-    private func permit(_ path: String, to claimed: Principal?) throws(HTTPFailure) {
+    private func permit(_ method: HTTPRequest.Method, _ path: String, to claimed: Principal?) throws(HTTPFailure) {
         guard path.hasPrefix("/admin/") || path == Endpoint.status.rawValue || Self.openPaths.contains(path) else {
             throw HTTPFailure(.notFound, "not_found", "only /admin, /status and the health checks are relayed")
         }
@@ -125,8 +125,8 @@ extension HTTPServerContext {
                 + " try again, or send the request to another node"
             throw HTTPFailure(ServiceError(.unavailable, text))
         }
-        guard user.isAdministrator || isOwnPassword(path, of: user.name) else {
-            throw HTTPFailure(ServiceError(.permissionDenied, "only administrators may use this route"))
+        if !user.isAdministrator, let denial = denial(of: method, path, to: user.name, mayBackUp: user.mayBackUp) {
+            throw HTTPFailure(denial)
         }
     }
 }

@@ -12,6 +12,7 @@ import NIOCore
 //     GET    /admin/v1/snapshots/{id}?path=&offset=&count= a piece of a file: checksum · bytes
 //     DELETE /admin/v1/snapshots/{id}                      releases the snapshot
 //     GET    /admin/v1/log?group=&from=&count=             applied entries: checksum · u64 last · u64 applied · entries
+//     GET    /admin/v1/cluster-state?stale=                users, lasting settings, eviction rules: checksum · bytes
 //
 // The checksum is the CRC32C of the rest of the body, as a little-endian u32.
 
@@ -23,6 +24,7 @@ extension HTTPServerContext {
         switch path {
         case "/admin/v1/snapshots": return .snapshots
         case "/admin/v1/log": return .log
+        case "/admin/v1/cluster-state": return .clusterState
         default: return path.hasPrefix("/admin/v1/snapshots/") ? .snapshot : nil
         }
     }
@@ -96,8 +98,12 @@ extension HTTPServerContext {
             bytes.append(littleEndian: page.applied)
             bytes += page.bytes
             return binary(bytes)
+        case (.clusterState, .get):
+            try target.check(["stale"])
+            let isStale = try target.flag("stale")
+            return binary(try await value { backup.readClusterState(isStale: isStale, completion: $0) })
         case (.snapshots, _): throw notAllowed("POST")
-        case (.log, _): throw notAllowed("GET")
+        case (.log, _), (.clusterState, _): throw notAllowed("GET")
         default: throw notAllowed("GET, DELETE")
         }
     }

@@ -11,9 +11,10 @@ import Logging
 
 // The routes that concern only this process: its log level, slow requests, settings and compaction.
 //
-//     GET  /admin/v1/config                every setting with its source; none is a secret
-//     PUT  /admin/v1/config?name=&value=   changes a runtime setting until the process ends
-//     POST /admin/v1/compact?shard=        rewrites this node's own tablets; answered when that is done
+//     GET    /admin/v1/config                        every setting with its source; none is a secret
+//     PUT    /admin/v1/config?name=&value=&persist=  changes a setting until the process ends, or for the cluster
+//     DELETE /admin/v1/config?name=&persist=         undoes such a change
+//     POST   /admin/v1/compact?shard=                rewrites this node's own tablets; answered when that is done
 
 extension HTTPServerContext {
     /// Runs an operator route; nil if the path does not match one.
@@ -33,7 +34,7 @@ extension HTTPServerContext {
             return try await slowRequests(target)
         case Endpoint.config.rawValue:
             endpoint = .config
-            return try config(method, target)
+            return try await config(method, target)
         case Endpoint.compact.rawValue:
             endpoint = .compact
             guard method == .post else { throw notAllowed("POST") }
@@ -62,7 +63,7 @@ extension HTTPServerContext {
         return self.json(.ok, json.text)
     }
 
-    private func config(_ method: HTTPRequest.Method, _ target: Target) throws(HTTPFailure) -> Response {
+    private func config(_ method: HTTPRequest.Method, _ target: Target) async throws(HTTPFailure) -> Response {
         guard let operations else {
             throw HTTPFailure(.notFound, "not_found", "this server does not expose its settings")
         }
@@ -71,17 +72,22 @@ extension HTTPServerContext {
         case .get:
             try target.check([])
             shown = operations.settings
-        case .put:
-            try target.check(["name", "value"])
-            guard let name = target.text("name"), let value = target.text("value") else {
-                throw .badRequest("'name' and 'value' are required")
+        case .put, .delete:
+            try target.check(method == .put ? ["name", "value", "persist"] : ["name", "persist"])
+            let (value, persists) = (target.text("value"), try target.flag("persist"))
+            guard let name = target.text("name"), value != nil || method == .delete else {
+                throw .badRequest(method == .put ? "'name' and 'value' are required" : "'name' is required")
             }
             do throws(ServiceError) {
-                shown = [try operations.changeSetting(name, to: value)]
+                if persists {
+                    shown = [try await operations.storeSetting(name, as: value)]
+                } else {
+                    shown = [try operations.changeSetting(name, to: value)]
+                }
             } catch {
                 throw HTTPFailure(error)
             }
-        default: throw notAllowed("GET, PUT")
+        default: throw notAllowed("GET, PUT, DELETE")
         }
         return json(.ok, fields: ["settings": shown])
     }

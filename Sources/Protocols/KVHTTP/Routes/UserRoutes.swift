@@ -17,6 +17,7 @@ import Synchronization
 //   DELETE /admin/v1/users/{name}
 //   PUT    /admin/v1/users/{name}/password                the body is the password; a user may change its own
 //   PUT    /admin/v1/users/{name}/admin?is=true|false
+//   PUT    /admin/v1/users/{name}/backup?is=true|false    the right to back up
 //   PUT    /admin/v1/users/{name}/grants?permissions=rw&prefix=…
 //   DELETE /admin/v1/users/{name}/grants?prefix=…
 //   POST   /admin/v1/users/{name}/rules                   the body has the rules of ACL SETUSER
@@ -158,6 +159,9 @@ private struct UserChange {
         case ("admin", 1, .put):
             try target.check(["is"])
             return try await done(.setAdministrator(name, try target.requiredFlag("is")))
+        case ("backup", 1, .put):
+            try target.check(["is"])
+            return try await done(.allowBackups(name, try target.requiredFlag("is")))
         case ("grants", 1, .put):
             try target.check(["permissions", "prefix"])
             guard let permissions = Permissions(target.text("permissions") ?? "") else {
@@ -251,7 +255,8 @@ extension AccessState {
                 hasPassword: user.hasPassword,
                 grants: user.grants.map { .init(permissions: $0.permissions.text, prefix: $0.prefix) },
                 tokens: user.tokens.keys.ordered().map(hexadecimal),
-                rules: user.rules.map { _ in String(decoding: user.ruleText(withPasswords: false), as: UTF8.self) }
+                rules: user.rules.map { _ in String(decoding: user.ruleText(withPasswords: false), as: UTF8.self) },
+                backup: user.mayBackUp
             )
         }
     }

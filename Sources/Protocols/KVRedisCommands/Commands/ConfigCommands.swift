@@ -84,7 +84,9 @@ struct ConfigCommands: CommandHandlers {
                 return replyOK()
             }
             if arguments.matches(1, "SET") { return try setConfiguration(arguments) }
-            throw .line("ERR CONFIG REWRITE is not supported; edit the configuration file and restart the node")
+            throw .line(
+                "ERR CONFIG REWRITE is not supported; use 'kvctl config set --persist', or edit the configuration file"
+            )
         }
         let values = configuration(asked: (2..<arguments.count).map { arguments.text($0).lowercased() })
         let patterns = try (2..<arguments.count).map { (index) throws(RESPError) in
@@ -119,7 +121,7 @@ struct ConfigCommands: CommandHandlers {
             ("slowlog-log-slower-than", String(shared.slowLog.thresholdMicroseconds)),
             ("slowlog-max-len", String(shared.slowLog.lengthMax)),
             ("tcp-keepalive", String(shared.settings.keepAliveDelay.components.seconds)),
-            ("timeout", String(shared.settings.idleTimeout.components.seconds)),
+            ("timeout", String(shared.current(\.idleTimeout).components.seconds)),
         ] + limits + shared.packing.values + messageSettings + shared.oversight.busy.settingValues
     }
 
@@ -150,7 +152,7 @@ struct ConfigCommands: CommandHandlers {
                     slowLog.lengthMax = Int(number)
                 })
             case "maxclients":
-                changes.append({ [number = try number(value, 1...Int64(shared.settings.connectionsMax), name)] in
+                changes.append({ [number = try number(value, 1...Int64(shared.current(\.connectionsMax)), name)] in
                     connectionsMax(Int(number))
                 })
             case ClientMemoryLimit.setting:

@@ -19,10 +19,11 @@ struct InProcessCommands: CommandRunner {
         if let reason = series.commands.lazy.compactMap(refusal).first {
             return completion(.failure(ServiceError(.badRequest, "\(reason). No command was run")))
         }
-        guard series.watched.count <= shared.settings.watchedKeysMax,
+        let watchedKeysMax = shared.current(\.watchedKeysMax)
+        guard series.watched.count <= watchedKeysMax,
             series.watched.allSatisfy({ shared.limits.allows(key: series.database.stored($0.name)) })
         else {
-            let limits = "\(shared.settings.watchedKeysMax) keys of at most \(shared.limits.keyBytesMax) bytes"
+            let limits = "\(watchedKeysMax) keys of at most \(shared.limits.keyBytesMax) bytes"
             return completion(
                 .failure(ServiceError(.badRequest, "at most \(limits) can be watched; see limits.watched_keys"))
             )

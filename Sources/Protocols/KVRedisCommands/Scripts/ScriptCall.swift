@@ -153,7 +153,7 @@ final class ScriptCall: @unchecked Sendable {
     private func run(_ view: KeyView, charge: ReplyCharge? = nil) {
         session.loop.scripts.run { [self] in
             charge?.end()
-            let host = ScriptHost(order, session, view, session.shared.settings.scripts.brief)
+            let host = ScriptHost(order, session, view, session.shared.current(\.scripts).brief)
             conclude(host.run(engine, seed: seed), of: host, on: view)
         }
     }
@@ -246,7 +246,7 @@ final class ScriptCall: @unchecked Sendable {
             order,
             translator,
             view,
-            shared.settings.scripts.cancellable,
+            shared.current(\.scripts).cancellable,
             watched: script
         )
         let isStarted = busy.runOnThread(script) { [self, engine, seed, view] in

@@ -23,7 +23,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     ///
     /// The value is derived from the step limit, but also applies to scripts that run without a step limit.
     private var actionsMax: Int { settings.stepsMax / Self.callSteps }
-    private var settings: ScriptSettings { session.shared.settings.scripts }
+    private var settings: ScriptSettings { session.shared.current(\.scripts) }
 
     private(set) var keys: Keys
     private(set) var tally = CallTally()

@@ -58,7 +58,7 @@ final class ScriptRunner: ProgramRunner {
         let session = RedisSession(detachedFrom: shared, loop, user: program.user)
         let (view, seed) = (LeaderKeys(keys, session.service, program.order), keys.seed)
         if let seed { session.destination.beginPass(PassInputs(time: keys.time, seed: seed)) }
-        let settings = shared.settings.scripts
+        let settings = shared.current(\.scripts)
         let host = ScriptHost(program.order, session, view, program.isBrief ? settings.brief : settings.full)
         host.traces = ScriptTraces()
         let outcome = host.run(scripts.engine, seed: seed ?? .random(in: .min ... .max))

@@ -80,11 +80,16 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         self.info = info
         // Selectors do not apply to a sentinel's commands, so they cannot have allowed an administrative one.
         let checksCommands = shared.settings.sentinel == nil
-        service = ClientSession(shared.service, shared.authenticator?.control, checksCommands: checksCommands)
+        service = ClientSession(
+            shared.service,
+            shared.authenticator?.control,
+            checksCommands: checksCommands,
+            connection: info
+        )
         readerState = CommandReader.State(shared)
         pipelineState = Pipeline.State(shared)
         repliesState = ReplyQueue.State(shared.settings)
-        statisticsState = ClientStatistics.State(shared.settings)
+        statisticsState = ClientStatistics.State()
     }
 
     /// Creates a session without a client, which only translates commands into requests.

@@ -7,13 +7,11 @@ import Synchronization
 /// Records a client's activity for CLIENT LIST, for the timeouts and for the node's list of slow requests.
 struct ClientStatistics: SessionPart {
     struct State {
-        fileprivate var times: CommandTimes
+        fileprivate var times = CommandTimes()
         /// Whether the `ClientUsage.Load` that was last recorded for this client had any nonzero sizes.
         fileprivate var isLoaded = false
         fileprivate var commandAt = NIODeadline.now().uptimeNanoseconds
         fileprivate var answeredAt: UInt64 = 0
-
-        init(_ settings: RESPSettings) { times = CommandTimes(settings) }
     }
 
     let session: RedisSession
@@ -25,7 +23,7 @@ struct ClientStatistics: SessionPart {
     /// Only a command with one of these flags can name a key, a pattern or a channel.
     private static var flagsWithSubject: Command.Flags { [.readOnly, .write, .script, .container, .publishes] }
 
-    var isTiming: Bool { state.times.slowNanoseconds > 0 }
+    var isTiming: Bool { shared.slowNanoseconds.load(ordering: .relaxed) > 0 }
 
     var activity: ClientActivity {
         ClientActivity(
@@ -91,7 +89,8 @@ struct ClientStatistics: SessionPart {
                 startedAt: session.dispatcher.current.startedAt,
                 key: key,
                 command: session.dispatcher.current.command
-            )
+            ),
+            countMax: 2 * shared.requestsInFlightMax.load(ordering: .relaxed)
         )
     }
 
@@ -101,7 +100,8 @@ struct ClientStatistics: SessionPart {
         guard !state.times.isEmpty else { return }
         for (entry, count) in state.times.takeSlow(
             before: session.replies.isEmpty || session.isClosed ? .max : session.replies.head,
-            now: now
+            now: now,
+            slowNanoseconds: shared.slowNanoseconds.load(ordering: .relaxed)
         ) {
             let name = shared.table.commands[Int(entry.command)].name
             var request = ServedRequest(

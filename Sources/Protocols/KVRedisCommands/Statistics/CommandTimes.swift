@@ -19,39 +19,33 @@ struct CommandTimes {
     /// Further calls are merged into the last entry, so that one pipeline cannot flood the slow log.
     static let alikeMax = 4
 
-    /// The duration at which a command counts as slow, or 0 if commands are not timed.
-    let slowNanoseconds: UInt64
-    /// The maximum number of entries; further commands are not timed.
-    ///
-    /// Only commands that take no reply slot can reach this limit.
-    private let countMax: Int
     private var entries: ContiguousArray<Entry> = []
-
-    init(_ settings: RESPSettings) {
-        (slowNanoseconds, countMax) = (settings.slowNanoseconds, 2 * settings.requestsInFlightMax)
-    }
 
     var isEmpty: Bool { entries.isEmpty }
 
-    mutating func append(_ entry: Entry) { if entries.count < countMax { entries.append(entry) } }
+    /// Starts to time a command, unless `countMax` are being timed; only commands without a reply slot can get there.
+    mutating func append(_ entry: Entry, countMax: Int) { if entries.count < countMax { entries.append(entry) } }
 
     /// Marks the most recent command as a blocking command, whose wait is intentional.
     mutating func excuseLast() { if !entries.isEmpty { entries[entries.count - 1].waitsOnPurpose = true } }
 
     /// Removes the commands whose reply slots are all before `head`, and returns the slow ones.
-    mutating func takeSlow(before head: UInt64, now: UInt64) -> [(entry: Entry, count: Int)] {
+    ///
+    /// If `slowNanoseconds` is 0, no command is slow.
+    mutating func takeSlow(before head: UInt64, now: UInt64, slowNanoseconds: UInt64) -> [(entry: Entry, count: Int)] {
         var end = head == .max ? entries.count : 0
         while end + 1 < entries.count, entries[end + 1].sequence <= head { end += 1 }
         guard end > 0 else { return [] }
         defer { entries.removeFirst(end) }
-        return entries[0].startedAt + slowNanoseconds <= now ? slowEntries(before: end, now: now) : []
+        guard entries[0].startedAt + slowNanoseconds <= now, slowNanoseconds > 0 else { return [] }
+        return slowEntries(before: end, startedBy: now - slowNanoseconds)
     }
 
     @inline(never)
-    private func slowEntries(before end: Int, now: UInt64) -> [(entry: Entry, count: Int)] {
+    private func slowEntries(before end: Int, startedBy time: UInt64) -> [(entry: Entry, count: Int)] {
         var slow: [(entry: Entry, count: Int)] = []
         var places: [CommandTable.Index: [Int]] = [:]
-        for entry in entries[..<end] where !entry.waitsOnPurpose && entry.startedAt + slowNanoseconds <= now {
+        for entry in entries[..<end] where !entry.waitsOnPurpose && entry.startedAt <= time {
             if let alike = places[entry.command], alike.count == Self.alikeMax {
                 slow[alike[Self.alikeMax - 1]].count += 1
             } else {

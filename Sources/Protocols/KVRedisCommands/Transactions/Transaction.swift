@@ -63,8 +63,9 @@ struct Transaction: CommandHandlers {
     func watchKeys(_ arguments: Arguments) throws(RESPError) {
         guard !isOpen else { throw .line("ERR WATCH inside MULTI is not allowed") }
         let parts = arguments.count - 1
-        guard watchedCount + parts <= shared.settings.watchedKeysMax else {
-            throw .line("ERR at most \(shared.settings.watchedKeysMax) keys can be watched; see limits.watched_keys")
+        let watchedKeysMax = shared.current(\.watchedKeysMax)
+        guard watchedCount + parts <= watchedKeysMax else {
+            throw .line("ERR at most \(watchedKeysMax) keys can be watched; see limits.watched_keys")
         }
         var keys: [[UInt8]] = []
         for index in 1...parts { keys.append(Array(try key(arguments, index))) }

@@ -101,7 +101,7 @@ extension Tablet {
     private func noteBlockedCompaction() {
         guard options.shared.reserve != nil else { return }
         let isBlocked = background.withLock { state -> Bool in
-            let countMax = min(options.levelZeroSlowAt, options.levelZeroStopAt)
+            let countMax = min(options.levelZero.slowAt, options.levelZero.stopAt)
             guard !state.isCompacting, !state.isClosing, !state.state.isDamaged,
                 state.version.levels[0].files.count >= countMax, options.compactsAutomatically,
                 usualPlan(state) != nil, plan(state) == nil

@@ -10,7 +10,7 @@ extension Tablet {
             base: options.baseLevelBytes,
             multiplier: options.levelMultiplier
         ).targets
-        let isLevelZeroDue = version.levels[0].files.count >= options.levelZeroCompactAt
+        let isLevelZeroDue = version.levels[0].files.count >= options.levelZero.compactAt
         var backlog = isLevelZeroDue ? version.levels[0].bytes : 0
         for level in 1..<(sizes.count - 1) { backlog += sizes[level] - min(sizes[level], targets[level]) }
         return backlog

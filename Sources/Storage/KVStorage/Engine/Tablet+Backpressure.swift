@@ -49,7 +49,7 @@ extension Tablet {
 
     /// Whether flushes and compactions keep up, judged by the number of sealed memtables and level-0 tables.
     func hasRoom(_ state: borrowing BackgroundState) -> Bool {
-        let isStopped = options.compactsAutomatically && state.version.levels[0].files.count >= options.levelZeroStopAt
+        let isStopped = options.compactsAutomatically && state.version.levels[0].files.count >= options.levelZero.stopAt
         return !isStopped && !isOverBytes && state.sealed.count <= min(options.sealedMax, options.sealedHardMax - 1)
     }
 

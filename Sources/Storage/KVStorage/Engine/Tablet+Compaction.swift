@@ -245,7 +245,7 @@ extension Tablet {
         let isStopped = background.withLock { state in
             state.isCompacting = false
             state.isStoppedByCompaction =
-                !isDamage && error != .closed && state.version.levels[0].files.count >= options.levelZeroStopAt
+                !isDamage && error != .closed && state.version.levels[0].files.count >= options.levelZero.stopAt
             return state.isStoppedByCompaction
         }
         let retryAt =

@@ -22,7 +22,7 @@ import Synchronization
 package final class Tablet: @unchecked Sendable {
     package let options: TabletOptions
     let environment: SSTableEnvironment
-    let picker: CompactionPicker
+    var picker: CompactionPicker { CompactionPicker(options: options.compaction) }
     let snapshots = SnapshotRegistry()
     let visible: Atomic<UInt64>
     /// The highest sequence number at which an iterator was created without a snapshot.
@@ -83,7 +83,6 @@ package final class Tablet: @unchecked Sendable {
         self.manifest = manifest
         self.active = active
         cacheSpace = options.shared.blockCache.makeSpace()
-        picker = CompactionPicker(options: options.compaction)
         nextMemtableID = active.id + 1
         sealAt = min(options.firstMemtableBytes, options.memtableBytes)
         sealInOrderAt = min(sealAt, options.memtablesBytesMax / 4)
@@ -167,8 +166,8 @@ package final class Tablet: @unchecked Sendable {
         }
         let fill = min(1, Double(activeBytes.load(ordering: .relaxed)) / Double(options.memtableBytes))
         let memtables = sealed >= options.sealedMax ? 1 : (Double(sealed) + fill) / Double(options.sealedMax + 1)
-        let slow = Double(options.levelZeroSlowAt)
-        let tables = (Double(levelZero) - slow) / max(1, Double(options.levelZeroStopAt) - slow)
+        let slow = Double(options.levelZero.slowAt)
+        let tables = (Double(levelZero) - slow) / max(1, Double(options.levelZero.stopAt) - slow)
         return max(memtables, min(1, max(0, tables)), options.shared.pressure)
     }
 

@@ -98,9 +98,15 @@ package struct TabletOptions: Sendable {
 }
 
 extension TabletOptions {
+    /// The limits on level 0 that are in effect.
+    var levelZero: LevelZeroLimits {
+        shared.levelZeroLimits
+            ?? LevelZeroLimits(compactAt: levelZeroCompactAt, slowAt: levelZeroSlowAt, stopAt: levelZeroStopAt)
+    }
+
     var compaction: CompactionOptions {
         CompactionOptions(
-            levelZeroCompactAt: levelZeroCompactAt,
+            levelZeroCompactAt: levelZero.compactAt,
             baseLevelBytes: baseLevelBytes,
             levelMultiplier: levelMultiplier,
             tableBytes: tableBytes,

@@ -195,6 +195,23 @@ struct NodeLogTests {
         #expect(node.log?.segmentCount == 1)
     }
 
+    @Test func `a running log follows new limits on what it keeps`() throws {
+        let node = LogNode(seed: 16)
+        try node.start()
+        node.onHome { $0.retain(bytes: 1 << 30, entries: 0, nanoseconds: 0) }
+        for batch in 0..<200 { node.append(1, LogIndex(batch * 5 + 1)...LogIndex(batch * 5 + 5)) }
+        node.run()
+        node.onHome { $0.truncatePrefix(GroupID(1), to: TruncationPoint(index: 1000, term: 1)) }
+        node.run()
+        #expect(node.log?.firstIndex(GroupID(1)) == 1)
+        node.onHome {
+            $0.retain(bytes: 1 << 30, entries: 200, nanoseconds: 0)
+            $0.dropExpired()
+        }
+        node.run()
+        #expect((701...801).contains(try #require(node.log?.firstIndex(GroupID(1)))))
+    }
+
     @Test func `no more entries are kept than asked for, although the bytes have room`() throws {
         let node = LogNode(seed: 16)
         node.options.retainedBytes = 1 << 30

@@ -169,6 +169,20 @@ final class Transfer: @unchecked Sendable {
         #expect(transfer.sentCount <= 22 + 8)
     }
 
+    @Test(arguments: [(300, 49), (3_000, 16)] as [(Int, UInt64)])
+    func `goes on if the chunk size changes while answers are lost`(chunkBytes: Int, chunks: UInt64) throws {
+        let transfer = try Transfer()
+        transfer.isHeard = { $0 < 3 }
+        transfer.start()
+        transfer.world.runUntilIdle()
+        transfer.sender?.chunkBytes = chunkBytes
+        transfer.isHeard = { _ in true }
+        transfer.pass(seconds: 6)
+        try transfer.expectWhole()
+        // The manifest and the first nine chunks keep their size. The rest has 1,000 bytes, an empty file and 10,000.
+        #expect(transfer.receiver?.chunks == chunks)
+    }
+
     @Test(arguments: 1...22)
     func `goes on if a connection lost an answer`(_ lost: Int) throws {
         let transfer = try Transfer()

@@ -94,7 +94,9 @@ extension AccessUser {
             }
             next.passwords.remove(at: index)
         case .skipsSanitizing(let skips): next.skipsSanitizing = skips
-        case .reset: (next, passwordHash, tokens) = (ACLRules(isOn: false, selectors: [ACLSelector()]), "", [:])
+        case .reset:
+            (next, passwordHash, tokens) = (ACLRules(isOn: false, selectors: [ACLSelector()]), "", [:])
+            mayBackUp = false
         case .clearSelectors: next.selectors = Array(next.selectors.prefix(1))
         case .addSelector(let inner):
             var selector = ACLSelector()

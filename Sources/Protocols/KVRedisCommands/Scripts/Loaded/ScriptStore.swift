@@ -139,7 +139,7 @@ struct ScriptStore: Sendable {
     }
 
     private func refusal(of script: CachedScript, beside size: Int) -> RESPError? {
-        let limit = shared.settings.scripts.loadedBytesMax
+        let limit = shared.current(\.scripts.loadedBytesMax)
         guard size > limit - script.loadedSize else { return nil }
         shared.scriptOverruns.add()
         return .line(

@@ -3,6 +3,7 @@ import KVBase
 import KVListening
 import KVRequests
 import KVService
+import Synchronization
 
 /// A command that starts when all earlier commands are answered; later commands wait for its answer.
 struct LoneCommand {
@@ -52,15 +53,16 @@ struct Pipeline: SessionPart {
     var sendsMuch: Bool { state.sendsMuch }
     var hasWritesInFlight: Bool { state.submitted.writes + state.batched.writes > 0 }
     /// Whether enough requests were answered for a paused client to continue.
-    var mayResume: Bool { state.requestsInFlight <= shared.settings.requestsInFlightMax / 2 || session.replies.isEmpty }
+    var mayResume: Bool { state.requestsInFlight <= countMax / 2 || session.replies.isEmpty }
+    private var countMax: Int { shared.requestsInFlightMax.load(ordering: .relaxed) }
 
     /// Whether the limits allow another command.
     ///
     /// This grows the pipeline window if needed, unless no input is left.
     @inline(__always)
     func hasRoom(isAtEnd: Bool) -> Bool {
-        state.requestsInFlight < shared.settings.requestsInFlightMax
-            && session.replies.count < shared.settings.requestsInFlightMax
+        let countMax = countMax
+        return state.requestsInFlight < countMax && session.replies.count < countMax
             && (session.replies.count < state.window.count || isAtEnd || state.window.widen())
             && session.replies.outputBytes < shared.settings.turnOutputBytesMax
             && session.replies.stashedBytes <= shared.settings.unreadBytesMax

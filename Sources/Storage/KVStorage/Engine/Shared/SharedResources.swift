@@ -15,6 +15,7 @@ package final class SharedResources: Sendable {
     private let isLogFull = Atomic<Bool>(false)
     private let isDiscarding = Atomic<Bool>(false)
     private let isSavingSpace = Atomic<Bool>(false)
+    private let levelZero = Atomic<UInt64>(0)
     let scratches = ReadScratchPool()
     let memory: MemoryLedger
     private let tabletCount = Atomic<Int>(0)
@@ -71,6 +72,12 @@ package final class SharedResources: Sendable {
     package var savesSpace: Bool {
         get { isSavingSpace.load(ordering: .relaxed) }
         set { isSavingSpace.store(newValue, ordering: .relaxed) }
+    }
+
+    /// The limits that replace those with which the tablets were opened.
+    package var levelZeroLimits: LevelZeroLimits? {
+        get { LevelZeroLimits(packed: levelZero.load(ordering: .relaxed)) }
+        set { levelZero.store(newValue?.packed ?? 0, ordering: .relaxed) }
     }
 
     /// Changes the capacity of the block cache.

@@ -1,0 +1,28 @@
+import KVEnvironment
+
+extension BackupFolder {
+    /// The file with the users, lasting settings and eviction rules, which carries its own checksum.
+    package static let clusterStateName = "cluster.state"
+
+    /// Checks the bytes that `BackupService.readClusterState` returned, and stores them durably.
+    package func writeClusterState(_ bytes: [UInt8]) throws(BackupError) {
+        _ = try BackedUpState(decoding: bytes, "the cluster's state")
+        do throws(FileError) { try fileSystem.replace(path + "/" + Self.clusterStateName, with: bytes) } catch {
+            throw BackupError(.file, "\(error)")
+        }
+    }
+
+    /// Reads the users, lasting settings and eviction rules; nil if the backup was made without them.
+    ///
+    /// - Throws: `damage` if the file is corrupt, or is missing although `isExpected` is set.
+    package func clusterState(isExpected: Bool) throws(BackupError) -> BackedUpState? {
+        let file = path + "/" + Self.clusterStateName
+        guard fileSystem.exists(file) else {
+            guard isExpected else { return nil }
+            throw BackupError(.damage, "\(file) is missing: copy it with the rest of the backup, or use another backup")
+        }
+        let bytes: [UInt8]
+        do throws(FileError) { bytes = try fileSystem.readAll(file) } catch { throw BackupError(.file, "\(error)") }
+        return try BackedUpState(decoding: bytes, file)
+    }
+}
