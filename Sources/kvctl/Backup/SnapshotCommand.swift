@@ -4,7 +4,6 @@ import KVBackup
 import KVBase
 import KVClient
 import KVEnvironment
-import KVInspection
 import KVPosix
 import SystemPackage
 
@@ -14,13 +13,17 @@ struct SnapshotCommand: AsyncParsableCommand {
         commandName: "snapshot",
         abstract: "Save, check and restore backups of the cluster.",
         discussion: """
+            To let the cluster back itself up, use 'snapshot schedule'.
+
             A backup holds every shard as of one log index. If you add the later log entries with 'snapshot log', you \
             can restore to any later index or time. A restored cluster gets a new id, so members of the old cluster \
             can never join it.
             """,
         subcommands: [
+            SnapshotScheduleCommand.self, SnapshotStatusCommand.self,
             SnapshotSaveCommand.self, SnapshotLogCommand.self, SnapshotListCommand.self, SnapshotInspectCommand.self,
             SnapshotVerifyCommand.self, SnapshotPlanCommand.self, SnapshotRestoreCommand.self,
+            SnapshotDrillCommand.self,
         ]
     )
 }
@@ -35,14 +38,15 @@ extension CtlFailure {
     }
 }
 
-struct SnapshotListCommand: ParsableCommand {
+struct SnapshotListCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "List the backups in a repository."
+        abstract: "List the backups in a repository, or at the destination of scheduled backups."
     )
 
     @OptionGroup var local: OutputOptions
-    @Argument(help: "List the backups in this directory.") var repository: String
+    @Argument(help: "List the backups in this directory, or at this destination.") var repository: String
+    @OptionGroup(title: "Scheduled backups") var scheduled: DestinationOptions
 
     private struct Row: Encodable {
         let name: String
@@ -50,7 +54,8 @@ struct SnapshotListCommand: ParsableCommand {
         let manifest: BackupManifest?
     }
 
-    func run() throws {
+    func run() async throws {
+        if let archive = try ScheduledSource(repository, scheduled) { return try await archive.list(local) }
         try local.perform {
             let all = try BackupFolder(PosixFileSystem(), repository).list()
             let rows = all.map { name, result in
@@ -101,20 +106,32 @@ struct SnapshotInspectCommand: ParsableCommand {
         let log: [Log]
         let oneMoment: Bool
         let logProblem: String?
+        let clusterState: BackedUpState.Summary?
     }
 
     func run() throws {
         try local.perform {
             let folder = try choice.folder()
             let manifest = try folder.manifest()
-            let logs = try manifest.groups.map { group in
-                let extent = try RetainedLog(folder, group.group).extent(after: group.index)
-                return Payload.Log(group: group.group, last: extent.last, timeMs: extent.time)
+            let files = try folder.logIndex()?.files ?? []
+            let others = Set(files.map(\.group)).subtracting(manifest.groups.map(\.group)).ordered()
+            let logs = (manifest.groups.map { ($0.group, $0.index) } + others.map { ($0, 0) }).map { group, start in
+                let later = files.filter { $0.group == group && $0.last > start }
+                return Payload.Log(group: group, last: later.last?.last ?? start, timeMs: later.last?.timeMs ?? 0)
             }
+            let state = try folder.clusterState(isExpected: manifest.hasClusterState == true)?.summary
             let oneMoment = manifest.fenced || manifest.groups.count == 1
             let obstacle = try folder.logObstacle()
             if case .json = local.output {
-                try writeJSON(Payload(manifest: manifest, log: logs, oneMoment: oneMoment, logProblem: obstacle))
+                try writeJSON(
+                    Payload(
+                        manifest: manifest,
+                        log: logs,
+                        oneMoment: oneMoment,
+                        logProblem: obstacle,
+                        clusterState: state
+                    )
+                )
                 return .ok
             }
             write("cluster \(manifest.cluster), \(manifest.sourceText), made \(backupTimeText(manifest.createdAtMs))\n")
@@ -131,6 +148,7 @@ struct SnapshotInspectCommand: ParsableCommand {
                     ? "all shards were saved at the same moment\n"
                     : "the groups may have been saved at different moments; \(remedy)\n"
             )
+            write((state?.text ?? "no users or lasting settings") + "\n")
             if let warning = manifest.warning { write("warning: \(warning)\n") }
             if let obstacle { write("warning: the saved log cannot be restored to its end: \(obstacle)\n") }
             for (group, log) in zip(manifest.groups, logs) {
@@ -152,21 +170,29 @@ struct SnapshotInspectCommand: ParsableCommand {
                     )
                 }
             }
+            for log in logs.suffix(others.count) {
+                write(
+                    "group \(log.group): got shards later; log through index \(log.last), \(backupTimeText(log.timeMs))\n"
+                )
+            }
             return .ok
         }
     }
 }
 
-struct SnapshotVerifyCommand: ParsableCommand {
+struct SnapshotVerifyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
-        abstract: "Check every byte of a backup. Exit with 9 if it is damaged, or 7 if its log cannot be restored."
+        abstract: "Check every byte of a backup. Exit with 9 if it is damaged, or 7 if its log cannot be restored.",
+        discussion: "Given the destination of scheduled backups, it checks all backups and the log there."
     )
 
     @OptionGroup var local: OutputOptions
     @OptionGroup var choice: BackupChoice
+    @OptionGroup(title: "Scheduled backups") var scheduled: DestinationOptions
 
-    func run() throws {
+    func run() async throws {
+        if let archive = try ScheduledSource(choice.backup, scheduled) { return try await archive.verify(local) }
         try local.perform {
             let folder = try choice.folder()
             let manifest = try folder.manifest()
@@ -190,7 +216,9 @@ struct SnapshotVerifyCommand: ParsableCommand {
                 try writeJSON(findings, ok: findings.isEmpty, error: findings.isEmpty ? nil : failure)
             case .table:
                 let files = try findings.isEmpty ? folder.logIndex()?.files ?? [] : []
-                let logs = manifest.groups.compactMap { group in files.last { $0.group == group.group }?.last }
+                let logs = Set(files.map(\.group)).ordered().compactMap { group in
+                    files.last { $0.group == group }?.last
+                }
                 let log =
                     logs.isEmpty
                     ? "no later log entries" : "log through index " + logs.map(String.init).joined(separator: ",")
@@ -220,6 +248,8 @@ struct SnapshotPlanCommand: ParsableCommand {
 
     @Argument(help: ArgumentHelp("List the members of the new cluster.", valueName: "N=host:port=data-directory"))
     var members: [String]
+    @Flag(help: "Leave out the backup's users and tokens, for example if their passwords are lost.")
+    var withoutUsers = false
 
     func run() throws {
         var found: [NodeID: RestorePlan.Member] = [:]
@@ -234,144 +264,17 @@ struct SnapshotPlanCommand: ParsableCommand {
         }
         guard !found.isEmpty else { throw ValidationError("name the members of the new cluster") }
         let cluster = ClusterID(high: .random(in: 0 ... .max), low: .random(in: 1 ... .max))
-        let plan = RestorePlan(
+        var plan = RestorePlan(
             cluster: cluster,
             members: found,
             versionsFrom: PosixClock().wallMilliseconds * 1_000
         )
+        plan.keepsUsers = !withoutUsers
         // Check that the plan can be parsed back.
         do { _ = try RestorePlan(parsing: plan.text) } catch { throw ValidationError("\(error)") }
         write(
             "# Plan for 'kvctl snapshot restore BACKUP --plan FILE'. Each member's cluster.nodes must list these members.\n"
         )
         write(plan.text)
-    }
-}
-
-struct SnapshotRestoreCommand: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "restore",
-        abstract: "Create the data directories of a new cluster from a backup.",
-        discussion: """
-            By default, the directories of all members are created on this host. To restore onto several hosts, run \
-            the command on each with --member and the same plan and backup. If a restore is interrupted, run the same \
-            command again. Start all nodes after the directories are restored.
-
-            If the backup's cluster had placement on, each member gets only its share of the shards.
-            """
-    )
-
-    @OptionGroup var local: OutputOptions
-    @Argument(help: "Restore the backup in this directory.") var backup: String
-    @Option(help: "Read the plan from this file; 'kvctl snapshot plan' prints one.") var plan: String
-    @Option(help: "Restore only the member with this id.") var member: UInt64?
-    @Option(help: "Replay the saved log up to this point: an index, time:MILLISECONDS, 2026-03-01T12:00:00Z, or end.")
-    var until: String?
-    @Flag(help: "Check the plan and --until, and list the folders that each member needs, without restoring.")
-    var dryRun = false
-
-    private struct Share: Encodable {
-        let member: String
-        let bytes: UInt64
-        let folders: [String]
-    }
-
-    private struct Row: Encodable {
-        let member: String
-        let directory: String
-        let index: UInt64
-        let entriesApplied: UInt64
-        let bytes: UInt64
-    }
-
-    func run() throws {
-        let end = try until.map { text -> WALReplay.ReplayEnd in
-            if text == "end" { return .committed }
-            guard let end = WALReplay.ReplayEnd(text) else {
-                throw ValidationError(
-                    "--until '\(text)' is not a point in time: expected an index (1234), a time in UTC (2026-03-01T12:00:00Z), "
-                        + "time:MILLISECONDS since 1970, or end"
-                )
-            }
-            return end
-        }
-        try local.perform {
-            let plan = try RestorePlan(parsing: readText(plan))
-            let chosen = member.map { [NodeID($0)] } ?? plan.members.keys.ordered()
-            if !dryRun { try plan.checkDirectories(of: chosen) }
-            let environment = ToolEnvironment(
-                fileSystem: PosixFileSystem(),
-                clock: PosixClock(),
-                randomness: SystemRandomness()
-            )
-            let shares = try chosen.map { node in
-                let folders = try BackupRestore(environment, from: backup).folders(for: node, of: plan)
-                return Share(
-                    member: "\(node)",
-                    bytes: folders.reduce(0) { $0 + $1.bytes },
-                    folders: folders.map(\.path)
-                )
-            }
-            if dryRun {
-                warn(try BackupRestore(environment, from: backup).check(plan, until: end))
-                return try show(shares)
-            }
-            let total = shares.reduce(0) { $0 + $1.bytes }
-            var line = ProgressLine(unit: "bytes", total: total)
-            var done: UInt64 = 0
-            var rows: [Row] = []
-            var warnings: [String] = []
-            for node in chosen {
-                let outcome = try BackupRestore(environment, from: backup).restore(node, of: plan, until: end) {
-                    count in
-                    done += count
-                    line.show(count: done, position: done, note: ", member \(node)")
-                }
-                warnings = outcome.warnings
-                rows.append(
-                    Row(
-                        member: "\(node)",
-                        directory: plan.members[node]?.directory ?? "",
-                        index: outcome.index,
-                        entriesApplied: outcome.entries,
-                        bytes: outcome.bytes
-                    )
-                )
-            }
-            line.end()
-            warn(warnings)
-            switch local.output {
-            case .json: try writeJSON(rows)
-            case .table:
-                for row in rows {
-                    write(
-                        "member \(row.member): \(row.directory), index \(row.index), \(row.entriesApplied) log entries applied\n"
-                    )
-                }
-                write("new cluster \(plan.cluster): start its members with cluster.nodes as in the plan\n")
-                write(
-                    "users and their rights are not in a backup: recreate them with 'kvctl user' before clients connect\n"
-                )
-            }
-            return .ok
-        }
-    }
-
-    private func warn(_ warnings: [String]) {
-        for warning in warnings { write("warning: \(warning)\n", to: .standardError) }
-    }
-
-    private func show(_ shares: [Share]) throws -> CtlExit {
-        switch local.output {
-        case .json: try writeJSON(shares)
-        case .table:
-            for share in shares {
-                write(
-                    "member \(share.member) needs \(share.bytes) bytes\n" + share.folders.map { "  \($0)\n" }.joined()
-                )
-            }
-            write("dry run: nothing was changed\n")
-        }
-        return .ok
     }
 }

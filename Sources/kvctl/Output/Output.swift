@@ -5,6 +5,7 @@ import KVBackup
 import KVBase
 import KVClient
 import KVInspection
+import KVObjectStore
 import SystemPackage
 
 /// How results are shown: for people, or as data.
@@ -71,6 +72,7 @@ struct CtlFailure: Error {
         case let failure as CtlFailure: self = failure
         case let error as ClientError: self.init(client: error)
         case let error as BackupError: self.init(error)
+        case let error as ObjectStoreError: self.init(store: error)
         case let error as ImportError:
             if case .cannotConnect = error {
                 self.init(.cannotConnect, "cannot_connect", error.description)

@@ -234,6 +234,8 @@ private enum Script {
         ),
         ("get a --http-endpoints nonsense", ""), ("get", ""), ("frobnicate", ""),
         ("get a --endpoints DOWN --timeout 1s", ""), ("get a --endpoints DOWN --timeout 1s -o json", ""),
+        ("snapshot schedule", ""), ("snapshot schedule FOLDER/scheduled --full", ""),
+        ("snapshot schedule FOLDER/scheduled --timeout 1s", ""), ("snapshot status --timeout 1s", ""),
         ("snapshot list FOLDER/none", ""), ("snapshot inspect FOLDER/none -o json", ""),
         ("snapshot save FOLDER/backups --timeout 1s", ""), ("snapshot log FOLDER/none", ""),
         ("snapshot drill FOLDER/none --dir FOLDER/drill", ""), ("snapshot drill FOLDER/none --nodes 0", ""),

@@ -1,0 +1,54 @@
+import KVBackup
+
+/// What a drill's cluster holds, and how to reach it.
+struct DrillReport: Encodable {
+    private let source: String
+    /// The id of the cluster that was backed up.
+    private let sourceCluster: String
+    private let backup: String
+    private let until: String
+    private let keys: UInt64
+    private let databases: [DrillCluster.Keyspace]
+    private let state: BackedUpState.Summary?
+    /// Empty if the nodes stop after the check.
+    private let members: [DrillCluster.Member]
+    private let passwordFile: String?
+
+    init(
+        _ restored: DrillRestore.Outcome,
+        _ cluster: DrillCluster,
+        keyspaces: [DrillCluster.Keyspace],
+        keepsRunning: Bool
+    ) {
+        source = restored.source
+        sourceCluster = restored.manifest.cluster
+        backup = backupTimeText(restored.manifest.createdAtMs)
+        until = restored.until
+        keys = keyspaces.reduce(0) { $0 + $1.keys }
+        databases = keyspaces
+        state = restored.state
+        members = keepsRunning ? cluster.members : []
+        passwordFile = keepsRunning && restored.hasUsers ? restored.folder.administrator : nil
+    }
+
+    func show(_ output: OutputFormat) throws {
+        guard case .table = output else { return try writeJSON(self) }
+        write("restored \(source) to \(until), from the backup of \(backup) of cluster \(sourceCluster)\n")
+        if databases.isEmpty { write("no keys\n") }
+        for space in databases {
+            write("database \(space.database): \(counted(Int(space.keys), "key")), \(space.expiring) with an expiry\n")
+        }
+        write((state?.text ?? "the backup has no users or lasting settings") + "\n")
+        guard let first = members.first else { return write("the drill passed\n") }
+        let login = passwordFile.map { " --password-file '\($0.replacing("'", with: "'\\''"))'" } ?? ""
+        let (resp, http) = (members.map(\.resp).joined(separator: ","), members.map(\.http).joined(separator: ","))
+        write(
+            """
+
+            The cluster is running; Ctrl-C stops it. Its console is at http://\(first.http)/, and kvctl reaches it with:
+              kvctl status --endpoints \(resp) --http-endpoints \(http)\(login)
+
+            """
+        )
+    }
+}
