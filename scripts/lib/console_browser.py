@@ -156,7 +156,7 @@ def overview_without_a_zone(repair):
     overview = large_overview(1, node_count=6, shard_count=16, group_count=2)
     for node in overview["nodes"]:
         node["pulse"]["alarms"] = []
-        node["last"] = {"seenAtMs": 940_000, "dataBytes": 40 << 30}
+        node["last"] = {"seenAtMs": 940_000, "dataBytes": 40 << 30, "certificateExpiresAtMs": 260_000_000}
         if node["zone"] == "b":
             node.update(contact="down", leads=[])
             del node["pulse"]

@@ -251,6 +251,7 @@ def a_lost_zone_and_its_repair_are_explained(console):
     page = console.open(prepare=lambda page: page.route("**/v1/overview*", lambda route: route.fulfill(json=overview_without_a_zone(repair))))
     expect(page.locator("h1")).to_have_text("Zone b is down")
     expect(page.locator("#nodes")).to_contain_text("240 GiB in all replicas")
+    expect(page.locator(".node[data-node='1'] .warn")).to_have_text("expires in 3 days")
     for change, text in [({}, "The repair starts in 9 minutes"), ({"paused": True}, "kvctl placement resume"),
                          ({"enabled": False}, "Placement is off"),
                          ({"due": [{"node": "1", "atMs": 0}], "obstacles": ["no node has room"]}, "No node has room.")]:
@@ -535,11 +536,13 @@ def a_secured_cluster_asks_for_a_login(console):
 
 @check
 def tls_secures_the_cookie_and_shows_the_certificate(console):
+    if not console.is_thorough:
+        return say("        (run only with --thorough)")
     with own_cluster() as cluster:
         folder = cluster.directory / "certificates"
         subprocess.run([ROOT / "scripts" / "certificates", "--out", folder, "--days", "90", "n1"], check=True, capture_output=True)
         files = {"tls.certificate": "n1.pem", "tls.key": "n1.key", "tls.ca": "ca.pem", "auth.bootstrap_file": "administrator"}
-        cluster.define(1, "auto", {**SETTINGS, "auth.required": "true", **{name: str(folder / file) for name, file in files.items()}})
+        cluster.define(1, "auto", {**SETTINGS, "http.tls": "true", "auth.required": "true", **{name: str(folder / file) for name, file in files.items()}})
         cluster.start(wait=False)
         node = cluster.nodes[0]
         wait_until(console.blank_page(), lambda: "action=bootstrap" in node.log_tail(100) and "serving HTTP" in node.log_tail(100))

@@ -32,7 +32,8 @@ export function overviewPage() {
         h("div.trio", eventsCard(events, now), hotCard(hot), backupsCard(backups, now)),
         nodesSection(judged, monitor, view),
         groupsCard(judged.groups, cluster.layout.owners, view),
-        h("div.pair", transfers(cluster), slowRequests(cluster))));
+        transfers(cluster),
+        slowRequests(cluster)));
   }
 
   return { element, update, leave: () => stop.abort() };

@@ -43,15 +43,16 @@ export class Search {
     const [number, enough] = [++this.#runCount, this.#matches.size + matchesPerRun];
     const sought = this.text.toLowerCase();
     const isMatch = (word) => (typeof word === "string" ? word : escaped(word)).toLowerCase().includes(sought);
+    const kind = { ...this.key.kind, ...this.key.kind.searching };
     [this.isRunning, this.failure] = [true, null];
     while (this.isRunning) {
       this.onChange();
-      const page = await readElements(this.key, this.#cursor, Infinity).catch((failure) => ({ failure }));
+      const page = await readElements({ ...this.key, kind }, this.#cursor, Infinity).catch((failure) => ({ failure }));
       if (number !== this.#runCount) return;
       this.failure = page.failure;
       if (page.failure) break;
       for (const element of page.elements) {
-        if (element.slice(this.key.kind.firstSearched).some(isMatch)) this.#matches.set(escaped(element[0]), element);
+        if (element.slice(kind.firstSearched).some(isMatch)) this.#matches.set(escaped(element[0]), element);
       }
       this.examinedCount += page.elements.length;
       [this.#cursor, this.isFinished] = [page.next, page.next === undefined];

@@ -48,6 +48,11 @@ export const collections = {
     label: "sorted set", unit: ["member"], columns: ["Member", "Score"], fields: ["Member", "Score"], editable: 1, length: "ZCARD",
     page: (key, size, start = 0) => ["ZRANGE", key, `${start}`, `${start + size}`, "WITHSCORES"],
     read: (reply, size, start = 0) => ranged(reply.map(([member, score]) => [member, score.number]), size, start + size),
+    // Ranks shift while scores change, so a search by rank could miss a member.
+    searching: {
+      page: (key, size, cursor = "0") => ["ZSCAN", key, cursor, "COUNT", `${size}`],
+      read: ([cursor, flat]) => scanned(cursor, pairs(flat).map(([member, score]) => [member, score.number ?? score])),
+    },
     add: (key, [member, score]) => [["ZADD", key, score, member]],
     edit: (key, [member], score) => [["ZADD", key, score, member]],
     remove: (key, [member]) => [["ZREM", key, member]],
