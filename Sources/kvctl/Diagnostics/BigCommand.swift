@@ -78,8 +78,8 @@ extension BigKeys {
         }
         let right: Set = ["SIZE", "ELEMENTS", "SHARE", "KEYS", "DB"]
         let caveat =
-            "There were too many prefixes to keep, so these sizes are lower bounds. For exact sizes, lower --depth or"
-            + " pass --prefix.\n"
+            "There were too many prefixes to keep, so these sizes are lower bounds. For exact sizes, choose"
+            + " options that give fewer prefixes.\n"
         return
             "\(counted(Int(keyCount), "key")) with \(sizeText(bytes)) in \(shards), for one replica before compression.\n"
             + "\nLargest keys\n" + tableText(["SIZE", "TYPE", "ELEMENTS", "DB", "KEY"], keyRows, right: right)

@@ -103,14 +103,14 @@ private let second: UInt64 = 1_000_000_000
         var (plan, tried) = (ScanPlan(shards: [ShardID(0)]), [UInt64]())
         _ = assign(&plan)
         plan.stepped(ShardID(0), to: SpaceCursor(key: [9]))
-        for tenth in 0..<UInt64(40) {
+        for tenth in 0..<UInt64(70) {
             for step in assign(&plan, at: tenth * second / 10) {
                 #expect(step.cursor.key == [9])
                 tried.append(step.node.rawValue)
                 plan.failed(step, because: "down")
             }
         }
-        #expect(tried == [2, 3, 1, 2, 3, 1, 2, 3, 1] && plan.isFinished && plan.finishedCount == 0)
+        #expect(tried == (0..<5).flatMap { _ in [2, 3, 1] as [UInt64] } && plan.isFinished && plan.finishedCount == 0)
         #expect(plan.missing == [ShardID(0): "node 1: down. node 2: down. node 3: down"])
     }
 }

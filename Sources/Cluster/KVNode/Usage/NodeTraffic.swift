@@ -80,18 +80,23 @@ package struct NodeTraffic: Sendable, Equatable {
     /// Joins the connections of one host that have the same name and user, as `host:*`.
     ///
     /// A program with a pool, or with a connection for each request, would otherwise look like many quiet clients. A
-    /// connection with more than a quarter of its pool's operations stays apart, so that it can be found and closed.
+    /// connection stays apart if it has over a quarter of its pool's operations, and twice the mean of the others.
     private static func poolingConnections(_ connections: [ClientLabel: Rate]) -> [ClientLabel: Rate] {
         func pool(of client: ClientLabel) -> ClientLabel {
             var pool = client
             if let colon = client.address.lastIndex(of: ":") { pool.address = client.address[...colon] + "*" }
             return pool
         }
-        let pools = Dictionary(connections.map { (pool(of: $0.key), $0.value) }, uniquingKeysWith: +)
+        let pools = Dictionary(
+            connections.map { (pool(of: $0.key), (count: UInt64(1), operations: $0.value.operations)) }
+        ) {
+            ($0.count + $1.count, $0.operations + $1.operations)
+        }
         let named = connections.map { client, rate in
             let pool = pool(of: client)
-            let standsOut = rate.samples >= samplesMin && rate.operations > (pools[pool]?.operations ?? 0) / 4
-            return (standsOut ? client : pool, rate)
+            let (count, all) = pools[pool] ?? (1, rate.operations)
+            let isTwiceAsBusy = rate.operations * (count - 1) >= 2 * (all - rate.operations)
+            return (rate.samples >= samplesMin && rate.operations > all / 4 && isTwiceAsBusy ? client : pool, rate)
         }
         return Dictionary(named, uniquingKeysWith: +)
     }

@@ -27,7 +27,7 @@ struct ScanPlan {
     }
 
     /// The rounds and the pause between them outlast an election or the move of a shard.
-    private static let roundsMax = 3
+    private static let roundsMax = 5
     private static let pauseNanoseconds: UInt64 = 1_000_000_000
 
     let shardCount: Int

@@ -62,7 +62,15 @@ package struct SpaceTally: Sendable, Equatable {
     mutating func add(_ size: Size, to prefix: [UInt8], prefixesMax: Int) {
         prefixes[prefix, default: Size()].add(size)
         guard prefixes.count > prefixesMax else { return }
-        prefixes = Dictionary(uniqueKeysWithValues: orderedPrefixes.prefix(prefixesMax / 2).map { ($0.key, $0.value) })
+        // If every key has its own prefix, this is a hot path. It sorts only numbers, and breaks ties by chance.
+        let larger = prefixes.values.map(\.bytes).sorted().suffix(prefixesMax / 2)
+        let smallest = larger.first ?? .max
+        var tiesLeft = larger.count { $0 == smallest }
+        prefixes = prefixes.filter {
+            guard $0.value.bytes == smallest else { return $0.value.bytes > smallest }
+            tiesLeft -= 1
+            return tiesLeft >= 0
+        }
         hasDroppedPrefixes = true
     }
 }
