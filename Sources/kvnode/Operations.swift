@@ -24,7 +24,7 @@ final class Operations: OperationsService {
     private let started: NodeConfiguration
     private let state: Mutex<State>
 
-    /// If the node starts after this call, the cluster's settings apply from its first request on.
+    /// Call it before the node starts, so that the settings on its disk apply from the beginning.
     init(_ loaded: LoadedConfiguration, _ node: Node, _ log: Logger) {
         state = Mutex(State(running: RunningConfiguration(loaded)))
         started = loaded.configuration

@@ -149,7 +149,8 @@ extension EndToEnd {
                     let port = try cluster.node(id).http
                     let hasShrunk = Poll.until(60) {
                         let status = try? HTTPExchange.send("GET", "/status", port: port)
-                        return Int("\(status?.object["logBytes"] ?? "")") ?? .max < 4 << 20
+                        let group = (status?.object["groups"] as? [[String: Any]])?.first
+                        return Int("\(group?["logBytes"] ?? "")") ?? .max < 4 << 20
                     }
                     #expect(hasShrunk)
                 }

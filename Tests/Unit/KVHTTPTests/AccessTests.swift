@@ -146,7 +146,7 @@ final class Users: AccessAdministration {
                     #expect(try await (http.send(method, path, saver).status != 403) == isOn, "\(method) \(path)")
                 }
                 for (method, path) in closed {
-                    #expect(try await http.send(method, path, saver).status == 403, "\(method) \(path)")
+                    #expect(try await http.send(method, path, saver, body: "v").status == 403, "\(method) \(path)")
                 }
             }
         }

@@ -55,6 +55,14 @@ package final class RuleChanges: @unchecked Sendable {
         home.perform { [self] in
             // The leader's configuration may differ from this node's.
             if let refusal = users.lockOut(by: command) { return completion(.failure(refusal)) }
+            // An older leader could not decode this command, and so could not explain its refusal.
+            if let feature = command.requiredFeature, feature.level == FeatureLevel.operations,
+                controller.state.featureLevel < feature.level
+            {
+                do throws(ServiceError) { _ = try cluster.rise(to: UInt32(feature.level), for: feature.name) } catch {
+                    return completion(.failure(error))
+                }
+            }
             send(
                 command.encoded,
                 until: clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds,
