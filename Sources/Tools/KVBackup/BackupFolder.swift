@@ -123,11 +123,14 @@ package struct BackupFolder: Sendable {
                 findings += TabletInspection.verify(fileSystem, directory).findings.map { "\($0)" }
             }
         }
+        do throws(BackupError) { _ = try clusterState(isExpected: manifest.hasClusterState == true) } catch {
+            findings.append("\(error)")
+        }
         return findings + logFindings(manifest)
     }
 
     /// Reads a whole file, and returns its size and checksum.
-    func read(
+    package func read(
         _ file: String,
         _ body: (UnsafeRawBufferPointer) throws(FileError) -> Void
     ) throws(BackupError)

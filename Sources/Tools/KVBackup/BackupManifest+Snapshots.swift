@@ -1,4 +1,5 @@
 package import KVAdminModel
+import KVBase
 
 // From the snapshots that nodes hold to the contents of a manifest.
 
@@ -11,11 +12,35 @@ extension ShardCoverage {
     }
 }
 
-extension BackupManifest.Group {
-    /// The shards that a group supplies, without their files.
-    init(_ held: HeldSnapshot.Group, _ coverage: ShardCoverage) {
-        let tablets = held.tablets.filter { coverage.group(of: $0.shard) == held.group }
-        self.init(group: held.group, index: held.index, term: held.term, tablets: tablets.map { .init($0, files: []) })
+extension BackupManifest {
+    /// Lists the newest copy of each shard, without a tail.
+    ///
+    /// - Precondition: `snapshots` is not empty.
+    package init(_ snapshots: [HeldSnapshot], createdAtMs: UInt64, files: (_ group: UInt32, _ shard: UInt32) -> [File])
+    {
+        let (first, coverage) = (snapshots[0], ShardCoverage(snapshots))
+        let groups = snapshots.flatMap { snapshot in
+            snapshot.groups.map { held in
+                let tablets = held.tablets.filter { coverage.group(of: $0.shard) == held.group }
+                    .map { Tablet($0, files: files(held.group, $0.shard)) }
+                var group = Group(group: held.group, index: held.index, term: held.term, tablets: tablets)
+                if snapshots.count > 1 { group.node = snapshot.node }
+                return group
+            }
+        }
+        self.init(
+            cluster: first.cluster,
+            node: first.node,
+            // Leave the incarnation empty if several nodes supplied the backup. Otherwise a later backup could reuse
+            // its tables as if they all came from the first node.
+            incarnation: snapshots.count == 1 ? first.incarnation : "",
+            shardCount: first.shardCount,
+            fenced: first.fenced,
+            createdAtMs: createdAtMs,
+            base: nil,
+            groups: groups.filter { !$0.tablets.isEmpty }.ordered { $0.group < $1.group }
+        )
+        if snapshots.allSatisfy({ $0.replicas != nil }) { replicas = first.replicas }
     }
 }
 

@@ -76,6 +76,20 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         package var timeMs: UInt64 = 0
     }
 
+    /// The part of the tail that `groups` and `rounds` cannot describe.
+    package struct Tail: Codable, Equatable, Sendable {
+        package struct End: Codable, Equatable, Sendable {
+            package var group: UInt32
+            package var index: UInt64
+            package var term: UInt64
+        }
+
+        /// The latest logged time in the tail, in milliseconds since 1970.
+        package var timeMs: UInt64
+        /// The groups that supplied no tablet, but adopt a shard within the tail.
+        package var groups: [End]
+    }
+
     /// A group's shards.
     package struct Group: Codable, Equatable, Sendable {
         package var group: UInt32
@@ -100,6 +114,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     /// The format of a backup without `rounds`, which older releases can restore too.
     package static let formatNumber = 1
     static let formatWithRounds = 2
+    /// Older releases would lose the writes to a shard that moves within the tail.
+    static let formatWithTail = 3
     package static let fileName = "manifest.json"
 
     package var format = BackupManifest.formatNumber
@@ -122,6 +138,10 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     package var replicas: Int?
     /// Nil if no transaction across groups had run.
     package var rounds: Rounds?
+    /// Nil if the backup has no tail, or if format 2 can describe it.
+    package var tail: Tail?
+    /// Whether the backup has a file with users and settings; nil in backups of earlier releases.
+    package var hasClusterState: Bool?
 
     package init(
         cluster: String,
@@ -179,7 +199,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     /// Decodes a manifest, and validates the names and numbers that a restore will use.
     /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
-        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithRounds, path)
+        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithTail, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
     }
 
@@ -190,7 +210,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         if let replicas, !PlacementPolicy.replicasRange.contains(replicas) {
             return "invalid number of replicas \(replicas)"
         }
-        guard Set(groups.map(\.group)).count == groups.count else { return "a group is listed twice" }
+        let listed = groups.map(\.group) + (tail?.groups ?? []).map(\.group)
+        guard Set(listed).count == listed.count else { return "a group is listed twice" }
         var shards: Set<UInt32> = []
         for group in groups {
             guard group.group != 0, group.index > 0, group.term > 0 else { return "group \(group.group) has no index" }

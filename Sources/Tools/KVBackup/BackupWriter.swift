@@ -7,7 +7,7 @@ package import KVEnvironment
 /// links that copy instead of fetching it. Each backup is still self-contained, and can be deleted on its own.
 package struct BackupWriter: Sendable {
     private let repository: BackupFolder
-    let folder: BackupFolder
+    package let folder: BackupFolder
     private let name: String
     private let baseName: String?
     private let known: [String: BackupManifest.File]
@@ -154,7 +154,7 @@ package struct BackupWriter: Sendable {
             var index = BackupLogIndex(manifest: CRC32C.checksum(bytes))
             index.files = tail
             for group in manifest.groups { index.note(group.group, reaches: manifest.createdAtMs) }
-            try folder.replaceLogIndex(index)
+            try folder.replaceLogIndex(index, of: manifest)
         }
         do throws(FileError) {
             for group in manifest.groups {

@@ -2,8 +2,8 @@ import FoundationEssentials
 import KVBase
 
 /// The format of a backup's metadata files: one line of JSON, then a line with its checksum.
-enum ChecksummedJSON {
-    static func encode<Value: Encodable>(_ value: Value) throws(BackupError) -> [UInt8] {
+package enum ChecksummedJSON {
+    package static func encode<Value: Encodable>(_ value: Value) throws(BackupError) -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         do {
@@ -15,8 +15,11 @@ enum ChecksummedJSON {
     }
 
     /// - Throws: `damage` if the file is corrupt, `usage` for another format version.
-    static func decode<Value: Decodable>(_ bytes: [UInt8], formatMax: Int, _ path: String) throws(BackupError) -> Value
-    {
+    package static func decode<Value: Decodable>(
+        _ bytes: [UInt8],
+        formatMax: Int,
+        _ path: String
+    ) throws(BackupError) -> Value {
         guard let end = bytes.firstIndex(of: UInt8(ascii: "\n")) else {
             throw BackupError(.damage, "\(path) is truncated: it has no complete line; use another backup")
         }
@@ -55,6 +58,7 @@ enum ChecksummedJSON {
 
 /// A time in milliseconds since 1970, as RFC 3339 in UTC.
 package func backupTimeText(_ milliseconds: UInt64) -> String {
-    Date(timeIntervalSince1970: Double(milliseconds) / 1_000)
-        .ISO8601Format(Date.ISO8601FormatStyle(includingFractionalSeconds: true))
+    // Foundation truncates a fraction, which would print many times a millisecond early.
+    let seconds = Date(timeIntervalSince1970: Double(milliseconds / 1_000)).ISO8601Format().dropLast()
+    return "\(seconds).\(String(1_000 + milliseconds % 1_000).dropFirst())Z"
 }

@@ -51,12 +51,12 @@ final class SnapshotDownload: Sendable {
         return tail
     }
 
-    /// Downloads all parts, and returns the groups to list in the backup's manifest.
+    /// Downloads all parts, and returns the files of each shard.
     ///
     /// The first failure cancels the other downloads. If a node fails, the error is a `SnapshotSetback`.
-    func run() async throws -> [BackupManifest.Group] {
+    func run() async throws -> [UInt32: [BackupManifest.File]] {
         defer { progress.withLock { $0.line.end() } }
-        return try await withThrowingTaskGroup(of: [BackupManifest.Group].self) { tasks in
+        return try await withThrowingTaskGroup(of: [UInt32: [BackupManifest.File]].self) { tasks in
             for part in parts {
                 tasks.addTask {
                     do { return try await self.fetch(part) } catch let error as ClientError where !error.isAboutLogin {
@@ -64,26 +64,24 @@ final class SnapshotDownload: Sendable {
                     }
                 }
             }
-            var groups: [BackupManifest.Group] = []
-            for try await fetched in tasks { groups += fetched }
-            return groups.ordered { $0.group < $1.group }
+            var files: [UInt32: [BackupManifest.File]] = [:]
+            for try await fetched in tasks { files.merge(fetched) { first, _ in first } }
+            return files
         }
     }
 
-    private func fetch(_ part: SnapshotPart) async throws -> [BackupManifest.Group] {
-        var groups: [BackupManifest.Group] = []
+    private func fetch(_ part: SnapshotPart) async throws -> [UInt32: [BackupManifest.File]] {
+        var files: [UInt32: [BackupManifest.File]] = [:]
         for held in part.held.groups {
-            var group = BackupManifest.Group(group: held.group, index: held.index, term: held.term, tablets: [])
-            if parts.count > 1 { group.node = part.held.node }
             for tablet in held.tablets where coverage.group(of: tablet.shard) == held.group {
                 try writer.begin(group: held.group, shard: tablet.shard)
-                var files: [BackupManifest.File] = []
-                for file in tablet.files { files.append(try await fetch(file, of: tablet, in: held.group, part)) }
-                group.tablets.append(BackupManifest.Tablet(tablet, files: files))
+                for file in tablet.files {
+                    let fetched = try await fetch(file, of: tablet, in: held.group, part)
+                    files[tablet.shard, default: []].append(fetched)
+                }
             }
-            if !group.tablets.isEmpty { groups.append(group) }
         }
-        return groups
+        return files
     }
 
     private func fetch(

@@ -10,7 +10,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         abstract: "Add newer log entries to a backup, for point-in-time restore.",
         discussion:
             "Run this command regularly. Each run resumes after the last saved entry, as long as a node still has that part of the log."
-            + " It exits with 7 if a shard has moved since the backup; then save a new backup."
+            + " It follows shards into other groups. If a shard's log is lost, it exits with 7; then save a new backup."
     )
 
     @OptionGroup var global: GlobalOptions
@@ -26,21 +26,10 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         try await global.perform { session in
             let folder = try choice.folder()
             let manifest = try folder.manifest()
+            // Take the time before listing the groups, so that no group with earlier writes is missed.
+            let startedMs = UInt64(Date().timeIntervalSince1970 * 1_000)
             let nodes = try await answeringNodes(of: manifest.cluster, session.client)
-            var rows: [Row] = []
-            var failure: (any Error)?
-            // Shard 0's log goes first, so that the other logs include the locks of all its decisions.
-            for group in manifest.groups.filter(\.hasCoordinator) + manifest.groups.filter({ !$0.hasCoordinator }) {
-                let log = RetainedLog(folder, group.group)
-                let before = try log.extent(after: group.index).last
-                // If one group fails, continue with the other groups, so that their saved logs get no gaps.
-                do {
-                    let last = try await extend(log, group, before, session.client, try sources(of: group, nodes))
-                    rows.append(Row(group: group.group, from: before, last: last))
-                } catch { failure = failure ?? error }
-            }
-            if let failure { throw failure }
-            rows = rows.ordered { $0.group < $1.group }
+            let rows = try await extend(folder, manifest, nodes, session.client, startedMs: startedMs)
             if let obstacle = try folder.logObstacle() { throw CtlFailure(logOf: folder, obstacle: obstacle) }
             switch global.output {
             case .json: try writeJSON(rows)
@@ -78,83 +67,91 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         return nodes
     }
 
-    /// The endpoints of the nodes that hold the group, highest applied index first.
-    private func sources(of group: BackupManifest.Group, _ nodes: Nodes) throws -> [Endpoint] {
-        let remedy = "make a new backup with 'kvctl snapshot save'"
-        let replicas = nodes.compactMap { node in
-            node.status.groups.first { $0.id == "\(group.group)" }.map { (state: $0, endpoint: node.endpoint) }
-        }.ordered { $0.state.appliedIndex > $1.state.appliedIndex }
-        guard !replicas.isEmpty else {
+    private typealias Replica = (state: NodeStatus.Group, endpoint: Endpoint)
+
+    /// Saves the log of every group; if one group fails, the other groups are still saved.
+    private func extend(
+        _ folder: BackupFolder,
+        _ manifest: BackupManifest,
+        _ nodes: Nodes,
+        _ client: KVClient,
+        startedMs: UInt64
+    ) async throws -> [Row] {
+        var groups: [UInt32: [Replica]] = [:]
+        for (status, endpoint) in nodes {
+            for state in status.groups {
+                if let id = UInt32(state.id), id != 0 { groups[id, default: []].append((state, endpoint)) }
+            }
+        }
+        var (rows, failures) = ([Row](), [(group: UInt32, hasShards: Bool, error: any Error)]())
+        for (group, replicas) in groups.ordered(by: { $0.key < $1.key }) {
+            do {
+                let fetch = try await extend(folder, group, replicas, client, startedMs: startedMs)
+                if let from = fetch.from { rows.append(Row(group: group, from: from, last: fetch.last)) }
+            } catch { failures.append((group, replicas.contains { !$0.state.shards.isEmpty }, error)) }
+        }
+        if failures.isEmpty { try folder.noteLogsComplete(at: startedMs) }
+        let serving = try folder.servingGroups()
+        if let failure = failures.first(where: { $0.hasShards || serving.contains($0.group) }) { throw failure.error }
+        guard let absent = serving.first(where: { groups[$0] == nil }) else { return rows }
+        guard Set(groups.values.joined().flatMap(\.state.shards)).count >= manifest.shardCount else {
             throw ClientError.unavailable(
-                "none of the nodes that answer has group \(group.group); if the group was removed, \(remedy)"
+                "none of the nodes that answer has group \(absent); start its nodes, and try again"
             )
         }
-        let recoveries = RecoveryTerms.recoveries(before: group.term)
-        guard replicas.allSatisfy({ RecoveryTerms.recoveries(before: $0.state.term) <= recoveries }) else {
-            let text = "group \(group.group) was recovered, so its log no longer continues this backup; \(remedy)"
-            throw CtlFailure(.error, "bad_request", text)
-        }
-        return replicas.map(\.endpoint)
+        let point = try folder.logIndex()?.reachedMs(of: absent).map { "'--until \(backupTimeText($0))'" }
+        let text =
+            "group \(absent) was removed before its log was saved: \(point ?? "the backup itself") is the latest point that can be restored"
+        throw CtlFailure(logOf: folder, obstacle: text)
     }
 
     private func extend(
-        _ log: RetainedLog,
-        _ group: BackupManifest.Group,
-        _ before: UInt64,
+        _ folder: BackupFolder,
+        _ group: UInt32,
+        _ replicas: [Replica],
         _ client: KVClient,
-        _ endpoints: [Endpoint]
-    ) async throws -> UInt64 {
+        startedMs: UInt64
+    ) async throws -> LogFetch {
+        var endpoints = replicas.ordered { $0.state.appliedIndex > $1.state.appliedIndex }.map(\.endpoint)
+        let (term, applied) = (replicas.map(\.state.term).max() ?? 0, replicas.map(\.state.appliedIndex).max() ?? 0)
+        var fetch = try LogFetch(group, term: term, applied: applied, into: folder, startedMs: startedMs)
+        while let index = fetch.nextRead {
+            let piece: LogPiece?
+            do throws(ClientError) { piece = try await read(group, from: index, &endpoints, client) } catch {
+                guard fetch.isSearching, error.isNotFound else { throw error }
+                piece = nil
+            }
+            try fetch.add(piece)
+        }
+        return fetch
+    }
+
+    /// Asks the replicas in turn, and moves the one that answers to the front.
+    ///
+    /// The error is 404 only if no replica has the index.
+    private func read(
+        _ group: UInt32,
+        from index: UInt64,
+        _ endpoints: inout [Endpoint],
+        _ client: KVClient
+    ) async throws(ClientError) -> LogPiece {
+        let limit = max(global.timeout.duration, .seconds(60))
         var failure: ClientError?
-        for endpoint in endpoints {
-            do {
-                // A node that failed may already have delivered part of the log.
-                let start = failure == nil ? before : try log.extent(after: group.index).last
-                return try await extend(log, group, start, client, endpoint)
-            } catch let error as ClientError {
-                failure = error
+        for (position, endpoint) in endpoints.enumerated() {
+            do throws(ClientError) {
+                let piece = try await client.readLog(group: group, from: index, on: endpoint, within: limit)
+                endpoints.swapAt(0, position)
+                return piece
+            } catch {
+                if failure?.isNotFound != false { failure = error }
             }
         }
         throw failure ?? .closed
     }
+}
 
-    private func extend(
-        _ log: RetainedLog,
-        _ group: BackupManifest.Group,
-        _ before: UInt64,
-        _ client: KVClient,
-        _ endpoint: Endpoint
-    ) async throws -> UInt64 {
-        let limit = max(global.timeout.duration, .seconds(60))
-        var last = before
-        var goal: UInt64?
-        // The backup will contain every write acknowledged before this time.
-        let asked = UInt64(Date().timeIntervalSince1970 * 1_000)
-        var isWhole = true
-        while goal.map({ last < $0 }) ?? true {
-            // Limit the size of each log file, because it is assembled in memory.
-            let first = last + 1
-            var pages: [[UInt8]] = []
-            var bytes = 0
-            while goal.map({ last < $0 }) ?? true, bytes < 64 << 20 {
-                let piece = try await client.readLog(group: group.group, from: last + 1, on: endpoint, within: limit)
-                if goal == nil { goal = piece.applied }
-                guard !piece.bytes.isEmpty else {
-                    isWhole = last >= piece.applied
-                    goal = last
-                    break
-                }
-                last = try RetainedLog.check(piece.bytes, group: group.group, after: last)
-                pages.append(piece.bytes)
-                bytes += piece.bytes.count
-            }
-            try log.append(from: first, behind: group.index, pages)
-        }
-        guard isWhole else {
-            throw ClientError.unavailable(
-                "\(endpoint) supplied the log of group \(group.group) only through index \(last); try again"
-            )
-        }
-        try log.reaches(asked)
-        return last
+extension ClientError {
+    fileprivate var isNotFound: Bool {
+        if case .httpStatus(404, _) = self { true } else { false }
     }
 }

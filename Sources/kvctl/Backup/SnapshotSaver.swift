@@ -41,7 +41,6 @@ struct SnapshotSaver {
     }
 
     private func save(_ parts: [SnapshotPart], _ folder: BackupFolder, _ client: KVClient) async throws -> Saved {
-        let first = parts[0].held
         let now = UInt64(Date().timeIntervalSince1970 * 1_000)
         let base = base(for: parts, in: folder)
         let writer = try BackupWriter(
@@ -59,19 +58,20 @@ struct SnapshotSaver {
         )
         do {
             let tail = try await download.fetchTail(isStale: isStale)
-            var manifest = BackupManifest(
-                cluster: first.cluster,
-                node: first.node,
-                // Leave the incarnation empty if several nodes supplied the backup. Otherwise a later backup could
-                // reuse its tables as if they all came from the first node.
-                incarnation: parts.count == 1 ? first.incarnation : "",
-                shardCount: first.shardCount,
-                fenced: first.fenced,
-                createdAtMs: now,
-                base: base?.name,
-                groups: try await download.run()
+            let files = try await download.run()
+            var manifest = BackupManifest(parts.map(\.held), createdAtMs: now) { files[$1] ?? [] }
+            manifest.base = base?.name
+            let state = try await ClusterStateDownload(
+                from: parts.map(\.endpoint),
+                client,
+                isStale: isStale,
+                within: max(timeout, .seconds(10))
             )
-            if parts.allSatisfy({ $0.held.replicas != nil }) { manifest.replicas = first.replicas }
+            if let bytes = state.bytes {
+                try writer.folder.writeClusterState(bytes)
+                manifest.hasClusterState = true
+            }
+            if let warning = state.warning { write("warning: \(warning)\n", to: .standardError) }
             tail.describe(in: &manifest)
             return Saved(path: try writer.finish(manifest, tail: tail.files), manifest: manifest)
         } catch {

@@ -51,7 +51,7 @@ extension EndToEnd {
         @Test func `shards of two groups are restored to the end of both groups' logs`() throws {
             let repository = try TemporaryFolder()
             defer { repository.remove() }
-            let backup = repository.file("r/one").path
+            let (backup, old) = (repository.file("r/one").path, repository.file("r/old").path)
             var saved = ""
             try TestCluster.run(nodes: 1) { cluster in
                 try put(cluster, 0..<200)
@@ -59,21 +59,28 @@ extension EndToEnd {
                 try succeed(cluster.kvctl("group", "add"))
                 try succeed(cluster.kvctl("shard", "join", "2", "--wait"))
                 try succeed(cluster.kvctl("snapshot", "save", repository.file("r").path, "--name", "one"))
+                try succeed(cluster.kvctl("snapshot", "save", repository.file("r").path, "--name", "lost"))
                 // Nothing was written after the backup, so the saved log ends at the backup's index.
                 try succeed(cluster.kvctl("snapshot", "log", backup))
                 try succeed(cluster.kvctl("snapshot", "verify", backup))
                 try put(cluster, 100..<300)
                 try succeed(cluster.kvctl("snapshot", "log", backup))
-                for command in ["log", "verify"] {
-                    let outgrown = try cluster.kvctl("snapshot", command, repository.file("r/old").path)
-                    #expect(outgrown.code == 7 && outgrown.errors.contains("latest point"), "\(outgrown.everything)")
-                }
+                // This backup is older than group 2.
+                for command in ["log", "verify"] { try succeed(cluster.kvctl("snapshot", command, old)) }
                 saved = try export(cluster)
+
+                // Group 2 takes its last entries with it.
+                try succeed(cluster.kvctl("shard", "leave", "2", "--wait"))
+                try succeed(cluster.kvctl("group", "remove", "2", "--wait"))
+                let lost = try cluster.kvctl("snapshot", "log", repository.file("r/lost").path)
+                #expect(lost.code == 7 && lost.errors.contains("latest point"), "\(lost.everything)")
             }
-            try TestCluster.run(nodes: 1) { cluster in
-                try restore(backup, into: cluster, repository, "end")
-                try cluster.script("start")
-                #expect(try export(cluster) == saved)
+            for backup in [backup, old] {
+                try TestCluster.run(nodes: 1) { cluster in
+                    try restore(backup, into: cluster, repository, "end")
+                    try cluster.script("start")
+                    #expect(try export(cluster) == saved)
+                }
             }
         }
 

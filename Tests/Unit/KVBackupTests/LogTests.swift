@@ -91,22 +91,7 @@ import Testing
         #expect(try saved.restore(2, until: .time(16_000)).index == SavedBackup.last)
     }
 
-    @Test(arguments: [11, 14] as [LogIndex])
-    func `it restores nothing from where a shard moves to another group on`(freeze: LogIndex) throws {
-        let saved = try SavedBackup(hasLog: false)
-        try saved.addLog(11...16, freeze: freeze)
-        for end: WALReplay.ReplayEnd in [.committed, .index(freeze), .index(16), .time(freeze * 1_000)] {
-            let refusal = #expect(throws: BackupError.self) { try saved.restore(until: end) }
-            let text = "'--until \(freeze - 1)', 1970-01-01T00:00:\(freeze - 1).000Z, is the latest point"
-            #expect(refusal?.description.contains(text) == true, "\(String(describing: refusal))")
-            #expect(!saved.disk.exists("/new1"))
-        }
-        #expect(try saved.restore(until: .index(freeze - 1)).index == freeze - 1)
-        #expect(try saved.keys(in: "/new1") == SavedBackup.keys(through: freeze - 1))
-        #expect(try saved.restore(2, until: .time(freeze * 1_000 - 1)).index == freeze - 1)
-    }
-
-    @Test func `a shard move is found without a restore`() throws {
+    @Test func `an unreachable point is found without a restore`() throws {
         let saved = try SavedBackup(hasLog: false)
         let (folder, restore) = (
             BackupFolder(saved.disk, SavedBackup.path), BackupRestore(saved.environment, from: SavedBackup.path)
@@ -115,12 +100,20 @@ import Testing
         try saved.addLog(11...12)
         #expect(try folder.logObstacle() == nil)
         try saved.addLog(13...16, freeze: 14)
-        #expect(try folder.logObstacle()?.contains("'--until 13'") == true)
+        #expect(try folder.logObstacle()?.contains("'--until 1970-01-01T00:00:14.000Z'") == true)
         try restore.check(SavedBackup.plan, until: .index(13))
         for end: WALReplay.ReplayEnd in [.committed, .index(9), .time(99_000)] {
             #expect(throws: BackupError.self) { try restore.check(SavedBackup.plan, until: end) }
         }
         #expect(!saved.disk.exists("/new1"))
+    }
+
+    @Test func `damage after the requested point does not matter`() throws {
+        let saved = try SavedBackup()
+        try saved.addLog(17...18, freeze: 18)
+        try saved.disk.remove(SavedBackup.path + "/log/1-17.log")
+        #expect(try saved.restore(until: .time(15_000)).index == 15)
+        #expect(try saved.restore(2, until: .index(16)).index == 16)
     }
 
     @Test func `the latest backup is chosen by its time, not by its name`() throws {

@@ -21,7 +21,7 @@ struct SavedBackup {
     static let index: LogIndex = 10
     static let last: LogIndex = 16
 
-    let disk: SimulatedFileSystem
+    private(set) var disk: SimulatedFileSystem
     /// Shared by all tablets, so that no two tables draw the same uid.
     let randomness: SeededRandomness
     /// Whether the second shard has moved to a group of its own.
@@ -106,6 +106,14 @@ struct SavedBackup {
         try save("first", base: nil, node: "/node")
         if hasLog { try addLog(Self.index + 1...Self.last) }
         disk.crash(.loseAll)
+    }
+
+    /// The same backup on a disk of its own.
+    func copy(seed: UInt64) -> SavedBackup {
+        var copy = self
+        copy.disk = disk.copy(seed: seed)
+        copy.disk.resetCounters()
+        return copy
     }
 
     @discardableResult

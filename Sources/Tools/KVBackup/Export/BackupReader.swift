@@ -12,11 +12,10 @@ import KVStorage
 /// That state includes the backup's tail, and the writes of every transaction across groups that shard 0 has decided.
 /// The backup is never changed: each tablet is opened in a scratch folder, which links to the backup's tables.
 struct BackupReader {
-    private typealias Shard = (tablet: BackupManifest.Tablet, group: BackupManifest.Group)
-
     let manifest: BackupManifest
     private let environment: ToolEnvironment
     private let backup: BackupFolder
+    private let point: RestorePoint
     private let scratch: String
     private var fileSystem: any FileSystem { environment.fileSystem }
 
@@ -24,16 +23,15 @@ struct BackupReader {
         (self.environment, self.scratch) = (environment, scratch)
         backup = BackupFolder(environment.fileSystem, path)
         manifest = try backup.manifest()
-        try backup.checkTail(of: manifest)
+        point = try RestorePoint(backup, manifest, at: nil)
     }
 
     /// Visits every shard exactly once, in ascending order.
     func forEachShard(_ body: (Tablet, BackupManifest.Tablet) throws -> Void) throws {
-        let shards: [Shard] = manifest.groups.flatMap { group in group.tablets.map { ($0, group) } }
-            .ordered { $0.tablet.shard < $1.tablet.shard }
+        let shards = point.routes
         // A valid manifest lists shard 0. That shard stays open, because it holds the decisions.
         try withTablet(of: shards[0]) { coordinator in
-            func visit(_ offline: OfflineTablet, _ shard: Shard) throws {
+            func visit(_ offline: OfflineTablet, _ shard: ShardRoute) throws {
                 try finishRound(in: offline, shard.tablet, decidedIn: coordinator.tablet)
                 try body(offline.tablet, shard.tablet)
             }
@@ -42,13 +40,15 @@ struct BackupReader {
         }
     }
 
-    private func withTablet(of shard: Shard, _ body: (OfflineTablet) throws -> Void) throws {
-        let directory = scratch + "/\(shard.tablet.shard)"
+    private func withTablet(of shard: ShardRoute, _ body: (OfflineTablet) throws -> Void) throws {
+        let folder = scratch + "/\(shard.tablet.shard)"
+        let path = folder + "/tablet"
+        let directory = WorkingTablet.firstFolder(at: path)
         try fileSystem.createDirectory(directory)
         // If this fails, the folder goes with the caller's scratch folder.
-        defer { try? fileSystem.removeTree(directory) }
+        defer { try? fileSystem.removeTree(folder) }
         for file in shard.tablet.files {
-            let name = BackupManifest.path(shard.group.group, shard.tablet.shard, file.name)
+            let name = shard.path(of: file.name)
             // A table is immutable, and its blocks are verified as they are read. `copy` reports a missing table.
             if file.name.hasSuffix(".sst"), fileSystem.exists(backup.path + "/" + name) {
                 try fileSystem.shareFile(backup.path + "/" + name, to: directory + "/" + file.name)
@@ -56,13 +56,11 @@ struct BackupReader {
                 try backup.copy(name, file, to: directory + "/" + file.name) { _ in }
             }
         }
-        let offline = try OfflineTablet(environment, directory: directory, mark: TabletMark(), creates: false)
-        defer {
-            offline.tablet.close()
-            offline.pool.runAll()
-        }
-        try backup.replay(shard.tablet, of: shard.group, through: shard.group.earliestCut.index, into: offline)
-        try body(offline)
+        let shared = SharedResources(blockCacheBytes: 8 << 20, tablesOpenMax: 64)
+        let tablet = try WorkingTablet(environment, shared, at: path, following: shard, within: point.indexes)
+        defer { tablet.close() }
+        try LogReplay([tablet], point.log, through: point.indexes).run()
+        try body(tablet.offline)
     }
 
     /// Applies the writes of the round that holds the shard, as the node's `LockResolver` would.

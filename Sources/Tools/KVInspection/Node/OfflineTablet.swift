@@ -47,11 +47,14 @@ package struct OfflineTablet {
     static let batchBytes = 1 << 20
 
     /// Creates a tablet in `directory`, or opens the existing one if `creates` is false.
+    ///
+    /// Tablets that are open together should have the same `shared` caches, which limit the open files.
     package init(
         _ environment: ToolEnvironment,
         directory: String,
         mark: TabletMark,
-        creates: Bool
+        creates: Bool,
+        shared: SharedResources = SharedResources(blockCacheBytes: 8 << 20, tablesOpenMax: 64)
     ) throws(StorageError) {
         var options = TabletOptions(
             fileSystem: environment.fileSystem,
@@ -59,7 +62,7 @@ package struct OfflineTablet {
             workers: pool,
             clock: environment.clock,
             randomness: environment.randomness,
-            shared: SharedResources(blockCacheBytes: 8 << 20, tablesOpenMax: 64)
+            shared: shared
         )
         options.memtableBytes = 8 << 20
         options.expiry = TabletRows.expiry

@@ -1,7 +1,7 @@
 import KVAdminModel
 import KVBackup
 import KVBase
-import KVInspection
+import KVController
 import KVNode
 import KVRequests
 import KVService
@@ -9,164 +9,171 @@ import KVSimulation
 
 @testable import KVClusterSimulation
 
-/// Does the I/O of `kvctl snapshot` in the simulator, with random pauses between its calls.
-struct SimulatedBackup {
-    /// The contents of a restored cluster.
-    struct Audit {
-        var sum: Int
-        var transferCount: Int
-        var featureLevel: UInt32
+/// Does the I/O of `kvctl snapshot` or of a scheduled backup in the simulator, with random pauses between its calls.
+final class SimulatedBackup {
+    /// The state of a scheduled backup, whose log starts before its captures.
+    private struct Schedule {
+        var indexes: [UInt32: LogIndex] = [:]
+        var files: [BackupLogIndex.File] = []
+        var captured: (manifest: BackupManifest, snapshots: [HeldSnapshot])?
+        var firstMark: LogMark?
     }
-
-    private static let groups: [UInt32] = [1, 2, 3]
 
     let bank: TransferBank
     let bugs: PlantedBugs
-    private let disk = SimulatedFileSystem()
-    private var folder: BackupFolder { BackupFolder(disk, "/backups/one") }
+    let disk = SimulatedFileSystem()
+    var folder: BackupFolder { BackupFolder(disk, "/backups/one") }
+    /// The time at which the last complete save of the backup or its log began.
+    private(set) var savedMs: UInt64
+    private var schedule: Schedule?
 
-    /// Saves a backup, and starts again after any setback; `disturb` runs once, between two groups' snapshots.
-    init(of bank: TransferBank, bugs: PlantedBugs, disturb: () throws -> Void) throws {
-        (self.bank, self.bugs) = (bank, bugs)
-        for attempt in 0..<20 {
-            do {
-                if try save(disturb: { if attempt == 0 { try disturb() } }) { return }
-            } catch  where error is ServiceError || error is BackupTail.Interruption {}
+    /// Saves a backup, and starts again after any setback; `disturb` runs once, after the first group's snapshot.
+    init(
+        of bank: TransferBank,
+        isScheduled: Bool = false,
+        bugs: PlantedBugs = [],
+        disturb: () throws -> Void = {}
+    ) throws {
+        (self.bank, self.bugs, savedMs) = (bank, bugs, bank.times.lowerBound)
+        if isScheduled {
+            var indexes: [UInt32: LogIndex] = [:]
+            try retry { _ in
+                for group in bank.groups { indexes[group.rawValue] = try appliedIndex(of: group.rawValue) }
+            }
+            schedule = Schedule(indexes: indexes)
+        }
+        try retry { attempt in try save(disturb: { if attempt == 0 { try disturb() } }) }
+        if isScheduled { try saveLog() }
+    }
+
+    /// Saves all groups' logs in a random order.
+    func saveLog() throws {
+        try retry { _ in
+            var random = bank.random
+            let startedMs = bank.times.lowerBound
+            let groups = bank.groups.shuffled(using: &random).map(\.rawValue)
+            if schedule == nil { try fetch(groups, startedMs) } else { try ship(groups, startedMs) }
+            savedMs = startedMs
+        }
+    }
+
+    private func retry(_ body: (_ attempt: Int) throws -> Void) throws {
+        var failure: (any Error)?
+        for attempt in 0..<60 {
+            do { return try body(attempt) } catch  where error is ServiceError || error is BackupTail.Interruption {
+                failure = error
+            }
             try bank.placed.run(for: .milliseconds(50))
         }
-        throw SimulationViolation("liveness", "no backup succeeds")
+        throw SimulationViolation("liveness", "no backup succeeds: \(failure.map { "\($0)" } ?? "")")
     }
 
+    /// Asks a group's replicas in a random order; the error is `notFound` only if all of them say so.
     private func ask<Value>(
-        _ id: NodeID? = nil,
+        _ group: UInt32,
         _ request: @escaping @Sendable (Node, @escaping @Sendable (Result<Value, ServiceError>) -> Void) -> Void
     ) throws -> Value {
-        try bank.placed.run(for: .milliseconds(bank.random.below(15)))
-        return try bank.placed.ask(id ?? NodeID(UInt64(1 + bank.random.below(3))), request).get()
+        var random = bank.random
+        try bank.placed.run(for: .milliseconds(random.below(15)))
+        let holders = bank.placed.running.filter { bank.placed.state.replica(of: GroupID(group), on: $0) != nil }
+        var failure: ServiceError?
+        for id in holders.shuffled(using: &random) {
+            switch try bank.placed.ask(id, request) {
+            case .success(let value): return value
+            case .failure(let error): if failure == nil || failure?.code == .notFound { failure = error }
+            }
+        }
+        throw failure ?? ServiceError(.unavailable, "no node has group \(group)")
     }
 
-    private func readLog(_ group: UInt32, from index: LogIndex, bytesMax: Int) throws -> LogPiece {
-        try ask { $0.readLog(GroupID(group), from: index, bytesMax: bytesMax, completion: $1) }
+    private func readLog(_ group: UInt32, from index: LogIndex, bytesMax: Int = 1 << 20) throws -> LogPiece {
+        try ask(group) { $0.readLog(GroupID(group), from: index, bytesMax: bytesMax, completion: $1) }
     }
 
-    /// Returns false if the snapshots lack a shard.
-    private func save(disturb: () throws -> Void) throws -> Bool {
+    private func appliedIndex(of group: UInt32) throws -> LogIndex { try readLog(group, from: 1 << 40).applied }
+
+    private func save(disturb: () throws -> Void) throws {
         var (snapshots, random) = ([HeldSnapshot](), bank.random)
         defer { for held in snapshots { try? bank.placed.node(held.source).endBackup(held.id) { _ in } } }
-        for group in Self.groups.shuffled(using: &random) {
-            snapshots.append(try ask { $0.beginBackup(.current, of: [GroupID(group)], completion: $1) })
+        for group in Set((0..<8).map { bank.owner(of: ShardID($0)) }).sorted().shuffled(using: &random) {
+            snapshots.append(try ask(group.rawValue) { $0.beginBackup(.current, of: [group], completion: $1) })
             if snapshots.count == 1 { try disturb() }
         }
         let coverage = ShardCoverage(snapshots)
-        guard coverage.missing(of: snapshots[0].shardCount).isEmpty else { return false }
-        var manifest = BackupManifest(
-            cluster: snapshots[0].cluster,
-            node: snapshots[0].node,
-            incarnation: "",
-            shardCount: snapshots[0].shardCount,
-            fenced: false,
-            createdAtMs: bank.times[0],
-            base: nil,
-            groups: []
-        )
-        manifest.replicas = snapshots[0].replicas
+        guard coverage.missing(of: snapshots[0].shardCount).isEmpty else {
+            throw ServiceError(.moving, "a shard is missing")
+        }
+        let createdAtMs = bank.times.lowerBound
         disk.endProcess()
         let writer = try BackupWriter(disk, repository: "/backups", name: "one", base: nil)
         var tail = BackupTail(snapshots, isStale: false, for: writer, bugs: bugs)
-        while let (group, index) = tail.nextRead { try tail.add(readLog(group, from: index, bytesMax: 4_096)) }
-        manifest.groups = try snapshots.map { try copy($0, coverage, writer) }
-        tail.describe(in: &manifest)
-        _ = try writer.finish(manifest, tail: tail.files)
+        while schedule == nil, let (group, index) = tail.nextRead {
+            try tail.add(readLog(group, from: index, bytesMax: 4_096))
+        }
+        var files: [UInt32: [BackupManifest.File]] = [:]
+        for held in snapshots {
+            for tablet in held.groups[0].tablets where coverage.group(of: tablet.shard) == held.groups[0].group {
+                files[tablet.shard] = try copy(tablet, of: held, writer)
+            }
+        }
+        var manifest = BackupManifest(snapshots, createdAtMs: createdAtMs) { files[$1] ?? [] }
+        if schedule == nil { tail.describe(in: &manifest) }
+        schedule?.captured = (manifest, snapshots)
+        _ = try writer.finish(manifest, tail: schedule == nil ? tail.files : nil)
         disk.crash(.loseAll)
-        return true
     }
 
     private func copy(
-        _ held: HeldSnapshot,
-        _ coverage: ShardCoverage,
+        _ tablet: HeldSnapshot.Tablet,
+        of held: HeldSnapshot,
         _ writer: BackupWriter
-    ) throws -> BackupManifest.Group {
-        let group = held.groups[0]
-        let tablets = try group.tablets.filter { coverage.group(of: $0.shard) == group.group }.map { tablet in
-            try writer.begin(group: group.group, shard: tablet.shard)
-            let files = try tablet.files.map { file in
-                let path = "\(group.group)/\(tablet.shard)/\(file.name)"
-                let bytes = try bank.placed.ask(held.source) {
-                    $0.readBackup(held.id, path: path, offset: 0, count: 4 << 20, completion: $1)
-                }
-                let incoming = try writer.incoming(group: group.group, shard: tablet.shard, name: file.name)
-                try incoming.add(bytes.get())
-                return try incoming.end(file.name)
+    ) throws -> [BackupManifest.File] {
+        let group = held.groups[0].group
+        try writer.begin(group: group, shard: tablet.shard)
+        return try tablet.files.map { file in
+            let path = "\(group)/\(tablet.shard)/\(file.name)"
+            let bytes = try bank.placed.ask(held.source) {
+                $0.readBackup(held.id, path: path, offset: 0, count: 4 << 20, completion: $1)
             }
-            return BackupManifest.Tablet(tablet, files: files)
+            let incoming = try writer.incoming(group: group, shard: tablet.shard, name: file.name)
+            try incoming.add(bytes.get())
+            return try incoming.end(file.name)
         }
-        return .init(group: group.group, index: group.index, term: group.term, tablets: tablets)
     }
 
-    /// Extends the groups' logs in a random order, as an older or interrupted `kvctl snapshot log` might.
-    func saveLog() throws {
-        var random = bank.random
-        for group in try folder.manifest().groups.shuffled(using: &random) {
-            let (log, asked) = (RetainedLog(folder, group.group), bank.times[0])
-            var (last, goal) = (try log.extent(after: group.index).last, LogIndex.max)
+    private func fetch(_ groups: [UInt32], _ startedMs: UInt64) throws {
+        for group in groups {
+            var fetch = try LogFetch(
+                group,
+                term: 1,
+                applied: appliedIndex(of: group),
+                into: folder,
+                startedMs: startedMs
+            )
+            while let index = fetch.nextRead { try fetch.add(readLog(group, from: index)) }
+        }
+        try folder.noteLogsComplete(at: startedMs)
+    }
+
+    private func ship(_ groups: [UInt32], _ startedMs: UInt64) throws {
+        let assembly = BackupAssembly(disk, folder.path)
+        var mark = LogMark(timeMs: startedMs, indexes: [:])
+        for group in groups {
+            var (last, goal) = (schedule?.indexes[group] ?? 0, LogIndex.max)
             while last < goal {
-                let piece = try readLog(group.group, from: last + 1, bytesMax: 4 << 20)
-                try log.append(from: last + 1, behind: group.index, piece.bytes.isEmpty ? [] : [piece.bytes])
+                let piece = try readLog(group, from: last + 1)
                 (last, goal) = (piece.last, min(goal, piece.applied))
+                guard !piece.bytes.isEmpty else { continue }
+                let file = try assembly.writeLog([piece.bytes], of: group)
+                schedule?.files.append(file)
+                schedule?.indexes[group] = last
             }
-            try log.reaches(asked)
+            mark.indexes[group] = goal
         }
-    }
-
-    /// Restores the backup onto a new cluster, starts it, and reads every account.
-    func audit(until end: WALReplay.ReplayEnd?, nodes: Int) throws -> Audit {
-        let calm = CalmCluster(seed: bank.random.next(), isStarted: false) { $0.nodes = nodes }
-        defer { calm.end() }
-        let members = calm.cluster.hosts.map {
-            ($0.id, RestorePlan.Member(peer: PlacedCluster.address($0.id), directory: "data"))
-        }
-        let plan = RestorePlan(
-            cluster: ClusterID(high: 7, low: 8),
-            members: Dictionary(uniqueKeysWithValues: members),
-            versionsFrom: bank.times[2] * 1_000
-        )
-        for host in calm.cluster.hosts {
-            (host.disk, host.clock.wallOffsetMilliseconds) = (disk.copy(), bank.times[2])
-            let environment = ToolEnvironment(fileSystem: host.disk, clock: host.clock, randomness: bank.random)
-            _ = try BackupRestore(environment, from: folder.path, bugs: bugs).restore(host.id, of: plan, until: end)
-            calm.cluster.configure(host) { $0.shardCount = 8 }
-            calm.cluster.start(host)
-        }
-        calm.world.run(for: .seconds(2))
-        try calm.requireReady()
-        let node = try calm.leader(of: .controller).node
-        // Take the level first, because a request could raise it.
-        let level = node.clusterFeatureLevel
-        return Audit(
-            sum: try Total(of: TransferBank.accounts, at: node, calm.world).sum,
-            transferCount: try Total(of: TransferBank.counters, at: node, calm.world).sum,
-            featureLevel: level
-        )
-    }
-}
-
-/// The sum of some keys' values.
-// SENDABLE: the simulator runs in one thread.
-private final class Total: ReplySink, @unchecked Sendable {
-    private(set) var sum = 0
-    private var answerCount = 0
-
-    init(of keys: [String], at node: Node, _ world: SimulatedWorld) throws {
-        var batch = RequestBatch()
-        for key in keys { Array(key.utf8).withUnsafeBytes { batch.get($0, tag: 0, consistency: .linearizable) } }
-        node.submit(batch, to: self)
-        for _ in 0..<200 where answerCount < keys.count { world.run(for: .milliseconds(10)) }
-        guard answerCount == keys.count else { throw SimulationViolation("restored locks end", node.summary) }
-    }
-
-    func complete(_ tag: UInt64, _ reply: borrowing Reply) {
-        if reply.error == nil { answerCount += 1 }
-        sum += reply.value.flatMap { Int(String(decoding: $0, as: UTF8.self)) } ?? 0
+        guard let (manifest, snapshots) = schedule?.captured, let files = schedule?.files else { return }
+        let first = schedule?.firstMark ?? mark
+        schedule?.firstMark = first
+        try assembly.finish(manifest, of: snapshots, logs: files, first: first, last: mark)
     }
 }
 

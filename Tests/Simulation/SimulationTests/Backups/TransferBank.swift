@@ -8,78 +8,114 @@ import KVSimulation
 
 @testable import KVClusterSimulation
 
-/// Three nodes with skewed clocks and three groups, on which clients keep moving amounts between accounts.
+/// Three nodes with skewed clocks, on which clients keep moving amounts between accounts, and writing single keys.
 // SENDABLE: the simulator runs in one thread.
 final class TransferBank: ReplySink, @unchecked Sendable {
-    /// The balances add up to 0.
+    /// A request, which also sets the key `receipt-<its number>`.
+    struct Operation {
+        /// Empty for a write of the receipt alone.
+        let changes: [(account: String, amount: Int)]
+        /// No clock showed an earlier time when the request was sent.
+        let sentMs: UInt64
+        /// No clock showed a later time when the request succeeded.
+        var acknowledgedMs: UInt64?
+    }
+
     static let accounts = (0..<12).map { "account-\($0)" }
-    /// The number of transfers out of each account.
-    static let counters = accounts.map { "{\($0)}count" }
 
     let placed: PlacedCluster
     let random: SeededRandomness
-    private(set) var acknowledgedCount = 0
+    private(set) var history: [Operation] = []
+    /// The longest pause between two requests.
+    var pauseMaxMs = 8
+    private var acknowledgedCount = 0
+    private let skewMaxMs: Int
 
-    init(seed: UInt64) throws {
-        random = SeededRandomness(seed: seed)
-        placed = try PlacedCluster(seed: seed, nodes: 3, spares: 0) {
+    /// Starts with `groupCount` groups, and with the placement driver paused.
+    init(
+        seed: UInt64,
+        groupCount: UInt32 = 3,
+        skewMaxMs: Int = 120,
+        configure: (inout NodeSettings) -> Void = { _ in }
+    ) throws {
+        (random, self.skewMaxMs) = (SeededRandomness(seed: seed), skewMaxMs)
+        placed = try PlacedCluster(seed: seed, nodes: 3, spares: groupCount == 1 ? 3 : 0) {
             $0.placement.divide = .never
             $0.group.retainedLogBytes = 16 << 20
             $0.tablet.memtableBytes = 64 << 10
+            configure(&$0)
         }
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
-        for group in [GroupID(2), GroupID(3)] {
-            try placed.order { $0.changePlacement(.addGroup(like: GroupID(1)), isDryRun: false, completion: $1) }
+        for _ in 1..<groupCount {
+            let group = try addGroup()
             try placed.run(for: .seconds(2))
             try placed.order { $0.place(.join(group), isDryRun: false, completion: $1) }
             try waitForMoves()
         }
-        for host in placed.cluster.hosts { host.clock.wallOffsetMilliseconds += UInt64(random.below(120)) }
-        transferRepeatedly()
+        for host in placed.cluster.hosts { host.clock.wallOffsetMilliseconds += UInt64(random.below(skewMaxMs + 1)) }
+        sendRepeatedly()
         try waitForTransfers(5)
     }
 
-    /// The times on the nodes' clocks, in milliseconds since 1970.
-    var times: [UInt64] { placed.cluster.hosts.map(\.clock.wallMilliseconds).sorted() }
+    /// The range of the times that a leader may log now, in milliseconds since 1970.
+    ///
+    /// Logged time follows a shifted clock only slowly.
+    var times: ClosedRange<UInt64> {
+        let clocks = placed.cluster.hosts.map(\.clock.wallMilliseconds)
+        return (clocks.min() ?? 0) - UInt64(skewMaxMs) - 5...(clocks.max() ?? 0) + 5
+    }
 
-    private var coordinatorGroup: GroupID { placed.state.shardMap?.owner(of: ShardID(0)).group ?? GroupID(1) }
+    var groups: [GroupID] { placed.state.groups.keys.filter { $0 != .controller }.sorted() }
+
+    func owner(of shard: ShardID) -> GroupID { placed.state.shardMap?.owner(of: shard).group ?? GroupID(1) }
 
     func waitForTransfers(_ count: Int) throws {
         let goal = acknowledgedCount + count
-        try placed.wait("transfers succeed", seconds: 10) { acknowledgedCount >= goal }
+        try placed.wait("transfers succeed", seconds: 20) { acknowledgedCount >= goal }
     }
 
     func waitForMoves() throws {
         try placed.wait("the moves settle") { !placed.state.groups.keys.contains(where: placed.state.isMovingShards) }
     }
 
-    func startMoving(_ shard: ShardID) throws {
-        let target = GroupID((placed.state.shardMap?.owner(of: shard).group.rawValue ?? 0) % 3 + 1)
+    func addGroup() throws -> GroupID {
+        let (group, model) = (placed.state.nextGroup, groups[0])
+        try placed.order { $0.changePlacement(.addGroup(like: model), isDryRun: false, completion: $1) }
+        return group
+    }
+
+    /// Moves shard 0, which has the coordinator, or a random shard.
+    func startMoving(to target: GroupID? = nil) throws {
+        let shard = ShardID(random.chance(0.4) ? 0 : UInt32(random.below(8)))
+        guard let target = target ?? random.pick(groups.filter { $0 != owner(of: shard) }) else { return }
         try placed.order { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
     }
 
-    func restartCoordinator() throws {
-        let id = try placed.leader(of: coordinatorGroup)
+    func restartLeader(of shard: ShardID) throws {
+        let id = try placed.leader(of: owner(of: shard))
         placed.crash(id)
         placed.start(id)
         try placed.wait("node \(id) is back") { (try? placed.node(id).isReady) == true }
     }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
-        if reply.error == nil { acknowledgedCount += 1 }
+        guard reply.error == nil else { return }
+        history[Int(tag)].acknowledgedMs = times.upperBound
+        if !history[Int(tag)].changes.isEmpty { acknowledgedCount += 1 }
     }
 
-    private func transferRepeatedly() {
-        let (source, target) = (random.below(Self.accounts.count), random.below(Self.accounts.count))
-        let amount = Int64(1 + random.below(1_000_000))
-        var batch = RequestBatch()
-        for (key, step) in [
-            (Self.accounts[source], -amount), (Self.accounts[target], amount), (Self.counters[source], 1),
-        ] {
-            Array(key.utf8).withUnsafeBytes { batch.increment($0, by: step, tag: 0) }
+    private func sendRepeatedly() {
+        let (tag, amount) = (UInt64(history.count), 1 + random.below(1_000_000))
+        let changes = (random.chance(0.7) ? [-amount, amount] : []).map {
+            (Self.accounts[random.below(Self.accounts.count)], $0)
         }
-        batch.joinAcrossSlots(from: 0, tag: 0)
+        history.append(Operation(changes: changes, sentMs: times.lowerBound))
+        var batch = RequestBatch()
+        for (key, step) in changes + [("receipt-\(tag)", 1)] {
+            Array(key.utf8).withUnsafeBytes { batch.increment($0, by: Int64(step), tag: tag) }
+        }
+        if !changes.isEmpty { batch.joinAcrossSlots(from: 0, tag: tag) }
         random.pick(placed.cluster.live)?.node?.submit(batch, to: self)
-        placed.world.after(UInt64(random.below(8_000_000))) { [weak self] in self?.transferRepeatedly() }
+        placed.world.after(UInt64(random.below(pauseMaxMs * 1_000_000))) { [weak self] in self?.sendRepeatedly() }
     }
 }

@@ -5,6 +5,7 @@ package import KVBase
 ///     format: 2
 ///     cluster: 32 hexadecimal digits                   random, so that no other cluster has it
 ///     versions_from: 1766423341000000                  creation time in µs since 1970; absent in format 1
+///     users: no                                        optional; leaves out the backup's users and tokens
 ///     member.1: 10.0.0.1:7400 /var/lib/kv              peer address and data directory of node 1
 ///
 /// The same file is used on every host.
@@ -27,6 +28,8 @@ package struct RestorePlan: Equatable, Sendable {
     package var members: [NodeID: Member]
     /// A lower bound for the key versions that the new cluster issues; 0 in plans from older releases.
     package var versionsFrom: UInt64
+    /// Whether the new cluster gets the users and tokens of the backup.
+    package var keepsUsers = true
 
     /// Versions stay far below 2^53, above which JSON readers lose precision.
     private static let versionsFromMax: UInt64 = 1 << 52
@@ -40,6 +43,7 @@ package struct RestorePlan: Equatable, Sendable {
     package var text: String {
         var text = "format: \(versionsFrom > 0 ? 2 : 1)\ncluster: \(cluster)\n"
         if versionsFrom > 0 { text += "versions_from: \(versionsFrom)\n" }
+        if !keepsUsers { text += "users: no\n" }
         for (node, member) in members.ordered(by: { $0.key < $1.key }) {
             text += "member.\(node): \(member.peer) \(member.directory)\n"
         }
@@ -83,6 +87,11 @@ package struct RestorePlan: Equatable, Sendable {
                 )
             }
             versionsFrom = number
+        }
+        switch values.removeValue(forKey: "users")?.lowercased() {
+        case nil, "yes", "true": keepsUsers = true
+        case "no", "false": keepsUsers = false
+        default: throw BackupError(.usage, "'users' in the plan must be 'yes' or 'no'")
         }
         members = [:]
         for (key, value) in values.ordered(by: { $0.key < $1.key }) {

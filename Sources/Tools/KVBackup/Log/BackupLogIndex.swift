@@ -1,5 +1,6 @@
 import KVBase
 import KVEnvironment
+import KVReplication
 
 /// A backup's `log.json`, which lists the log files saved after the backup (docs/formats/backup.md).
 ///
@@ -20,6 +21,8 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
         package var size: UInt64
         /// The checksum of the whole file.
         package var crc32c: UInt32
+        /// Whether an entry is a step of a shard move; nil if an older release saved the file.
+        package var hasMoves: Bool?
     }
 
     /// The time up to which a group's saved log contains every acknowledged write.
@@ -30,6 +33,8 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     }
 
     static let formatNumber = 1
+    /// Older releases take a log for damaged unless it starts right after a group of the manifest.
+    static let formatWithOtherLogs = 2
     package static let fileName = "log.json"
 
     package var format = BackupLogIndex.formatNumber
@@ -41,6 +46,8 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     ///
     /// If this is nil, each log counts as complete up to the time of its last entry.
     package var reached: [Reach]?
+    /// The time up to which the logs of all groups that existed then are saved.
+    package var completeMs: UInt64?
 
     init(manifest: UInt32) { self.manifest = manifest }
 
@@ -48,14 +55,18 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
 
     /// The time up to which a group's saved log is complete; nil if no log was saved.
     package func reachedMs(of group: UInt32) -> UInt64? {
-        let times = files(of: group).map(\.timeMs) + (reached ?? []).filter { $0.group == group }.map(\.timeMs)
-        return times.max()
+        (files(of: group).map(\.timeMs) + [notedMs(of: group)].compactMap(\.self)).max()
+    }
+
+    /// The time at which a group's log was last saved to its end.
+    func notedMs(of group: UInt32) -> UInt64? {
+        reached?.first { $0.group == group }?.timeMs
     }
 
     /// Records that a group's log contains every write acknowledged by `timeMs`.
     mutating func note(_ group: UInt32, reaches timeMs: UInt64) {
         let others = (reached ?? []).filter { $0.group != group }
-        let before = (reached ?? []).first { $0.group == group }?.timeMs ?? 0
+        let before = notedMs(of: group) ?? 0
         reached = (others + [Reach(group: group, timeMs: max(before, timeMs))]).ordered { $0.group < $1.group }
     }
 
@@ -64,11 +75,12 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     /// Decodes the file, and validates the names that become paths.
     /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
-        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatNumber, path)
+        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithOtherLogs, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
     }
 
-    private var fault: String? {
+    /// Why the index is invalid; nil if it is valid.
+    var fault: String? {
         var ends: [UInt32: UInt64] = [:]
         for file in files {
             guard BackupManifest.isPlain(file.name) else { return "invalid file name '\(file.name)'" }
@@ -102,11 +114,38 @@ extension BackupFolder {
     }
 
     /// Durably replaces `log.json`.
-    func replaceLogIndex(_ index: BackupLogIndex) throws(BackupError) {
+    func replaceLogIndex(_ index: BackupLogIndex, of manifest: BackupManifest) throws(BackupError) {
+        var index = index
+        let captures = Dictionary(manifest.groups.map { ($0.group, $0.index) }, uniquingKeysWith: max)
+        let hasOthers = index.files.contains { $0.first <= captures[$0.group] ?? .max }
+        index.format = hasOthers ? BackupLogIndex.formatWithOtherLogs : BackupLogIndex.formatNumber
         let bytes = try index.encoded()
         do throws(FileError) { try fileSystem.replace(logIndexPath, with: bytes) } catch {
             throw BackupError(.file, "\(error)")
         }
+    }
+
+    /// Durably records that the logs of all groups have every write acknowledged by `timeMs`.
+    package func noteLogsComplete(at timeMs: UInt64) throws(BackupError) {
+        try updateLogIndex { index throws(BackupError) in index.completeMs = max(index.completeMs ?? 0, timeMs) }
+    }
+
+    /// Changes `log.json` under a lock.
+    /// - Throws: `file`, or `usage` if another process is appending.
+    func updateLogIndex(_ body: (inout BackupLogIndex) throws(BackupError) -> Void) throws(BackupError) {
+        let lock: any FileLock
+        do throws(FileError) {
+            try fileSystem.createDirectory(path + "/log")
+            lock = try fileSystem.lock(path + "/log/LOCK")
+        } catch {
+            guard error.reason == .locked else { throw BackupError(.file, "\(error)") }
+            throw BackupError(.usage, "another 'kvctl snapshot log' is writing to \(path): wait until it finishes")
+        }
+        defer { lock.release() }
+        let checksum = try manifestChecksum()
+        var index = try logIndex() ?? BackupLogIndex(manifest: checksum)
+        try body(&index)
+        try replaceLogIndex(index, of: manifest())
     }
 
     func manifestChecksum() throws(BackupError) -> UInt32 {
@@ -115,11 +154,12 @@ extension BackupFolder {
 
     /// - Throws: `damage` if `log.json` does not list the entries that every restore needs.
     func checkTail(of manifest: BackupManifest) throws(BackupError) {
-        for group in manifest.groups where group.earliestCut.index > group.index {
-            guard try logIndex()?.files(of: group.group).last?.last ?? 0 < group.earliestCut.index else { continue }
+        for (group, end) in manifest.earliestCut.ordered(by: { $0.key < $1.key })
+        where end.index > manifest.groups.first(where: { $0.group == group })?.index ?? 0 {
+            guard try logIndex()?.files(of: group).last?.last ?? 0 < end.index else { continue }
             throw BackupError(
                 .damage,
-                "\(path) lacks the log of group \(group.group) through index \(group.earliestCut.index), which completes its"
+                "\(path) lacks the log of group \(group) through index \(end.index), which completes its"
                     + " transactions: copy \(BackupLogIndex.fileName) and log/ with the backup, or use another backup"
             )
         }
@@ -137,22 +177,16 @@ extension BackupFolder {
                         + " Run 'kvctl snapshot log' to fetch the log again"
                 ]
             }
-            for group in manifest.groups {
-                let log = RetainedLog(self, group.group)
-                let files = index.files(of: group.group)
-                if let first = files.first?.first, first != group.index + 1 {
+            let log = SavedLog(self, index.files)
+            for group in log.groups {
+                let start = (log.files(of: group).first?.first ?? 1) - 1
+                if let captured = manifest.groups.first(where: { $0.group == group })?.index, start > captured {
                     return [
-                        "\(BackupLogIndex.fileName) begins at index \(first), but the backup ends at \(group.index)"
+                        "\(BackupLogIndex.fileName) begins at index \(start + 1), but the backup ends at \(captured)"
                     ]
                 }
-                let found = try log.extent(after: group.index)
-                if let last = files.last?.last, found.last != last {
-                    return ["the saved log ends at index \(found.last), \(last) expected"]
-                }
-            }
-            let known = Set(manifest.groups.map(\.group))
-            if let other = index.files.first(where: { !known.contains($0.group) }) {
-                return ["\(other.name) belongs to group \(other.group), which is not in the backup"]
+                let cursor = log.cursor(of: group, after: start)
+                while try cursor.next() != nil {}
             }
             return []
         } catch { return ["\(error)"] }

@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 import KVController
 
 /// Assigns the shards of a backup to the groups of a restored cluster, and those groups to its members.
@@ -65,5 +65,15 @@ struct RestoreLayout {
             _ = state.apply(.multiSlotUsed(GroupID(1), atMilliseconds: plan.versionsFrom / 1_000))
         }
         return state
+    }
+}
+
+extension RestorePlan {
+    /// The shards that at least one of these members gets.
+    package func shards(of nodes: [NodeID], in manifest: BackupManifest) -> Set<UInt32> {
+        let layout = RestoreLayout(manifest, members: members.keys.ordered())
+        return Set(
+            (0..<UInt32(manifest.shardCount)).filter { shard in nodes.contains { layout.holds($0, shard: shard) } }
+        )
     }
 }

@@ -1,0 +1,116 @@
+import KVBase
+import KVRequests
+
+/// The groups through which a shard passes after a backup, as far as the saved logs show them.
+///
+/// A stay in a group ends with *freeze*. The next stay begins with the *adopt* that has the same epoch. Steps that
+/// a tablet would ignore because of their epoch are ignored here too (docs/design/core.md, "Moving shards").
+struct ShardRoute {
+    /// The part of one group's log that applies to the shard.
+    struct Stay {
+        let group: UInt32
+        /// The *adopt* that began the stay; nil for the group in which the shard was captured.
+        let arrival: LoggedOrder?
+        /// The index of the capture or of the arrival.
+        let start: LogIndex
+        /// The last index before the group drops or replaces its copy.
+        private(set) var end = LogIndex.max
+        /// The *freeze* that no *resume* follows.
+        ///
+        /// A locked shard ignores *freeze*, and its leader then logs it again. So this is the last of its epoch.
+        private(set) var freeze: LoggedOrder?
+        /// The epoch at the end of the stay.
+        private(set) var epoch: Epoch
+        /// For each epoch in which the shard served requests, the indexes at which it certainly did.
+        private var service: [Epoch: ClosedRange<LogIndex>]
+
+        /// `orders` are the shard's, with each group's in log order.
+        fileprivate init(
+            _ group: UInt32,
+            from start: LogIndex,
+            _ epoch: Epoch,
+            _ arrival: LoggedOrder?,
+            _ orders: [LoggedOrder]
+        ) {
+            (self.group, self.start, self.epoch, self.arrival) = (group, start, epoch, arrival)
+            service = [epoch: start...LogIndex.max]
+            for order in orders where order.group == group && order.index > start && end == .max { obey(order) }
+        }
+
+        private mutating func obey(_ order: LoggedOrder) {
+            switch order.step {
+            case .freeze where freeze == nil ? order.epoch > epoch : order.epoch == epoch:
+                enter(order)
+                freeze = order
+            case .resume(let since) where order.epoch > epoch && epoch >= since:
+                enter(order)
+                (freeze, service[epoch]) = (nil, order.index...LogIndex.max)
+            case .release where freeze != nil && order.epoch == epoch, .adopt where order.epoch > epoch:
+                end = order.index - 1
+            default: break
+            }
+        }
+
+        private mutating func enter(_ order: LoggedOrder) {
+            service[epoch] = service[epoch].map { $0.lowerBound...order.index }
+            epoch = order.epoch
+        }
+
+        /// Whether no other group can have had the shard when this entry was committed.
+        func owns(at index: LogIndex) -> Bool { index > start && index <= freeze?.index ?? end }
+
+        /// Whether a command with this epoch certainly takes effect at this index.
+        func serves(_ epoch: Epoch, at index: LogIndex) -> Bool { service[epoch]?.contains(index) == true }
+    }
+
+    let tablet: BackupManifest.Tablet
+    /// Never empty.
+    let stays: [Stay]
+    /// The earliest saved step that proves that the shard went on beyond its last stay.
+    let sequel: LoggedOrder?
+
+    /// The routes of all shards, by shard number.
+    static func all(of manifest: BackupManifest, _ orders: [LoggedOrder]) -> [ShardRoute] {
+        let byShard = Dictionary(grouping: orders, by: \.shard)
+        return manifest.groups.flatMap { group in
+            group.tablets.map { ShardRoute($0, in: group, byShard[$0.shard] ?? []) }
+        }.ordered { $0.tablet.shard < $1.tablet.shard }
+    }
+
+    private init(_ tablet: BackupManifest.Tablet, in group: BackupManifest.Group, _ orders: [LoggedOrder]) {
+        var last = Stay(group.group, from: group.index, Epoch(tablet.epoch), nil, orders)
+        var stays = [last]
+        while let freeze = last.freeze,
+            let arrival = orders.first(where: { $0.source == freeze.group && $0.epoch == freeze.epoch })
+        {
+            last = Stay(arrival.group, from: arrival.index, arrival.epoch, arrival, orders)
+            stays.append(last)
+        }
+        (self.tablet, self.stays) = (tablet, stays)
+        sequel = orders.filter { order in
+            order.epoch > last.epoch
+                || (order.group == last.group && order.index > last.end && order.epoch == last.epoch)
+        }.min { $0.timeMs < $1.timeMs }
+    }
+
+    var last: Stay { stays[stays.count - 1] }
+
+    /// Whether the logs through these indexes freeze the shard for good.
+    func leaves(within cut: [UInt32: LogIndex]) -> Bool {
+        stays[0].freeze.map { $0.index <= cut[$0.group] ?? 0 } == true
+    }
+
+    /// The stays that the shard begins if the logs are cut at these indexes.
+    func stays(within cut: [UInt32: LogIndex]) -> [Stay] {
+        let moves = zip(stays, stays.dropFirst()).prefix { from, to in
+            from.freeze?.index ?? .max <= cut[from.group] ?? 0 && to.start <= cut[to.group] ?? 0
+        }
+        return Array(stays[...moves.count])
+    }
+
+    /// A file of the captured tablet, relative to the backup's folder.
+    func path(of name: String) -> String { BackupManifest.path(stays[0].group, tablet.shard, name) }
+
+    /// The size of the captured tablet.
+    var bytes: UInt64 { tablet.files.reduce(0) { $0 + $1.size } }
+}

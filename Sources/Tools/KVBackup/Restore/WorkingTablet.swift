@@ -1,0 +1,153 @@
+import KVBase
+import KVEnvironment
+import KVInspection
+import KVReplication
+import KVRequests
+import KVShard
+import KVStorage
+
+/// A copy of a captured tablet, which follows its shard through the saved logs.
+///
+/// The copy for stay N is the folder `<path>.N`. A folder gets that name only when it is complete, and a tablet's mark
+/// records its flushed entries. After an interruption, the work therefore resumes from the newest copy.
+final class WorkingTablet {
+    let route: ShardRoute
+    /// The stays that begin within the cut.
+    let stays: [ShardRoute.Stay]
+    /// The position of the current stay in `stays`.
+    private(set) var stayNumber: Int
+    private(set) var offline: OfflineTablet
+    private var replay: TabletReplay
+
+    private let environment: ToolEnvironment
+    private let shared: SharedResources
+    private let path: String
+    private var fileSystem: any FileSystem { environment.fileSystem }
+
+    /// The folder into which the caller puts the captured files.
+    static func firstFolder(at path: String) -> String { path + ".0" }
+
+    /// The stay of the newest copy; nil if there is no copy yet.
+    static func newestCopy(at path: String, of route: ShardRoute, _ fileSystem: any FileSystem) -> Int? {
+        route.stays.indices.last { fileSystem.exists("\(path).\($0)") }
+    }
+
+    /// Opens the newest copy; the caller must call `close`.
+    init(
+        _ environment: ToolEnvironment,
+        _ shared: SharedResources,
+        at path: String,
+        following route: ShardRoute,
+        within cut: [UInt32: LogIndex]
+    ) throws {
+        (self.environment, self.shared, self.path, self.route) = (environment, shared, path, route)
+        stays = route.stays(within: cut)
+        stayNumber = min(Self.newestCopy(at: path, of: route, environment.fileSystem) ?? 0, stays.count - 1)
+        (offline, replay) = try Self.open("\(path).\(stayNumber)", route.tablet, environment, shared)
+    }
+
+    private static func open(
+        _ folder: String,
+        _ tablet: BackupManifest.Tablet,
+        _ environment: ToolEnvironment,
+        _ shared: SharedResources
+    ) throws -> (OfflineTablet, TabletReplay) {
+        let offline = try OfflineTablet(
+            environment,
+            directory: folder,
+            mark: TabletMark(),
+            creates: false,
+            shared: shared
+        )
+        let (shard, epoch) = (ShardID(tablet.shard), Epoch(tablet.epoch))
+        return (offline, TabletReplay(offline.tablet, shard: shard, epoch: epoch) { offline.pool.runAll() })
+    }
+
+    var stay: ShardRoute.Stay { stays[stayNumber] }
+
+    /// Applies an entry of the current stay with the node's state machine.
+    func apply(_ entry: Entry) throws(BackupError) {
+        do throws(ApplyError) { try replay.apply(entry) } catch {
+            let text =
+                "entry \(entry.index) of group \(stay.group) cannot be applied to shard \(route.tablet.shard): \(error)"
+            if case .storage(_, .file) = error { throw BackupError(.file, text) }
+            throw BackupError(.damage, text)
+        }
+        offline.pool.runAll()
+    }
+
+    /// Begins the next stay as a replica of the adopting group does, after the same check of the frozen data.
+    func beginNextStay() throws {
+        var mark = replay.mark
+        guard let arrival = stays[stayNumber + 1].arrival, case .adopt(_, let revision, let hash) = arrival.step,
+            mark.flags.contains(.frozen),
+            (mark.epoch, mark.revision, mark.chainedHash) == (arrival.epoch, revision, hash)
+        else {
+            throw BackupError(
+                .damage,
+                "after the saved log of group \(stay.group), shard \(route.tablet.shard) differs from the data that group"
+                    + " \(stays[stayNumber + 1].group) adopted: restore to a time before"
+                    + " \(backupTimeText(stay.freeze?.timeMs ?? 0)), or use another backup"
+            )
+        }
+        (mark.appliedIndex, mark.appliedTerm) = (arrival.index, arrival.term)
+        mark.loggedTime = max(mark.loggedTime, arrival.timeMs)
+        mark.flags.remove(.frozen)
+        let folder = "\(path).\(stayNumber + 1)"
+        try convert(into: folder, as: mark)
+        (offline, replay) = try Self.open(folder, route.tablet, environment, shared)
+        stayNumber += 1
+    }
+
+    /// Turns the copy into the tablet at `path`, which starts a new cluster's log at `position`.
+    func finish(at position: TruncationPoint, versionsFrom: UInt64) throws {
+        var (mark, batch) = (offline.tablet.mark, WriteBatch())
+        // Drop the change history: the new cluster starts with the change stream off, and old positions are invalid.
+        mark.dropHistory(in: &batch)
+        try offline.write(batch, mark: mark)
+        // The revision changes only in the result, so that a resumed restore does not advance it twice.
+        mark.revision = Revisions.next(after: mark.revision, from: versionsFrom)
+        (mark.appliedIndex, mark.appliedTerm, mark.epoch) = (position.index, position.term, RestoreLayout.firstEpoch)
+        mark.flags.remove(.frozen)
+        try convert(into: path, as: mark)
+    }
+
+    /// Abandons the entries that are not flushed yet.
+    func close() {
+        offline.tablet.close()
+        offline.pool.runAll()
+    }
+
+    /// Replaces the current copy with one that has another mark, and closes the tablet.
+    private func convert(into folder: String, as mark: TabletMark) throws {
+        try fileSystem.createWhole(folder) { partial in
+            let made = CheckpointResult()
+            offline.tablet.checkpoint(into: partial, as: mark) { made.value = $0 }
+            offline.pool.runAll()
+            guard let result = made.value else {
+                throw BackupError(.file, "\(partial) cannot be written: not finished")
+            }
+            _ = try result.get()
+        }
+        close()
+        try fileSystem.removeTree("\(path).\(stayNumber)")
+    }
+
+    /// SENDABLE: one thread uses it.
+    private final class CheckpointResult: @unchecked Sendable {
+        var value: Result<TabletMark, StorageError>?
+    }
+}
+
+extension FileSystem {
+    /// Makes a folder that gets its name only when `fill` has succeeded; `fill` must sync the files that it writes.
+    func createWhole(_ folder: String, _ fill: (_ partial: String) throws -> Void) throws {
+        let partial = folder + BackupFolder.partialSuffix
+        try removeTree(partial)
+        try createDirectory(partial)
+        try fill(partial)
+        try synchronizeDirectory(partial)
+        try rename(partial, to: folder)
+        try synchronizeDirectory(parentDirectory(of: folder))
+    }
+}
