@@ -53,8 +53,18 @@ extension KVClient {
         path += "&prefix=\(HTTPAccess.percentEncoded(query.prefix))"
         path += "&delimiter=\(HTTPAccess.percentEncoded(query.delimiter))"
         if let database = query.database { path += "&database=\(database)" }
+        // One slow answer from a busy cluster must not waste a long scan. Every answer has all results so far.
+        var retriesLeft = 0
         while !Task.isCancelled {
-            let report: BigKeys = try await askAnyNode(path, about: "big keys")
+            let report: BigKeys
+            do throws(ClientError) {
+                report = try await askAnyNode(path, about: "big keys")
+            } catch {
+                guard case .timedOut = error, retriesLeft > 0 else { throw error }
+                retriesLeft -= 1
+                continue
+            }
+            retriesLeft = 5
             if report.isFinished { return report }
             progress(report)
             path = "/admin/v1/big?scan=\(HTTPAccess.percentEncoded(Array(report.scan.utf8)))"
