@@ -25,7 +25,7 @@ extension EndToEnd {
             let endpoint = try #require(drill.text.firstMatch(of: #/--endpoints (\S+)/#)).1
             let get = ["get", "greeting", "--endpoints", String(endpoint)]
             #expect(try kvctl(get).code == 8)
-            #expect(try kvctl(get + ["--password-file", work + "/administrator"]).successfulText() == "hello\n")
+            #expect(try kvctl(get + ["--password-file", work + "/administrator"]).successfulText() == "hello")
             #expect(try kvctl(arguments).errors.contains("is in use"))
 
             drill.kill()

@@ -49,6 +49,8 @@ final class MockServer: Sendable {
     static var limits: S3Limits {
         var limits = S3Limits()
         (limits.backOffMin, limits.attemptsMax, limits.partSize) = (.milliseconds(1), 3, 4)
+        // Other tests may keep all threads busy for minutes.
+        (limits.idleTimeout, limits.retryWindow) = (.seconds(3600), .seconds(3600))
         return limits
     }
 

@@ -86,7 +86,7 @@ import Testing
                 endpoint: "http://\(server.authority)",
                 credentialsFile: path
             )
-            .open(environment: MockServer.environment)
+            .open(environment: MockServer.environment, limits: MockServer.limits)
             try await store.put("a", [])
             try scratch.write("c", "AWS_ACCESS_KEY_ID=NEW\nAWS_SECRET_ACCESS_KEY=2\nAWS_SESSION_TOKEN=token")
             try await store.put("a", [])
