@@ -42,6 +42,8 @@ extension Metric {
         .subscriptions, .messagesPublishedTotal, .messagesDeliveredTotal, .messageQueueBytes, .messageQueueDropsTotal,
         .trackedKeys, .invalidationsTotal,
         .sentinelMasterID, .sentinelSwitchesTotal,
+        .backupScheduled, .backupLagSeconds, .backupLastTime, .backupGaps, .backupStoredBytes,
+        .backupUploadedBytesTotal,
         .watches, .watchCompactedTotal, .watchEventsTotal, .watchReadsTotal, .watchTailBytes,
         .historyBytes, .historyOldestTime, .historyTrimsTotal,
         .diskFreeBytes, .diskSizeBytes, .memoryLimitBytes, .processMaxDescriptors, .processThreads,
