@@ -51,8 +51,7 @@ function chart(title, { points, now, span, pointed, view }, series, format, leas
   const top = roundedUp(Math.max(peak, least));
   const x = (point) => (width * (1 - (now - point.at) / span)).toFixed(1);
   const paths = Object.entries(series).flatMap(([name, style]) => {
-    if (style === "failed" && !points.some((point) => point[name])) return [];
-    const runs = runsOf(points, name);
+    const runs = runsOf(style === "failed" ? aroundFailures(points) : points, name);
     const line = (run) => `M${run.map((point) => `${x(point)} ${(height * (1 - point[name] / top)).toFixed(1)}`).join("L")}h0`;
     return [
       h(`path.area.${style}`, { d: runs.map((run) => `${line(run)}V${height}H${x(run[0])}Z`).join("") }),
@@ -72,6 +71,10 @@ function chart(title, { points, now, span, pointed, view }, series, format, leas
     h("div.axis.times", h("span", `${duration(span)} ago`), h("span", "now")),
     peak === 0 && h("p.muted.quiet", "No requests in this time"));
 }
+
+/** Keeps the red line off the times without failures. */
+const aroundFailures = (points) => points.map((point, index) =>
+  [-1, 0, 1].some((step) => points[index + step]?.failures) ? point : { ...point, failures: null });
 
 /** The stretches in which a value was measured without a gap. */
 function runsOf(points, name) {
