@@ -2,6 +2,22 @@ import KVClient
 
 /// Prints the status of scheduled backups.
 struct ScheduleText {
+    /// The status with both ends of its span, even if they are null, because scripts poll for them.
+    private struct Payload: Encodable {
+        private enum CodingKeys: CodingKey {
+            case restorableFrom, restorableUntil
+        }
+
+        let status: BackupScheduleStatus
+
+        func encode(to encoder: any Encoder) throws {
+            try status.encode(to: encoder)
+            var container = encoder.container(keyedBy: CodingKeys.self)
+            try container.encode(status.restorableFrom, forKey: .restorableFrom)
+            try container.encode(status.restorableUntil, forKey: .restorableUntil)
+        }
+    }
+
     private static let backupsShown = 5
 
     private let status: BackupScheduleStatus
@@ -10,7 +26,7 @@ struct ScheduleText {
 
     func show(as format: OutputFormat) throws {
         switch format {
-        case .json: try writeJSON(status)
+        case .json: try writeJSON(Payload(status: status))
         case .table: write(text)
         }
     }

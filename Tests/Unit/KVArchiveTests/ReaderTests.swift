@@ -73,6 +73,11 @@ struct ReaderTests {
         }
     }
 
+    @Test func `a span's ends are printed to the exact millisecond`() {
+        let times = (0..<1_000).map { backupTimeText(1_800_000_000_000 + $0) }
+        #expect(Set(times).count == 1_000 && times[58] == "2027-01-15T08:00:00.058Z")
+    }
+
     @Test func `names sort like their stamps, and only kv's own are recognized`() throws {
         let (early, late) = (Stamp(term: 9, nowMs: 1_800_000_000_000), Stamp(term: 10, nowMs: 5))
         let link = ArchiveName.Link(previous: early, isWhole: true, objectCount: 2)

@@ -49,7 +49,8 @@ package struct BackupHealth: Sendable {
             return "the leader of group 0 directs the backups, and this node cannot reach it; see 'kvctl status'"
         }
         if let failure = report.lastError, !failure.resolved { return failure.message }
-        if let running = report.running {
+        // If the log continues an earlier backup, the span does not wait for the running one.
+        if let running = report.running, !report.timeline.backups.contains(where: { $0.isOpen && $0.span != nil }) {
             return "a backup is being written (\(running.doneBytes >> 20) of \(running.totalBytes >> 20) MiB):"
                 + " wait, or raise --rate in 'kvctl snapshot schedule'"
         }

@@ -15,11 +15,12 @@ struct ScheduleEditor {
         let (schedule, destination) = try wanted.checked()
         let status = await host.status()
         let candidate = Owner(cluster: status.cluster, token: .random(in: 0..<1 << 53))
-        let store = try await host.open(destination)
-        let claim = Claim(
-            destination: destination,
-            owner: try await Self.patiently(destination) { try await candidate.claim(store) }
-        )
+        let (store, claim): (any ObjectStore, Claim)
+        do {
+            let opened = try await host.open(destination)
+            let owner = try await Self.patiently(destination) { try await candidate.claim(opened) }
+            (store, claim) = (opened, Claim(destination: destination, owner: owner))
+        } catch { throw Self.refusal(by: status.node, error.text) }
         do { try await probe(claim) } catch {
             // Nothing was scheduled, so another cluster may have the destination. If this fails, it stays reserved.
             if claim.owner == candidate { try? await store.delete([ArchiveFormat.ownerName]) }
@@ -78,7 +79,11 @@ struct ScheduleEditor {
             guard case .failure(let error) = answer else { continue }
             // A node of this release reports every failed probe with one of these codes.
             let hint = [.conflict, .diskFull].contains(error.code) ? "" : ". If it runs an older release, upgrade it"
-            throw ServiceError(.conflict, "node \(node) cannot use the destination: \(error.message)\(hint)")
+            throw Self.refusal(by: node.description, error.message + hint)
         }
+    }
+
+    private static func refusal(by node: String, _ reason: String) -> ServiceError {
+        ServiceError(.conflict, "node \(node) cannot use the destination: \(reason)")
     }
 }
