@@ -25,7 +25,7 @@ extension EndToEnd.`backups of a cluster` {
 
             try restore(destination, into: cluster, folder, last["restorableUntil"] as? String)
             try cluster.script("start")
-            for (key, value) in [("before", "1\n"), ("after", "2\n")] {
+            for (key, value) in [("before", "1"), ("after", "2")] {
                 #expect(try succeed(cluster.kvctl("get", key)).text == value)
             }
             #expect(try status(cluster.kvctl("snapshot", "status", "-o", "json"))["state"] as? String == "off")
