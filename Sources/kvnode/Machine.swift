@@ -1,6 +1,7 @@
 import KVConfiguration
 import KVNode
 import KVPosix
+import Logging
 import NIOCore
 
 /// The threads, files and clocks of the real machine that a node runs on.
@@ -40,9 +41,16 @@ struct Machine {
         self.environment = environment
     }
 
-    /// Applies changes of `storage.threads`.
-    func follow(_ storage: NodeConfiguration.Storage) {
-        for pool in readingPools { pool.resize(to: storage.readThreads) }
-        for pool in backgroundPools { pool.resize(to: storage.backgroundThreads) }
+    /// Applies changes of `storage.threads`, as far as the system allows that many threads.
+    func follow(_ storage: NodeConfiguration.Storage, _ log: Logger) {
+        for (setting, count, pools) in [
+            ("storage.threads.read", storage.readThreads, readingPools),
+            ("storage.threads.background", storage.backgroundThreads, backgroundPools),
+        ] where pools.map({ $0.resize(to: count) }).contains(false) {
+            log.warning(
+                "cannot start more threads: lower the setting, or raise the limit on threads (TasksMax, ulimit -u)",
+                metadata: ["setting": "\(setting)", "value": "\(count)"]
+            )
+        }
     }
 }

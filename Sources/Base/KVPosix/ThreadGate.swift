@@ -53,10 +53,18 @@ final class ThreadGate {
     }
 }
 
-/// Starts a thread that runs `body`.
+/// Starts a thread that the process cannot work without.
+func startThread(_ name: String, _ body: @escaping @Sendable () -> Void) -> pthread_t {
+    guard let thread = startThreadIfPossible(name, body) else {
+        preconditionFailure("cannot start the thread \(name); raise the limit on threads (TasksMax, ulimit -u)")
+    }
+    return thread
+}
+
+/// Starts a thread that runs `body`; nil if the system allows no more threads.
 ///
 /// Debuggers and `top` show the first 15 bytes of `name`.
-func startThread(_ name: String, _ body: @escaping @Sendable () -> Void) -> pthread_t {
+func startThreadIfPossible(_ name: String, _ body: @escaping @Sendable () -> Void) -> pthread_t? {
     final class Start {
         let name: String
         let body: @Sendable () -> Void
@@ -79,8 +87,9 @@ func startThread(_ name: String, _ body: @escaping @Sendable () -> Void) -> pthr
         },
         start.toOpaque()
     )
-    precondition(result == 0, "cannot start the thread \(name): error \(result)")
-    return thread
+    if result == 0 { return thread }
+    start.release()
+    return nil
 }
 
 /// Names the thread through /proc, because Swift's Glibc module lacks `pthread_setname_np`.

@@ -6,6 +6,9 @@ import KVEnvironment
 /// The queue is unbounded, so callers must limit their outstanding jobs.
 // SENDABLE: `gate` guards all mutable state; `threads` no longer changes once the pool is stopping.
 package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
+    typealias Start = (_ name: String, _ body: @escaping @Sendable () -> Void) -> pthread_t?
+
+    private let start: Start
     private let name: String
     private let niceness: Int32
     private let gate = ThreadGate()
@@ -23,30 +26,47 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
     ///
     /// `niceness` (0 … 19) lowers the priority of these threads only.
     /// - Precondition: `count > 0`.
-    package init(name: String, count: Int, niceness: Int32 = 0) {
+    package convenience init(name: String, count: Int, niceness: Int32 = 0) {
+        self.init(name: name, count: count, niceness: niceness, start: startThreadIfPossible)
+    }
+
+    init(name: String, count: Int, niceness: Int32, start: @escaping Start) {
         precondition((0...19).contains(niceness), "niceness \(niceness) is outside 0 … 19")
-        (self.name, self.niceness) = (name, niceness)
-        resize(to: count)
+        (self.name, self.niceness, self.start) = (name, niceness, start)
+        guard resize(to: count) else {
+            preconditionFailure(
+                "cannot start \(count) \(name) threads; raise the limit on threads (TasksMax, ulimit -u)"
+            )
+        }
     }
 
     /// Changes how many jobs run together; running jobs are not interrupted.
+    /// - Returns: false if the system allows too few threads. The pool then keeps its size.
     /// - Precondition: `count > 0`.
-    package func resize(to count: Int) {
+    @discardableResult
+    package func resize(to count: Int) -> Bool {
         precondition(count > 0, "a pool of \(count) threads runs nothing")
         gate.lock()
-        defer { gate.unlock() }
-        guard !isStopping else { return }
-        runningMax = count
-        gate.broadcast()
-        for number in threads.count..<max(threads.count, count) {
-            threads.append(
-                startThread("\(name)-\(number)") { [self] in
-                    // An id of 0 means the calling thread. A failure affects only performance.
-                    if niceness > 0 { _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness) }
-                    run()
-                }
-            )
+        let (isComplete, added) = isStopping ? (true, []) : addThreads(upTo: count)
+        if isComplete, !isStopping {
+            threads += added
+            runningMax = count
+            gate.broadcast()
         }
+        gate.unlock()
+        // Keeping these threads would leave none for the rest of the process.
+        if !isComplete { for thread in added { pthread_join(thread, nil) } }
+        return isComplete
+    }
+
+    /// Starts the missing threads under the lock; each ends immediately unless the caller adds it to `threads`.
+    private func addThreads(upTo count: Int) -> (isComplete: Bool, added: [pthread_t]) {
+        var added: [pthread_t] = []
+        for number in threads.count..<max(threads.count, count) {
+            guard let thread = start("\(name)-\(number)", { [self] in run(as: number) }) else { return (false, added) }
+            added.append(thread)
+        }
+        return (true, added)
     }
 
     package func submit(_ job: @escaping @Sendable () -> Void) {
@@ -73,7 +93,13 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
         }
     }
 
-    private func run() {
+    private func run(as number: Int) {
+        gate.lock()
+        let isKept = number < threads.count && threads[number] == pthread_self()
+        gate.unlock()
+        guard isKept else { return }
+        // An id of 0 means the calling thread. A failure affects only performance.
+        if niceness > 0 { _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness) }
         var hasRun = false
         while let job = take(afterJob: hasRun) {
             job()
