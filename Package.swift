@@ -330,9 +330,8 @@ let tree: [[Module]] = [
             "KVBackupTests",
             .test,
             [
-                "KVAdminModel",
-                "KVBackup", "KVBase", "KVEnvironment", "KVInspection", "KVRaft", "KVRedisFormat", "KVReplication",
-                "KVRequests", "KVShard", "KVSimulation", "KVStorage",
+                "KVAdminModel", "KVBackup", "KVBase", "KVEnvironment", "KVInspection", "KVRaft", "KVRedisFormat",
+                "KVReplication", "KVRequests", "KVShard", "KVSimulation", "KVStorage", "KVTestSupport",
             ]
         ),
         Module(

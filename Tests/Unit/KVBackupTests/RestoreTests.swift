@@ -177,39 +177,12 @@ import Testing
         }
     }
 
-    @Test func `a machine that stops at any moment leaves nothing that a node would start from but the whole`() throws {
-        let sizing = try SavedBackup()
-        sizing.disk.resetCounters()
-        _ = try sizing.restore(until: .index(13))
-        let steps = sizing.disk.operationCount
-        #expect(steps > 20)
-        for step in 1...steps {
-            for survival in CrashSurvival.allCases {
-                let saved = try SavedBackup(seed: UInt64(step))
-                saved.disk.resetCounters()
-                saved.disk.faults.crashAt = step
-                // Ignore the error from the crash; only the state on disk matters.
-                _ = try? saved.restore(until: .index(13))
-                saved.disk.crash(survival)
-                let found = try saved.keys(in: "/new1")
-                let expected = SavedBackup.keys(through: 13)
-                #expect(found == nil || found == expected, "step \(step), \(survival)")
-                if found == nil || saved.disk.exists("/new1/RESTORING") {
-                    _ = try saved.restore(until: .index(13))
-                    #expect(try saved.keys(in: "/new1") == expected, "step \(step), \(survival), again")
-                }
-                #expect(!saved.disk.exists("/new1/RESTORING"))
-            }
-        }
-    }
-
     @Test func `a disk error at any moment is told and the next attempt succeeds`() throws {
-        let sizing = try SavedBackup()
-        sizing.disk.resetCounters()
+        let original = try SavedBackup()
+        let sizing = original.copy(seed: 0)
         _ = try sizing.restore()
         for step in 1...sizing.disk.operationCount {
-            let saved = try SavedBackup(seed: UInt64(step))
-            saved.disk.resetCounters()
+            let saved = original.copy(seed: UInt64(step))
             saved.disk.faults.failAt = step
             do {
                 _ = try saved.restore()

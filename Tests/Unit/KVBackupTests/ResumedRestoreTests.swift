@@ -4,6 +4,7 @@ import KVEnvironment
 import KVInspection
 import KVSimulation
 import KVStorage
+import KVTestSupport
 import Testing
 
 struct ResumedRestoreTests {
@@ -75,19 +76,28 @@ struct ResumedRestoreTests {
         for path in ["/new1", "/new2"] { #expect(try saved.keys(in: path) == SavedBackup.keys(through: 11)) }
     }
 
-    @Test(arguments: CrashSurvival.allCases)
+    @Test func `after a crash, the next run gives the same data`() throws { try crash(.random, atEvery: 7) }
+
+    @Test(.thorough, arguments: CrashSurvival.allCases)
     func `after a crash at any step, the next run gives the same data`(survival: CrashSurvival) throws {
+        try crash(survival, atEvery: 1)
+    }
+
+    private func crash(_ survival: CrashSurvival, atEvery distance: Int) throws {
         let original = try script().saved
         let model = original.copy(seed: 0)
         try restore(model)
         let (steps, marks) = (model.disk.operationCount, try model.marks(in: "/new1"))
-        for step in 1...steps {
+        for step in stride(from: steps, through: 1, by: -distance) {
             let saved = original.copy(seed: UInt64(step))
             saved.disk.faults.crashAt = step
             // Ignore the error from the crash; only the state on disk matters.
             _ = try? restore(saved)
             saved.disk.crash(survival)
             let paths = ["/new1", "/new2"]
+            for path in paths where saved.disk.exists(path + "/node.yaml") {
+                #expect(try saved.marks(in: path) == marks, "step \(step): only whole data has an identity")
+            }
             if paths.contains(where: { saved.disk.exists($0 + "/RESTORING") || !saved.disk.exists($0 + "/node.yaml") })
             {
                 try restore(saved)

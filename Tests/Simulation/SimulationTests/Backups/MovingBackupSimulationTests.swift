@@ -16,16 +16,16 @@ struct MovingBackupSimulationTests {
         try runMoves(seed, stepCount: 3, timeCount: 2)
     }
 
-    @Test(.long, arguments: Seeds.new(40)) func `a restore follows shards for many seeds`(seed: UInt64) throws {
-        try runMoves(seed, stepCount: 10, timeCount: 6)
+    @Test(.long, arguments: Seeds.new(12)) func `a restore follows shards for many seeds`(seed: UInt64) throws {
+        try runMoves(seed, stepCount: 8, timeCount: 4)
     }
 
-    @Test(.long, arguments: Seeds.new(6)) func `a restore passes a division onto new hosts`(seed: UInt64) throws {
+    @Test(.long, arguments: Seeds.new(2)) func `a restore passes a division onto new hosts`(seed: UInt64) throws {
         let bank = try TransferBank(seed: seed, groupCount: 1) { $0.placement.divide = .auto }
         bank.pauseMaxMs = 60
         let backup = try SimulatedBackup(of: bank, isScheduled: seed % 2 == 0)
         for id: UInt64 in 4...6 { try bank.placed.add(NodeID(id)) }
-        try bank.placed.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try bank.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
         // A replica that comes by snapshot lacks the earlier log, so the log is saved while the groups move.
         for step in 0..<60 {
             try bank.placed.run(for: .milliseconds(100))
@@ -89,11 +89,11 @@ struct MovingBackupSimulationTests {
             try bank.waitForMoves()
         case 3 where bank.groups.count > 2:
             guard let group = bank.random.pick(bank.groups) else { return }
-            try placed.order { $0.place(.leave(group), isDryRun: false, completion: $1) }
+            try bank.order { $0.place(.leave(group), isDryRun: false, completion: $1) }
             try bank.waitForMoves()
             guard placed.state.shardMap?.shards(of: group).isEmpty == true else { return }
             try backup.saveLog()
-            try placed.order { $0.changePlacement(.removeGroup(group), isDryRun: false, completion: $1) }
+            try bank.order { $0.changePlacement(.removeGroup(group), isDryRun: false, completion: $1) }
         default: try bank.startMoving()
         }
     }

@@ -48,8 +48,7 @@ final class TransferBank: ReplySink, @unchecked Sendable {
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
         for _ in 1..<groupCount {
             let group = try addGroup()
-            try placed.run(for: .seconds(2))
-            try placed.order { $0.place(.join(group), isDryRun: false, completion: $1) }
+            try order { $0.place(.join(group), isDryRun: false, completion: $1) }
             try waitForMoves()
         }
         for host in placed.cluster.hosts { host.clock.wallOffsetMilliseconds += UInt64(random.below(skewMaxMs + 1)) }
@@ -78,9 +77,22 @@ final class TransferBank: ReplySink, @unchecked Sendable {
         try placed.wait("the moves settle") { !placed.state.groups.keys.contains(where: placed.state.isMovingShards) }
     }
 
+    /// Repeats an order that is refused, for example because a group has no leader yet.
+    func order<Value>(
+        _ request: @escaping @Sendable (Node, @escaping @Sendable (Result<Value, ServiceError>) -> Void) -> Void
+    ) throws {
+        for _ in 0..<100 {
+            do {
+                _ = try placed.order(request)
+                return
+            } catch is ServiceError { try placed.run(for: .milliseconds(50)) }
+        }
+        try placed.order(request)
+    }
+
     func addGroup() throws -> GroupID {
         let (group, model) = (placed.state.nextGroup, groups[0])
-        try placed.order { $0.changePlacement(.addGroup(like: model), isDryRun: false, completion: $1) }
+        try order { $0.changePlacement(.addGroup(like: model), isDryRun: false, completion: $1) }
         return group
     }
 
@@ -88,7 +100,7 @@ final class TransferBank: ReplySink, @unchecked Sendable {
     func startMoving(to target: GroupID? = nil) throws {
         let shard = ShardID(random.chance(0.4) ? 0 : UInt32(random.below(8)))
         guard let target = target ?? random.pick(groups.filter { $0 != owner(of: shard) }) else { return }
-        try placed.order { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
+        try order { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
     }
 
     func restartLeader(of shard: ShardID) throws {
