@@ -10,7 +10,8 @@ package protocol ObjectStore: Sendable {
 
     /// Creates the folder, or checks that the bucket exists; call it once, when the operator chooses the destination.
     ///
-    /// No other call creates the folder, so an unmounted share is an error and never fills the local disk.
+    /// The folder's parent must exist. No other call creates the folder, so an unmounted share is an error and never
+    /// fills the local disk.
     func prepare() async throws(ObjectStoreError)
 
     /// Writes an object, replacing any object of that name.

@@ -15,9 +15,9 @@ import Testing
 
     @Test(arguments: [false, true]) func `keeps the contract in a folder`(isEncrypted: Bool) async throws {
         let scratch = try Scratch()
-        try await check(EncryptedStore(FolderStore(scratch.path + "/a/b"), key: isEncrypted ? key() : nil))
-        #expect(try scratch.names(in: "a/b") == [".uploads"])
-        #expect(try scratch.names(in: "a/b/.uploads") == [])
+        try await check(EncryptedStore(FolderStore(scratch.path + "/a"), key: isEncrypted ? key() : nil))
+        #expect(try scratch.names(in: "a") == [".uploads"])
+        #expect(try scratch.names(in: "a/.uploads") == [])
     }
 
     @Test(.thorough, .enabled(if: hasSeaweed, "SeaweedFS is not installed"))

@@ -18,6 +18,16 @@ import Testing
         #expect(try scratch.names(in: leavesMountPoint ? "share" : "") == [])
     }
 
+    @Test func `is created only in a folder that exists`() async throws {
+        let scratch = try Scratch()
+        let store = FolderStore(scratch.path + "/unmounted/kv")
+        await failure(.missingBucket, saying: "/unmounted does not exist") { try await store.prepare() }
+        #expect(try scratch.names(in: "") == [])
+        try SystemCalls.makeFolder(scratch.path + "/unmounted")
+        try await store.prepare()
+        #expect(try scratch.names(in: "unmounted/kv") == [".uploads"])
+    }
+
     @Test func `can be read without having been prepared, and stays unchanged`() async throws {
         let scratch = try Scratch()
         for name in ["a", ".nfs01", "not a name"] { try scratch.write(name, "x") }

@@ -51,7 +51,7 @@ auth:
   existingSecret: ""
 
 backups:
-  # s3://bucket/prefix, or a folder under /backups. If it is empty, the chart schedules no backups.
+  # s3://bucket/prefix, or a folder directly under /backups. If it is empty, the chart schedules no backups.
   destination: ""
   # How often a backup is taken, and how long it is kept. Default: as in `kvctl snapshot schedule`.
   every: ""

@@ -14,11 +14,15 @@ package struct FolderStore: ObjectStore {
 
     package func prepare() async throws(ObjectStoreError) {
         try await transfer().run {
-            var missing = [uploads]
-            while let last = missing.last, try SystemCalls.status(of: SystemCalls.parent(of: last)) == nil {
-                missing.append(SystemCalls.parent(of: last))
+            let parent = SystemCalls.parent(of: location)
+            guard try SystemCalls.status(of: parent) != nil else {
+                throw ObjectStoreError(
+                    .missingBucket,
+                    "cannot create \(location), because \(parent) does not exist;"
+                        + " check the path and that the share is mounted on this host, or create \(parent)"
+                )
             }
-            for folder in missing.reversed() {
+            for folder in [location, uploads] where try SystemCalls.status(of: folder) == nil {
                 try SystemCalls.makeFolder(folder)
                 try SystemCalls.syncFolder(SystemCalls.parent(of: folder))
             }
