@@ -39,7 +39,7 @@ struct KVCtl: AsyncParsableCommand {
 
     /// The text of a usage error, without the logins of any addresses that it quotes from `words`.
     static func usageMessage(for error: any Error, in words: [String]) -> String {
-        words.reduce(fullMessage(for: error)) { message, word in
+        words.reduce(TimeSpan.explaining(fullMessage(for: error))) { message, word in
             guard let scheme = word.firstRange(of: "://"), let at = word[scheme.upperBound...].lastIndex(of: "@")
             else { return message }
             return message.replacing(word[scheme.lowerBound...at], with: "://…@")

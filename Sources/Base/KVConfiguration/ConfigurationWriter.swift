@@ -8,7 +8,8 @@ package enum ConfigurationWriter {
             # Every setting of kvnode, with its default. A flag (--set raft.heartbeat=100ms) overrides the environment
             # (KVNODE_RAFT_HEARTBEAT=100ms), which overrides this file, which overrides the defaults. Sizes are written in B, KiB,
             # MiB, GiB or TiB and durations in ms, s, m or h; the unit is required. An unknown key is an error.
-            # `kvnode --print-config` shows every value and where it came from. This file is generated from the code.
+            # `kvnode --print-config` shows every value and where it came from, except the values that the cluster stores.
+            # `kvctl config show` includes those. This file is generated from the code.
             #
             # `kvctl config set` changes a setting that is marked "Live" without a restart. With --persist, the cluster stores
             # the value, which then overrides this file and the environment, but not a flag.

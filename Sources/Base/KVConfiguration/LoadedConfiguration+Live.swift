@@ -33,6 +33,11 @@ extension LoadedConfiguration {
             case .unknown(let nearest): "there is no setting '\(path)'" + (nearest.map { "; nearest: \($0)" } ?? "")
             case .isFixed where path == "placement.replicas":
                 "\(path) is read only when the cluster is created; run 'kvctl placement on --replicas N' instead"
+            case .isFixed where path == "cluster.name" || path == "cluster.shards":
+                "\(path) is fixed when the cluster is created; for another value, create a new cluster, and copy the"
+                    + " data with 'kvctl export' and 'kvctl import'"
+            case .isFixed where path == "cluster.nodes" || path == "cluster.join":
+                "\(path) does not change the members of an existing cluster; use 'kvctl member' instead"
             case .isFixed:
                 "\(path) cannot change without a restart: edit the configuration files, and restart the nodes one at"
                     + " a time. 'kvctl config show --all' marks the settings that need no restart"

@@ -2,7 +2,7 @@
 ///
 /// The edit distance may be at most two, or a third of the longer name if that is more.
 /// - Complexity: O(candidates × length²); names longer than 64 bytes get no suggestion.
-func nearestName(to name: String, among candidates: [String]) -> String? {
+package func nearestName(to name: String, among candidates: [String]) -> String? {
     guard !name.isEmpty, name.utf8.count <= 64 else { return nil }
     var best: (name: String, distance: Int)?
     for candidate in candidates {

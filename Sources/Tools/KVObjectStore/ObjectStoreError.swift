@@ -27,6 +27,13 @@ package struct ObjectStoreError: Error, Equatable, Sendable, CustomStringConvert
         case cancelled
     }
 
+    /// The advice in each message of the kinds `wrongKey` and `missingKey`.
+    enum KeyRemedy: String, CaseIterable {
+        case omit = "omit --key-file, or use another destination"
+        case replace = "give --key-file the file that the backup was written with"
+        case give = "give its key with --key-file"
+    }
+
     package let kind: Kind
     /// A message that names the failed operation and the remedy, and never contains a credential or a key.
     package let description: String
@@ -39,6 +46,11 @@ package struct ObjectStoreError: Error, Equatable, Sendable, CustomStringConvert
     /// Restores the type of an error that has passed through an untyped `throws`.
     package init(_ error: any Error) {
         self = error as? Self ?? (error is CancellationError ? .cancelled : Self(.unavailable, "\(error)"))
+    }
+
+    /// Whether a message that a node has passed on, without its kind, reports a wrong or missing key.
+    package static func isAboutKey(_ message: String) -> Bool {
+        KeyRemedy.allCases.contains { message.contains($0.rawValue) }
     }
 
     package static let cancelled = Self(.cancelled, "the operation was cancelled")

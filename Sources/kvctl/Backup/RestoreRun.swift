@@ -44,8 +44,9 @@ struct RestoreRun {
         if text == "end" { return .committed }
         guard let end = WALReplay.ReplayEnd(text) else {
             throw ValidationError(
-                "--until '\(text)' is not a point in time: expected an index (1234), a time in UTC (2026-03-01T12:00:00Z), "
-                    + "time:MILLISECONDS since 1970, or end"
+                "--until '\(text)' is not a point in time: expected a time with its zone (2026-03-01T12:00:00Z or "
+                    + "2026-03-01T13:00:00+01:00), time:MILLISECONDS since 1970, or end. "
+                    + "A backup from 'snapshot save' also takes an index (1234)"
             )
         }
         return end

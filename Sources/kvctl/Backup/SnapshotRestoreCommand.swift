@@ -36,6 +36,8 @@ struct SnapshotRestoreCommand: AsyncParsableCommand {
     var workDir = "kv-restore"
     @OptionGroup(title: "Scheduled backups") var scheduled: DestinationOptions
 
+    func validate() throws { _ = try until.map(RestoreRun.end(parsing:)) }
+
     func run() async throws {
         let end = try until.map(RestoreRun.end(parsing:))
         let archive = try ScheduledSource(backup, scheduled)

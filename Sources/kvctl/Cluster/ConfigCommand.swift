@@ -26,9 +26,12 @@ private struct ConfigShow: AsyncParsableCommand {
     func run() async throws {
         try await global.perform { session in
             try session.requireHTTP()
-            let report = SettingsReport(await session.client.settings()) { $0.hasPrefix(prefix ?? "") }
+            let answers = await session.client.settings()
+            let known = SettingsReport(answers) { _ in true }.settings.map(\.name)
+            if let prefix { try SettingsReport.check(prefix: prefix, among: known) }
+            let report = SettingsReport(answers) { $0.hasPrefix(prefix ?? "") }
             let exit = try showAnswers(report.answers, global.output) { endpoint, settings in
-                let shown = settings.filter { all || prefix != nil || $0.origin != "default" || $0.stored != nil }
+                let shown = settings.filter(isShown)
                 let width = shown.map(\.name.count).max() ?? 0
                 return "\(endpoint)\n"
                     + shown.map { setting in
@@ -37,12 +40,19 @@ private struct ConfigShow: AsyncParsableCommand {
                         return line + (setting.objection.map { "; \($0)\n" } ?? "\n")
                     }.joined()
             }
+            if global.output == .table, report.settings.contains(where: { $0.live && isShown($0) }) {
+                write("* 'kvctl config set' can change this setting without a restart\n")
+            }
             let differences = report.differences
             if global.output == .table, !differences.isEmpty {
                 write("the nodes differ in\n" + differences.map { "  \($0)\n" }.joined())
             }
             return exit
         }
+    }
+
+    private func isShown(_ setting: NodeSetting) -> Bool {
+        all || prefix != nil || setting.origin != "default" || setting.stored != nil
     }
 }
 

@@ -243,8 +243,9 @@ struct MemberAddCommand: AsyncParsableCommand {
 
     @OptionGroup var global: GlobalOptions
     @OptionGroup var waiting: WaitOptions
-    @Argument(help: "Add the node with this node.id. The id must never have been used in this cluster.") var node:
-        String
+    @Argument(
+        help: "Add the node with this node.id. To reuse the id of a removed node, start with an empty data directory."
+    ) var node: String
     @Argument(help: ArgumentHelp("Reach the new node at this peer address.", valueName: "host:port")) var peer: String
     @Flag(name: .long, help: "Keep the node a learner until you run 'kvctl member promote'.") var learner = false
 

@@ -54,6 +54,18 @@ struct SettingsReport {
         return .partial
     }
 
+    /// Throws if `prefix` starts none of the `names` that the nodes reported, unless no node answered.
+    static func check(prefix: String, among names: [String]) throws(CtlFailure) {
+        guard !names.isEmpty, !names.contains(where: { $0.hasPrefix(prefix) }) else { return }
+        let sections = names.flatMap { name in name.indices.filter { name[$0] == "." }.map { String(name[..<$0]) } }
+        let advice = nearestName(to: prefix, among: sections + names).map { "nearest: \($0)" }
+        throw CtlFailure(
+            .notFound,
+            "not_found",
+            "no setting starts with '\(prefix)'; \(advice ?? "'kvctl config show --all' lists all settings")"
+        )
+    }
+
     private static func belongsToHost(_ name: String) -> Bool {
         ["node.", "tls."].contains(where: name.hasPrefix)
             || [".listen", ".advertise", "_file"].contains(where: name.hasSuffix)

@@ -55,8 +55,16 @@ struct BigCommand: AsyncParsableCommand {
                 }
             }
             let gaps = report.missingShards.map { "shard \($0.shard) is not fully counted: \($0.reason)" }
-            return try showReport(report, gaps: gaps, global.output) { report.text(global.keyFormat) }
+            return try showReport(report, gaps: gaps, global.output) {
+                report.text(global.keyFormat) + (report.keyCount == 0 ? Self.hint(forUnmatched: prefix) : "")
+            }
         }
+    }
+
+    /// A line for a prefix that looks like a pattern; otherwise empty.
+    static func hint(forUnmatched prefix: String) -> String {
+        guard let wildcard = prefix.first(where: { "*?[".contains($0) }) else { return "" }
+        return "--prefix is not a pattern, so '\(wildcard)' matches only itself. Give only the start of the keys.\n"
     }
 }
 

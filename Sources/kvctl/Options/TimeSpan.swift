@@ -20,6 +20,13 @@ struct TimeSpan: ExpressibleByArgument, CustomStringConvertible {
         return nil
     }
 
+    /// Adds the expected form to a usage error about a duration, for which ArgumentParser gives no cause.
+    static func explaining(_ message: String) -> String {
+        message.replacing(#/is invalid for '--[a-z-]+ <(?:duration|30s\|5m\|1h)>'(?=\n|$)/#) {
+            "\($0.output): expected a whole number above 0 with one of the units ms, s, m, h and d"
+        }
+    }
+
     var description: String { "\(duration)" }
     var defaultValueDescription: String {
         let milliseconds = duration / .milliseconds(1)

@@ -99,12 +99,15 @@ struct CtlFailure: Error {
         case .unavailable: self.init(.error, "unavailable", error.description)
         case .timedOut: self.init(.error, "timeout", error.description)
         case .rejected("NOAUTH", _), .httpStatus(401, _):
-            self.init(.notAuthorised, "not_authorised", "\(error.description); \(Self.credentialsRemedy)")
+            let cause = error.description.dropLast(error.description.hasSuffix(".") ? 1 : 0)
+            self.init(.notAuthorised, "not_authorised", "\(cause); \(Self.credentialsRemedy)")
         case .rejected(let code, _) where code == "NOPERM" || code == "WRONGPASS":
             self.init(.notAuthorised, "not_authorised", error.description)
         case .httpStatus(403, _): self.init(.notAuthorised, "not_authorised", error.description)
         case .rejected(let code, _): self.init(.error, code.lowercased(), error.description)
         case .httpStatus(404, let text): self.init(.notFound, "not_found", text)
+        case .httpStatus(409, let text) where ObjectStoreError.isAboutKey(text):
+            self.init(.notAuthorised, "wrong_key", String(text.trimmingPrefix("conflict: ")))
         case .httpStatus(409, let text): self.init(.notFound, "conflict", text)
         case .httpStatus(400, let text): self.init(.usage, "bad_request", text)
         case .httpStatus(503, let text): self.init(.error, "unavailable", text)

@@ -18,7 +18,7 @@ package struct BackedUpState: Sendable, Equatable {
             let pairs = settings.ordered { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
             return [
                 counted(users, "user"), counted(tokens, "token"),
-                loginRequired ? "logins required" : "logins required only with auth.required",
+                loginRequired ? "logins required" : "logins required if the restored nodes set auth.required",
                 counted(evictionRules, "eviction rule"),
                 pairs.isEmpty ? "no lasting settings" : "lasting settings " + pairs.joined(separator: " "),
             ].joined(separator: ", ")

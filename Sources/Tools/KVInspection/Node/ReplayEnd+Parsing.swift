@@ -1,7 +1,7 @@
 extension WALReplay.ReplayEnd {
-    /// Parses an index (`1234`), milliseconds since 1970 (`time:1772366400000`) or a UTC time.
+    /// Parses an index (`1234`), milliseconds since 1970 (`time:1772366400000`) or an RFC 3339 time.
     ///
-    /// A UTC time looks like `2026-03-01T12:00:00Z`, and may have fractional seconds.
+    /// A time looks like `2026-03-01T12:00:00Z` or `2026-03-01T13:00:00+01:00`, and may have fractional seconds.
     package init?(_ text: String) {
         if let index = UInt64(text) {
             self = .index(index)
@@ -14,9 +14,10 @@ extension WALReplay.ReplayEnd {
         }
     }
 
-    /// Parses an RFC 3339 timestamp in UTC, and returns milliseconds since 1970.
+    /// Parses an RFC 3339 timestamp, and returns milliseconds since 1970.
     private static func milliseconds(_ text: String) -> UInt64? {
-        guard let match = text.wholeMatch(of: #/(\d{4})-(\d\d)-(\d\d)[Tt ](\d\d):(\d\d):(\d\d)(?:\.(\d{1,9}))?[Zz]/#),
+        let pattern = #/(\d{4})-(\d\d)-(\d\d)[Tt ](\d\d):(\d\d):(\d\d)(?:\.(\d{1,9}))?([Zz]|[+-]\d\d:\d\d)/#
+        guard let match = text.wholeMatch(of: pattern), let offset = offsetMinutes(match.output.8),
             let year = Int64(match.output.1), let month = Int64(match.output.2), let day = Int64(match.output.3),
             let hour = Int64(match.output.4), let minute = Int64(match.output.5), let second = Int64(match.output.6),
             (1...12).contains(month), (1...31).contains(day), hour < 24, minute < 60, second <= 60, year >= 1970
@@ -30,7 +31,16 @@ extension WALReplay.ReplayEnd {
         let days = era * 146_097 + dayOfEra - 719_468
         let fraction = String((match.output.7.map(String.init) ?? "0").prefix(3))
         let padded = Int64(fraction + String(repeating: "0", count: 3 - fraction.count)) ?? 0
-        let total = (((days * 24 + hour) * 60 + minute) * 60 + second) * 1000 + padded
+        let total = (((days * 24 + hour) * 60 + minute - offset) * 60 + second) * 1000 + padded
         return UInt64(exactly: total)
+    }
+
+    /// The minutes by which a zone such as `Z` or `-03:30` is ahead of UTC.
+    private static func offsetMinutes(_ zone: Substring) -> Int64? {
+        if zone.count == 1 { return 0 }
+        guard let hours = Int64(zone.dropFirst().prefix(2)), let minutes = Int64(zone.suffix(2)), hours < 24,
+            minutes < 60
+        else { return nil }
+        return (zone.first == "-" ? -1 : 1) * (hours * 60 + minutes)
     }
 }

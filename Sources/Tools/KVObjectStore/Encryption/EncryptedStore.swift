@@ -75,7 +75,10 @@ package struct EncryptedStore: ObjectStore {
         try await base.download(name) { piece in
             guard let start = head.map({ $0 + piece }) else { return try await receive(piece) }
             guard !start.starts(with: SealFormat.magic) else {
-                throw ObjectStoreError(.missingKey, "\(location)/\(name) is encrypted; give its key with --key-file")
+                throw ObjectStoreError(
+                    .missingKey,
+                    "\(location)/\(name) is encrypted; \(ObjectStoreError.KeyRemedy.give.rawValue)"
+                )
             }
             head = start.count < SealFormat.magic.count ? start : nil
             if head == nil { try await receive(start) }

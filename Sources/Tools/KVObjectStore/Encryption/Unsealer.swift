@@ -42,7 +42,7 @@ package struct Unsealer {
         let hasMagic = magic.starts(with: pending.prefix(magic.count))
         let notEncrypted = ObjectStoreError(
             .wrongKey,
-            "\(location)/\(name) is not encrypted, but a key was given; omit --key-file, or use another destination"
+            "\(location)/\(name) is not encrypted, but a key was given; \(ObjectStoreError.KeyRemedy.omit.rawValue)"
         )
         guard pending.count >= SealFormat.headerSize else { throw hasMagic ? damaged("it is truncated") : notEncrypted }
         // With the expected magic in its place, the checksum also tells a damaged magic from a plain object.
@@ -59,7 +59,7 @@ package struct Unsealer {
             throw ObjectStoreError(
                 .wrongKey,
                 "\(location)/\(name) was encrypted with key \(id.hexText), but the key file holds \(masterKey);"
-                    + " give --key-file the file that the backup was written with"
+                    + " \(ObjectStoreError.KeyRemedy.replace.rawValue)"
             )
         }
         return masterKey.derived(for: name, salt: Array(pending[SealFormat.saltRange]))

@@ -39,6 +39,9 @@ struct DrillReport: Encodable {
             write("database \(space.database): \(counted(Int(space.keys), "key")), \(space.expiring) with an expiry\n")
         }
         write((state?.text ?? "the backup has no users or lasting settings") + "\n")
+        if let state, state.users > 0, !state.loginRequired {
+            write("the drill sets auth.required; set it on the nodes of a real restore too\n")
+        }
         guard let first = members.first else { return write("the drill passed\n") }
         let login = passwordFile.map { " --password-file '\($0.replacing("'", with: "'\\''"))'" } ?? ""
         let (resp, http) = (members.map(\.resp).joined(separator: ","), members.map(\.http).joined(separator: ","))

@@ -32,6 +32,7 @@ struct SnapshotDrillCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard (1...9).contains(nodes) else { throw ValidationError("--nodes must be between 1 and 9") }
+        _ = try until.map(RestoreRun.end(parsing:))
     }
 
     func run() async throws {
