@@ -29,9 +29,7 @@ package struct BackupAssembly: Sendable {
 
     /// Finds the tail, and writes `log.json` and `manifest.json`.
     ///
-    /// - Parameters:
-    ///   - first: The first mark whose time is later than all captures.
-    ///   - last: The latest mark that `logs` reach.
+    /// `first` is the first mark whose time is later than all captures, and `last` is the latest that `logs` reach.
     /// - Throws: `damage` if the logs have a gap or do not continue the snapshots.
     @discardableResult
     package func finish(

@@ -74,8 +74,7 @@ struct ConsistentCut {
 
     /// Reads the logs from the manifest's earliest cut.
     ///
-    /// - Parameters:
-    ///   - capturedRounds: The last round of each captured tablet; needed only while the manifest has no tail yet.
+    /// `capturedRounds` has the last round of each captured tablet; it is needed only while the manifest has no tail.
     /// - Throws: `damage` if a log is corrupt, `usage` if a group was recovered within the bound.
     init(
         of log: SavedLog,

@@ -1,7 +1,9 @@
 package import KVAdminModel
 package import KVBase
 
-/// Appends one group's newer entries to a backup; the caller does the fetching:
+/// Appends one group's newer entries to a backup.
+///
+/// The caller does the fetching:
 ///
 ///     while let index = fetch.nextRead { try fetch.add(readLog(group, from: index)) }
 ///
@@ -29,10 +31,9 @@ package struct LogFetch {
     /// The last saved index.
     package var last: LogIndex { savedIndex }
 
-    /// - Parameters:
-    ///   - term: The highest term among the group's replicas.
-    ///   - applied: The highest applied index among the group's replicas.
-    ///   - startedMs: A time before the first read.
+    /// Starts after the saved log's end.
+    ///
+    /// `term` and `applied` are the highest among the group's replicas. `startedMs` is a time before the first read.
     /// - Throws: `usage` if the group was recovered after the saved log's end.
     package init(
         _ group: UInt32,
