@@ -67,7 +67,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     node.reportProcess(metrics, clock)
     let operations = Operations(loaded, node, log)
     operations.follow(\.alarms) { watch.follow($0) }
-    operations.follow(\.storage) { machine.follow($0) }
+    operations.follow(\.storage) { [log] in machine.follow($0, log) }
     operations.follow(\.peerLinks.bulkBytesPerSecond) { consensus.limitSnapshots(toBytesPerSecond: $0) }
     try await consensus.start()
     node.recordTimeline(as: configuration.node.id, contexts)
@@ -84,7 +84,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         await consensus.stop()
         throw error
     }
-    let backups = ScheduledBackups(node, clock, metrics, log)
+    let backups = ScheduledBackups(node, node.steadyClock, metrics, log)
     let relay = node.adminRelay
     let server = HTTPServer(
         service: node,
