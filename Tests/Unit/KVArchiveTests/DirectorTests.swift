@@ -151,6 +151,44 @@ struct DirectorTests {
         try await rig.check(at: steps.report.timeline.spans.first?.lowerBound)
     }
 
+    @Test(arguments: ["_1.sst", "_backup"])
+    func `a damaged backup can be repaired until it expires`(_ kind: String) async throws {
+        let rig = Rig()
+        var steps = try await rig.start(keep: 600)
+        let earliest = try #require(steps.report.timeline.spans.first?.lowerBound)
+        let victim = try #require(rig.names(containing: kind).first)
+        let bytes = rig.store.objects[victim]
+        rig.store.objects[victim] = [0]
+        await rig.run(&steps, 5, secondsApart: 31)
+        #expect(steps.report.timeline.backups.map { $0.span != nil } == [false, true])
+        rig.store.objects[victim] = bytes
+        try await rig.check(at: earliest)
+        rig.store.objects[victim] = [0]
+        await rig.run(&steps, 3, secondsApart: 300)
+        #expect(rig.store.objects[victim] == nil)
+    }
+
+    @Test func `a destination that cannot be listed raises the alarm once a backup is overdue`() async throws {
+        let rig = Rig()
+        var steps = try await rig.start(every: 60)
+        rig.store.inject { $0.kind == .list ? .fail(.refused) : nil }
+        await rig.run(&steps, 4, secondsApart: 60)
+        #expect(try rig.status(steps).alarm?.hasPrefix("the log is saved, but no backup since") == true)
+    }
+
+    @Test func `tables are scrubbed even if the log grows faster than it is read`() async throws {
+        let rig = Rig(store: MemoryStore(pageCountMax: 3))
+        var steps = try await rig.start()
+        let victim = try #require(rig.names(containing: ".sst").first)
+        rig.store.objects[victim]?[9] ^= 1
+        var scrubber = Scrubber(steps.director)
+        for _ in 0..<30 {
+            await rig.run(&steps, 1, secondsApart: 0)
+            _ = await scrubber.step()
+        }
+        #expect(rig.store.objects[ArchiveFormat.damagedPrefix + victim] != nil)
+    }
+
     enum Harm: CaseIterable {
         case deleted, truncated, flipped
     }

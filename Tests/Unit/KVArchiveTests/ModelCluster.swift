@@ -20,7 +20,8 @@ final class ModelCluster: Clock {
         var truncated: [UInt32: UInt64] = [:]
         var tableNumbers = [1]
         var users = SavedClusterState()
-        var record: [UInt8] = []
+        var records: [String: [UInt8]] = [:]
+        var record: [UInt8] { records["backup-schedule"] ?? [] }
         var snapshots: Set<String> = []
         var snapshotCount = 0
         var observers: [@Sendable ([UInt8]) -> Void] = []
@@ -218,9 +219,10 @@ final class ModelNode: BackupService, ClusterService {
         completion: @escaping @Sendable (ServiceError?) -> Void
     ) {
         do {
-            let bytes = try edit(model.state.withLock { $0.record })
-            model.state.withLock { $0.record = bytes }
-            for observer in model.state.withLock({ $0.observers }) { observer(bytes) }
+            let bytes = try edit(model.state.withLock { $0.records[name] ?? [] })
+            model.state.withLock { $0.records[name] = bytes }
+            let (observers, schedule) = model.state.withLock { ($0.observers, $0.record) }
+            for observer in observers { observer(schedule) }
             completion(nil)
         } catch { completion(error as? ServiceError ?? ServiceError(.badRequest, "\(error)")) }
     }

@@ -32,6 +32,21 @@ struct ScheduleTests {
         }
     }
 
+    @Test func `a reinstalled cluster with the same id is refused, and the owner can come back`() async throws {
+        let first = Rig()
+        _ = try await first.start()
+        let (objects, owner) = (first.store.objects, try first.record.claim.owner)
+        let namesake = Rig(store: first.store)
+        for _ in 0..<2 {
+            #expect(await refusal(namesake).contains("founded with the same name and members"))
+            first.store.objects[ArchiveFormat.ownerName] = nil
+        }
+        first.store.objects = objects
+        _ = try await first.services[0].setSchedule(nil)
+        try await first.schedule()
+        #expect(try first.record.claim.owner == owner)
+    }
+
     @Test func `nothing is written or deleted once the destination was emptied, or given to another cluster`()
         async throws
     {

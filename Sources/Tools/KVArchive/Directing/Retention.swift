@@ -31,11 +31,15 @@ struct Retention {
         let expired = backups.filter { $0.stamp < oldestKept }.map(\.name)
         director.ledger.withLock { $0.report.timeline.backups.removeAll { $0.stamp < oldestKept } }
         try await delete(expired)
-        let tables = survey.tables.unused(keeping: oldestKept)
+        let kept = backups.filter { $0.stamp >= oldestKept }
+        // A backup whose record cannot be read may need any file that is not newer, and the log from an unknown round.
+        let unreadable = kept.last { $0.base == nil }?.stamp
+        let tables = survey.tables.unused(keeping: oldestKept).filter { table in
+            unreadable.map { table.stamp > $0 } ?? true
+        }
         try await delete(tables)
-        let bases = backups.filter { $0.stamp >= oldestKept }.compactMap(\.base)
-        let oldestBase = (bases + [protected ?? head]).min() ?? head
-        let hasCutLog = try await deleteRounds { $0 < oldestBase }
+        let oldestBase = (kept.compactMap(\.base) + [protected ?? head]).min() ?? head
+        let hasCutLog = try await deleteRounds { kept.first?.base != nil && $0 < oldestBase }
         guard hasCutLog || !expired.isEmpty || !tables.isEmpty else { return false }
         try await director.store().removeAbandonedUploads(olderThan: Self.abandonedAge)
         return true

@@ -13,6 +13,8 @@ struct Scrubber {
 
     private let director: Director
     private var page: (store: any ObjectStore, objects: ArraySlice<StoredObject>)?
+    /// The last round of this pass; a log that grows faster than it is read must not keep the tables waiting forever.
+    private var lastRound: Stamp?
 
     init(_ director: Director) { self.director = director }
 
@@ -36,9 +38,18 @@ struct Scrubber {
             page = (store, try await store.list(prefix: "", after: last, countMax: ObjectPage.countMax).objects[...])
         }
         guard let store = page?.store, let object = page?.objects.popFirst() else {
+            lastRound = nil
             return director.ledger.withLock {
                 $0.report.scrubbed = nil
                 return .seconds(min($0.record.schedule.intervalSeconds, Self.restSecondsMax))
+            }
+        }
+        if object.name.hasPrefix(ArchiveFormat.logPrefix), let stamp = ArchiveName(object.name)?.stamp {
+            if lastRound == nil { lastRound = director.ledger.withLock { $0.report.timeline.head } }
+            if stamp > lastRound ?? stamp {
+                page = nil
+                director.ledger.withLock { $0.report.scrubbed = ArchiveFormat.probesPrefix }
+                return .zero
             }
         }
         // A second reading rules out an error in transit.

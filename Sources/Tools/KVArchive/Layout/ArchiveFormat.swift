@@ -20,5 +20,6 @@ enum ArchiveFormat {
     static let logCompressionLevel: Int32 = 1
 
     static let recordName = "backup-schedule"
+    static let ownedRecordName = "backup-destinations"
     static let serviceName = "backup"
 }

@@ -23,12 +23,12 @@ struct Owner: Document, Equatable {
     }
 
     /// Makes this the owner, unless the cluster owns the destination already; returns the owner.
-    /// - Throws: if the destination belongs to another cluster.
-    func claim(_ store: any ObjectStore) async throws -> Owner {
+    /// - Throws: if the destination belongs to another cluster, even one with the same id.
+    func claim(_ store: any ObjectStore, owned: OwnedDestinations) async throws -> Owner {
         try await store.prepare()
         if try await Self.read(from: store) == nil {
             // Somebody may have deleted the owner's object, and left that cluster's backups.
-            if let other = try await Self.clusterOfBackups(in: store), other != cluster {
+            if let other = try await Self.clusterOfBackups(in: store), other != cluster || owned.tokens.isEmpty {
                 throw taken(store, by: other)
             }
             do { try await store.putIfAbsent(ArchiveFormat.ownerName, encoded()) } catch let error as ObjectStoreError
@@ -39,6 +39,10 @@ struct Owner: Document, Equatable {
         }
         guard let owner = try await Self.read(from: store) else { throw absence(store) }
         guard owner.cluster == cluster else { throw taken(store, by: owner.cluster) }
+        if owner == self || owned.tokens.contains(owner.token) { return owner }
+        // If no round was ever stored, the owner is left from an attempt that failed.
+        let log = try await store.list(prefix: ArchiveFormat.logPrefix, after: nil, countMax: 1)
+        guard log.objects.isEmpty else { throw taken(store, by: owner.cluster) }
         return owner
     }
 
@@ -67,10 +71,14 @@ struct Owner: Document, Equatable {
     }
 
     func taken(_ store: any ObjectStore, by other: String) -> BackupError {
-        BackupError(
+        let fact =
+            other == cluster
+            ? "another cluster that was founded with the same name and members, and so has the same id"
+            : "cluster \(other), and this is cluster \(cluster)"
+        return BackupError(
             .usage,
-            "\(store.location) belongs to cluster \(other), and this is cluster \(cluster): run 'kvctl snapshot schedule'"
-                + " with another folder or prefix. A restored or recovered cluster counts as a new one"
+            "\(store.location) belongs to \(fact): run 'kvctl snapshot schedule' with another folder or prefix."
+                + " A restored, recovered or reinstalled cluster counts as a new one"
         )
     }
 

@@ -36,7 +36,7 @@ package struct BackupHealth: Sendable {
             let fact =
                 status.restorableUntil.map { "nothing after \($0) can be restored" } ?? "no complete backup is known"
             status.alarm = "\(fact): \(Self.cause(report, hasDirector: director != nil))"
-        } else if let failure = report.failure(of: .backup), newest != nil,
+        } else if let failure = report.failure(of: .audit) ?? report.failure(of: .backup), newest != nil,
             age(lastBackupMs) > record.schedule.intervalSeconds &+ limit
         {
             status.alarm = "the log is saved, but no backup since \(backupTimeText(lastBackupMs)): \(failure)"

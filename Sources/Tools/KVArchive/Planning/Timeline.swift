@@ -89,7 +89,9 @@ struct Timeline: Codable, Equatable, Sendable {
         let recent = usable.filter { $0.fromMs > horizonMs }
         let anchor = usable.filter { $0.fromMs <= horizonMs }.max { ($0.untilMs, $0.stamp) < ($1.untilMs, $1.stamp) }
         let needed = anchor.flatMap { $0.untilMs >= horizonMs || recent.isEmpty ? $0 : nil }
-        return [needed?.stamp, recent.first?.stamp].compactMap { $0 }.min()
+        // A damaged backup is kept for its full time, because the damage may be a misreading, or be repaired.
+        let damaged = zip(backups, backups.dropFirst()).first { $0.span == nil && $1.stamp.timeMs > horizonMs }?.0
+        return usable.isEmpty ? nil : [needed, recent.first, damaged].compactMap { $0?.stamp }.min()
     }
 
     // MARK: Reports

@@ -15,10 +15,11 @@ struct ScheduleEditor {
         let (schedule, destination) = try wanted.checked()
         let status = await host.status()
         let candidate = Owner(cluster: status.cluster, token: .random(in: 0..<1 << 53))
+        let owned = try await OwnedDestinations.read(from: host.cluster)
         let (store, claim): (any ObjectStore, Claim)
         do {
             let opened = try await host.open(destination)
-            let owner = try await Self.patiently(destination) { try await candidate.claim(opened) }
+            let owner = try await Self.patiently(destination) { try await candidate.claim(opened, owned: owned) }
             (store, claim) = (opened, Claim(destination: destination, owner: owner))
         } catch { throw Self.refusal(by: status.node, error.text) }
         do { try await probe(claim) } catch {
@@ -26,6 +27,7 @@ struct ScheduleEditor {
             if claim.owner == candidate { try? await store.delete([ArchiveFormat.ownerName]) }
             throw error
         }
+        try await OwnedDestinations.add(claim.owner, in: host.cluster)
         let nowMs = host.clock.wallMilliseconds
         try await change { old in
             var record = ScheduleRecord(schedule: schedule, claim: claim, sinceMs: nowMs)
