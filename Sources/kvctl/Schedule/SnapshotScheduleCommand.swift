@@ -10,7 +10,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
             The nodes write incremental backups, ship the log every few seconds, and delete what has expired. They \
             write to the destination themselves, so all of them must share a folder. They also read the files that \
             the options name, and the AWS_* variables, on their own hosts. Each call replaces the whole schedule: an \
-            option that you leave out returns to its default.
+            option that you leave out returns to its default. Only --keep shortens the retention.
             """
     )
 
@@ -48,9 +48,14 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let schedule = try destination.map(schedule)
+        let wanted = try destination.map(schedule)
         try await global.perform(changing: .administration) { session in
             try session.requireHTTP()
+            var schedule = wanted
+            // A forgotten option must not delete backups.
+            if let wanted, keep == nil, let present = try await session.client.backupStatus().schedule {
+                schedule?.retentionSeconds = max(wanted.retentionSeconds, present.retentionSeconds)
+            }
             var status =
                 if let schedule {
                     try await session.client.scheduleBackups(schedule)

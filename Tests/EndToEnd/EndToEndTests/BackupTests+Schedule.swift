@@ -14,6 +14,9 @@ extension EndToEnd.`backups of a cluster` {
             }
             #expect(try cluster.kvctl("snapshot", "schedule", "--now").errors.contains("no backups are scheduled"))
             let first = try status(cluster.kvctl("snapshot", "schedule", destination + "/", "--wait", "-o", "json"))
+            try succeed(cluster.kvctl("snapshot", "schedule", destination, "--keep", "90d"))
+            let again = try status(cluster.kvctl("snapshot", "schedule", destination, "-o", "json"))
+            #expect((again["schedule"] as? [String: Any])?["retentionSeconds"] as? Int == 90 * 86_400, "\(again)")
             let director = try #require(Int(first["director"] as? String ?? ""))
             try succeed(cluster.kvctl("put", "before", "1"))
             try cluster.script("kill", "\(director)")
