@@ -192,7 +192,8 @@ let tree: [[Module]] = [
             "KVHTTP",
             .library,
             [
-                "CConsole", "COpenAPI", "KVAccess", "KVAdminModel", "KVBase", "KVDigest", "KVJSON", "KVListening", "KVRequests",
+                "CConsole", "COpenAPI", "KVAccess", "KVAdminModel", "KVBase", "KVDigest", "KVJSON", "KVListening",
+                "KVRequests",
                 "KVService", "KVTelemetry", "HTTPTypes", "Hummingbird", "HummingbirdCore", "Logging", "NIOCore",
                 "NIOHTTP1", "NIOHTTPTypes", "NIOHTTPTypesHTTP1", "ServiceLifecycle",
             ]
