@@ -92,7 +92,9 @@ extension EndToEnd {
 
                 let address = try cluster.join(4)
                 try kvctl(cluster, "member add 4 \(address) --wait")
-                #expect(try cluster.kvctl("config", "show", "storage.l0", node: 4).text.contains("12  (stored"))
+                // A new member opens its listeners shortly after it has been added.
+                let newest = { (try? cluster.kvctl("config", "show", "storage.l0", node: 4).everything) ?? "" }
+                #expect(Poll.until(30) { newest().contains("12  (stored") }, "\(newest())")
 
                 let unset = try kvctl(cluster, "config unset storage.l0.slow_at")
                 #expect(unset.components(separatedBy: "is 8 (default)").count == 5, "\(unset)")
