@@ -13,9 +13,7 @@ import KVService
 extension HTTPServerContext {
     func traffic(_ target: Target) async throws(HTTPFailure) -> Response {
         try target.check(["since"])
-        guard let since = UInt64(target.text("since") ?? "0") else {
-            throw .badRequest("'since' is '\(target.text("since") ?? "")'; expected milliseconds since 1970")
-        }
+        let since = UInt64(try target.number("since", in: 0...(1 << 53 - 1)) ?? 0)
         let timeline = try overviewService().timelineService
         let samples = await withCheckedContinuation { next in
             timeline.traffic(since: since) { next.resume(returning: $0) }
@@ -41,9 +39,7 @@ extension HTTPServerContext {
             let known = TimelineEvent.Kind.allCases.map(\.rawValue).joined(separator: ", ")
             throw .badRequest("'kind' is '\(given)'; expected one of \(known)")
         }
-        guard let limit = Int(target.text("limit") ?? "\(Int.max)"), limit > 0 else {
-            throw .badRequest("'limit' is '\(target.text("limit") ?? "")'; expected a positive number")
-        }
+        let limit = try target.number("limit", in: 1...1_000_000) ?? .max
         let timeline = try overviewService().timelineService
         let all = await withCheckedContinuation { next in timeline.events { next.resume(returning: $0) } }
         // Administrators' changes name users, key prefixes and settings.

@@ -63,7 +63,7 @@ extension SpaceQuery {
 
 extension Target {
     /// Reads a number; nil if the parameter is missing.
-    fileprivate func number(_ name: String, in range: ClosedRange<Int>) throws(HTTPFailure) -> Int? {
+    func number(_ name: String, in range: ClosedRange<Int>) throws(HTTPFailure) -> Int? {
         guard let text = text(name) else { return nil }
         guard let number = Int(text), range.contains(number) else {
             throw .badRequest(
