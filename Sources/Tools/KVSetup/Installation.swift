@@ -3,7 +3,7 @@ package import KVConfiguration
 
 /// Decides how the files of a host's folder are installed on a machine; times are in seconds since 1970.
 package struct Installation {
-    /// What the machine has at the node's paths.
+    /// The machine's existing files at the node's paths.
     package struct Existing {
         package let configuration: [UInt8]?
         let authorities: [UInt8]?

@@ -14,7 +14,7 @@ struct SetupOptions: ParsableArguments {
 
     var path: String { absolutePath(dir) }
 
-    /// What a later command needs to find the same folder.
+    /// The option that a later command needs to find the same folder.
     var flag: String { dir == Self.directoryDefault ? "" : " --dir \(shellWord(dir))" }
 
     func validate() throws { guard !dir.isEmpty else { throw ValidationError("--dir is empty; name a folder") } }

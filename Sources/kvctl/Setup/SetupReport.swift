@@ -2,7 +2,7 @@ import KVBase
 import KVConfiguration
 import KVSetup
 
-/// What a command wrote into the set-up folder, and what the operator does next.
+/// The files that a command wrote into the set-up folder, and the operator's next steps.
 struct SetupReport: Encodable {
     struct Written: Encodable {
         let node: String

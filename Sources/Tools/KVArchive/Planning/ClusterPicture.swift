@@ -1,6 +1,6 @@
 import KVAdminModel
 
-/// What the director knows about the cluster's groups and shards at one moment.
+/// The director's view of the cluster's groups and shards at one moment.
 struct ClusterPicture: Equatable, Sendable {
     struct Group: Equatable, Sendable {
         /// The nodes with a replica.

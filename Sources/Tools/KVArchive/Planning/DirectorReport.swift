@@ -1,7 +1,7 @@
 import KVAdminModel
 import KVBackup
 
-/// What the director knows.
+/// The director's knowledge of the backups.
 ///
 /// Every node keeps a recent copy, from which the next director resumes.
 package struct DirectorReport: Document, Equatable {

@@ -9,7 +9,7 @@ struct Ledger: Sendable {
         let state: [UInt8]
     }
 
-    /// What the log has yet to do for the backup that is being written.
+    /// The stage of the backup that is being written, as far as the log is concerned.
     enum Draft: Equatable, Sendable {
         case capturing
         /// The snapshots exist, and need a whole round with a higher number.

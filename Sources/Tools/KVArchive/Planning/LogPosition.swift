@@ -20,7 +20,7 @@ package struct LogPosition: Document, Equatable {
     /// The latest time of any stored entry, in milliseconds since 1970.
     var entryTimeMs: UInt64 = 0
 
-    /// What a whole round with this position proves.
+    /// The mark that a whole round with this position proves.
     func mark(at round: Stamp) -> LogMark {
         LogMark(timeMs: round.timeMs, indexes: Dictionary(cursors.map { ($0.group, $0.index) }, uniquingKeysWith: max))
     }

@@ -11,7 +11,7 @@ struct ArchiveDownload: Sendable {
         let cause: any Error
     }
 
-    /// What the folder holds; it also proves that a download made the folder.
+    /// The record of the folder's contents; it also proves that a download made the folder.
     private struct Checkpoint: Document {
         let backup: ArchiveName
         /// The last round whose entries are all in `logs`.

@@ -4,7 +4,7 @@ import KVEnvironment
 package import KVObjectStore
 import Synchronization
 
-/// What a destination holds.
+/// The contents of a destination.
 package struct ArchiveContents: Encodable, Sendable {
     /// Nil if the destination is empty.
     package let cluster: String?

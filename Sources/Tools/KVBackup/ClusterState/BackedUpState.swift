@@ -4,7 +4,7 @@ import KVService
 
 /// The users, lasting settings and eviction rules in a backup.
 package struct BackedUpState: Sendable, Equatable {
-    /// What the state holds, without any secret.
+    /// A summary of the state, without any secret.
     package struct Summary: Encodable, Equatable, Sendable {
         package let users: Int
         package let tokens: Int

@@ -26,7 +26,7 @@ final class S3Client: Sendable {
         var start = ContinuousClock.now
     }
 
-    /// What a request is signed for.
+    /// The parameters of a request's signature.
     private struct Signing: Equatable {
         var region: String
         /// The seconds by which the server's clock is ahead.

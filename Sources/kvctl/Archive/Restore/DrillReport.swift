@@ -1,6 +1,6 @@
 import KVBackup
 
-/// What a drill's cluster holds, and how to reach it.
+/// The contents and the addresses of a drill's cluster.
 struct DrillReport: Encodable {
     private let source: String
     /// The id of the cluster that was backed up.

@@ -19,7 +19,7 @@ struct DrillRestore {
         var hasUsers: Bool { (state?.users ?? 0) > 0 }
     }
 
-    /// What an interrupted restore needs in order to resume; it is dropped before the nodes start.
+    /// The state that an interrupted restore needs in order to resume; it is dropped before the nodes start.
     private struct Note: Codable {
         let request: [String]
         let untilMs: UInt64?
