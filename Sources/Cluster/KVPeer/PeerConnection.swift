@@ -101,7 +101,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     private var lastArrival = NIODeadline.now()
     private var ticksSincePing = 0
     private var hasSentSinceTick = false
-    private var handshakeTimer: Scheduled<Void>?
+    private var handshakeTimer: ConnectionTimer?
 
     /// A connection for a channel that is about to open.
     init(_ role: Role, purpose: WirePurpose, owner: any PeerConnectionOwner, settings: PeerSettings) {
@@ -157,7 +157,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         self.channel = channel
         if settings.secureDialed == nil, settings.secureAccepted == nil { socketWriter = SocketWriter(channel) }
         lastArrival = .now()
-        handshakeTimer = channel.eventLoop.scheduleTask(in: settings.connectTimeout.timeAmount) { [self] in
+        handshakeTimer = ConnectionTimer(on: channel.eventLoop, in: settings.connectTimeout.timeAmount) { [self] in
             if stage != .ready { fail("the handshake took longer than \(settings.connectTimeout)") }
         }
         guard case .dialing(let node) = role else { return }

@@ -184,7 +184,7 @@ final class RESPConnection: ChannelDuplexHandler, SessionTransport {
         context.close(mode: .output, promise: promise)
         guard context.channel.isActive else { return }
         let timeout = TimeAmount.nanoseconds(Int64(shared.settings.lingerTimeout / .nanoseconds(1)))
-        context.eventLoop.scheduleTask(in: timeout) { [weak session] in session?.closeNow() }
+        ConnectionTimer(on: context.eventLoop, in: timeout) { [weak session] in session?.closeNow() }
         isReadHeld = false
         context.read()
     }

@@ -1,3 +1,4 @@
+import KVListening
 import NIOCore
 import NIOSSL
 import NIOTLS
@@ -17,7 +18,7 @@ final class HandshakeWatch: ChannelInboundHandler, @unchecked Sendable {
     private let firstBytes: FirstBytes?
     /// Rewords an error for operators.
     private let explain: ((any Error, any Channel) -> any Error)?
-    private var timer: Scheduled<Void>?
+    private var timer: ConnectionTimer?
     private var isDone = false
 
     init(
@@ -32,7 +33,7 @@ final class HandshakeWatch: ChannelInboundHandler, @unchecked Sendable {
 
     func handlerAdded(context: ChannelHandlerContext) {
         let channel = context.channel
-        timer = context.eventLoop.scheduleTask(in: timeout) { [weak self] in
+        timer = ConnectionTimer(on: context.eventLoop, in: timeout) { [weak self] in
             if self?.isDone == false { channel.close(promise: nil) }
         }
     }

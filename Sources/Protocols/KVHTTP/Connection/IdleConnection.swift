@@ -1,3 +1,4 @@
+import KVListening
 import NIOCore
 import NIOHTTP1
 
@@ -31,7 +32,7 @@ final class IdleConnection: ChannelDuplexHandler {
     /// When the first bytes of an incomplete request head arrived.
     private var headBeganAt: NIODeadline?
     private var hasAnswered = false
-    private var look: Scheduled<Void>?
+    private var look: ConnectionTimer?
     private var context: ChannelHandlerContext?
 
     init(_ settings: HTTPSettings) {
@@ -113,7 +114,7 @@ final class IdleConnection: ChannelDuplexHandler {
     }
 
     private func lookLater(_ context: ChannelHandlerContext, _ time: TimeAmount) {
-        look = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
+        look = ConnectionTimer(on: context.eventLoop, in: time) { [self] in
             let left = end.map { $0 - context.eventLoop.now } ?? requestTimeout
             if left > .zero { lookLater(context, min(left, requestTimeout)) } else { context.close(promise: nil) }
         }

@@ -1,4 +1,5 @@
 import HTTPTypes
+import KVListening
 import NIOCore
 import NIOHTTPTypes
 
@@ -18,7 +19,7 @@ final class LingeringClose: ChannelDuplexHandler, RemovableChannelHandler {
     private var isRequestOpen = false
     private var isLast = false
     private var isLingering = false
-    private var end: Scheduled<Void>?
+    private var end: ConnectionTimer?
 
     init(patience: TimeAmount) { self.patience = patience }
 
@@ -57,7 +58,7 @@ final class LingeringClose: ChannelDuplexHandler, RemovableChannelHandler {
         isOutputClosed.futureResult.assumeIsolated().whenFailure { _ in context.close(promise: nil) }
         context.close(mode: .output, promise: isOutputClosed)
         guard context.channel.isActive else { return }
-        end = context.eventLoop.assumeIsolated().scheduleTask(in: patience) { context.close(promise: nil) }
+        end = ConnectionTimer(on: context.eventLoop, in: patience) { context.close(promise: nil) }
         context.read()
     }
 }

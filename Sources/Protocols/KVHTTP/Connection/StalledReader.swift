@@ -1,3 +1,4 @@
+import KVListening
 import NIOCore
 import NIOHTTP1
 
@@ -18,7 +19,7 @@ final class StalledReader: ChannelOutboundHandler {
     /// The number of bytes that had been sent at the last check.
     private var left = Int.min
     private var looksInVain = 0
-    private var look: Scheduled<Void>?
+    private var look: ConnectionTimer?
     private var context: ChannelHandlerContext?
 
     /// `bytesWaiting` returns the number of a channel's unsent bytes.
@@ -58,7 +59,7 @@ final class StalledReader: ChannelOutboundHandler {
     }
 
     private func lookLater(_ context: ChannelHandlerContext) {
-        look = context.eventLoop.assumeIsolated().scheduleTask(in: interval) { [self] in
+        look = ConnectionTimer(on: context.eventLoop, in: interval) { [self] in
             look = nil
             let waiting = bytesWaiting(context.channel)
             guard waiting > 0 else { return }

@@ -1,5 +1,6 @@
 import KVAccess
 import KVBase
+import KVListening
 import KVRequests
 import KVService
 import NIOCore
@@ -10,7 +11,7 @@ struct Login: SessionPart {
     struct State {
         fileprivate var isAuthenticating = false
         /// Closes the session unless the client authenticates in time.
-        fileprivate var timer: Scheduled<Void>?
+        fileprivate var timer: ConnectionTimer?
     }
 
     let session: RedisSession
@@ -34,9 +35,7 @@ struct Login: SessionPart {
     func startTimeout() {
         guard state.timer == nil, service.isLocked else { return }
         let timeout = TimeAmount.nanoseconds(Int64(shared.settings.authenticationTimeout / .nanoseconds(1)))
-        state.timer = loop.eventLoop.assumeIsolated().scheduleTask(in: timeout) { [weak session] in
-            session?.login.timerFired()
-        }
+        state.timer = ConnectionTimer(on: loop.eventLoop, in: timeout) { [weak session] in session?.login.timerFired() }
     }
 
     /// Checks a password; the client's next commands wait for the result.
