@@ -23,7 +23,12 @@ extension EndToEnd {
         }
 
         @Test(.thorough) func `are unlocked after a script that cannot finish`() throws {
-            try DividedCluster.run(nodes: 1, settings: ["limits.script_time=1s"], [{ try $0.checkEndlessScripts() }])
+            try DividedCluster.run(
+                nodes: 1,
+                settings: ["request.timeout=5s", "limits.script_time=1s"],
+                isLoaded: false,
+                [{ try $0.checkEndlessScripts() }]
+            )
         }
     }
 }

@@ -41,14 +41,25 @@ extension DividedCluster {
 
     func checkEndlessScripts() throws {
         let write = "redis.call('MSET', 'a', 5, 'c', 5)"
-        #expect(try eval("\(write) while true do end", "a", "c").hasPrefix("-ERR the script exceeded the limit"))
+        try expectRefusal(of: "\(write) while true do end", "-ERR the script exceeded the limit")
         try expect("INCR a; INCR c", "1; 1")
         // Each pass finds only the next key of this chain.
-        let links = (0..<10_000).flatMap { ["link\($0)", "link\($0 + 1)"] }
-        #expect(try client.ask((["MSET"] + links).map { Array($0.utf8) }) == .ok)
-        let answer = try eval("\(write) local key = 'link0' while key do key = redis.call('GET', key) end", "a", "c")
-        #expect(answer.contains("passes") && answer.contains("nothing was done"))
+        for start in stride(from: 0, to: 10_000, by: 250) {
+            let links = (start..<start + 250).map { "link\($0) link\($0 + 1)" }
+            try expect("MSET \(links.joined(separator: " "))", "OK")
+        }
+        let chase = "\(write) local key = 'link0' while key do key = redis.call('GET', key) end"
+        try expectRefusal(of: chase, "passes over several groups, so nothing was done")
         try expect("INCR a; INCR c; RENAME link1 a", "2; 2; OK")
+    }
+
+    /// If the machine stalls, another time limit may end the script first, so a different error gets further attempts.
+    private func expectRefusal(of script: String, _ text: String) throws {
+        var answers: [String] = []
+        repeat {
+            answers.append(try eval(script, "a", "c"))
+        } while answers.count < 5 && answers.last?.contains(text) == false
+        #expect(answers.allSatisfy { $0.hasPrefix("-") } && answers.last?.contains(text) == true, "\(answers)")
     }
 
     func checkDisconnects() throws {

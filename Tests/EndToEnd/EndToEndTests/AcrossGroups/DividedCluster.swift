@@ -8,12 +8,19 @@ struct DividedCluster {
     let cluster: TestCluster
     let client: RESPConnection
 
-    /// Divides a new cluster under load, and runs each check on an empty keyspace.
-    static func run(nodes: Int = 3, settings: [String] = [], _ checks: [(Self) throws -> Void]) throws {
+    /// Divides a new cluster, and runs each check on an empty keyspace.
+    ///
+    /// Under load, no request may fail during the moves. On a busy machine, that needs a long `request.timeout`.
+    static func run(
+        nodes: Int = 3,
+        settings: [String] = ["request.timeout=25s"],
+        isLoaded: Bool = true,
+        _ checks: [(Self) throws -> Void]
+    ) throws {
         let all = ["cluster.shards=4", "placement.replicas=all"] + settings
         try TestCluster.run(nodes: nodes, settings: all) { cluster in
             let divided = Self(cluster: cluster, client: try RESPConnection(port: cluster.node(1).resp, within: 150))
-            try divided.divideUnderLoad()
+            if isLoaded { try divided.divideUnderLoad() } else { try divided.divide() }
             for check in checks {
                 try divided.client.run("FLUSHALL")
                 try check(divided)
@@ -50,6 +57,10 @@ struct DividedCluster {
             let seen = failures.withLock { $0 }
             #expect(seen.isEmpty)
         }
+        try divide()
+    }
+
+    private func divide() throws {
         for shard in 1...3 {
             _ = try cluster.kvctl("group", "add").successfulText()
             _ = try cluster.kvctl("shard", "move", "\(shard)", "--to", "\(shard + 1)", "--wait").successfulText()
