@@ -84,7 +84,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         await consensus.stop()
         throw error
     }
-    let backups = ScheduledBackups(node, node.steadyClock, metrics, log)
+    let backups = ScheduledBackups(node, dataDirectory: settings.dataDirectory, metrics, log)
     let relay = node.adminRelay
     let server = HTTPServer(
         service: node,

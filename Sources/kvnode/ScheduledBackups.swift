@@ -12,13 +12,14 @@ struct ScheduledBackups: Service {
     let archive: ArchiveService
     private let node: Node
 
-    init(_ node: Node, _ clock: any Clock, _ metrics: MetricRegistry, _ log: Logger) {
+    init(_ node: Node, dataDirectory: String, _ metrics: MetricRegistry, _ log: Logger) {
         guard let cluster = node.clusterService else { preconditionFailure("a node is part of a cluster") }
         let host = ArchiveHost(
             backups: node,
             cluster: cluster,
-            clock: clock,
+            clock: node.steadyClock,
             log: log,
+            dataDirectory: dataDirectory,
             status: { await node.status() },
             shards: { node.shards(completion: $0) }
         )

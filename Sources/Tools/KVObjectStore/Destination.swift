@@ -53,6 +53,9 @@ package struct Destination: Codable, Sendable, Equatable, CustomStringConvertibl
     package var folder: String? { isFolder ? location : nil }
     package var description: String { endpoint.map { "\(location) at \($0)" } ?? location }
 
+    /// Whether the destination is this folder, or lies below it; symbolic links are not followed.
+    package func isInside(_ folder: String) -> Bool { (location + "/").hasPrefix(Self.absolute(folder) + "/") }
+
     /// Reads the key, the CA and the credentials, without contacting the storage.
     ///
     /// The store pools its connections, so keep it for further calls.

@@ -142,6 +142,43 @@ struct DirectorTests {
         #expect(rig.names(containing: "_1.sst").isEmpty && rig.store.objects["log/notes.txt"] == [1])
     }
 
+    @Test func `a clock that jumps ahead expires no more backups than an interval does`() async throws {
+        let rig = Rig()
+        var steps = try await rig.start(every: 60, keep: 300)
+        await rig.run(&steps, 18, secondsApart: 20)
+        let recent = rig.model.wallMilliseconds - 150_000
+        rig.model.advance(seconds: 365 * 86_400)
+        await rig.run(&steps, 5)
+        #expect(steps.report.timeline.backups.count == 5)
+        try await rig.check(at: recent)
+    }
+
+    @Test func `a clock that steps back raises the alarm`() async throws {
+        let rig = Rig()
+        var steps = try await rig.start()
+        rig.model.state.withLock { $0.nowMs -= 60_000 }
+        #expect(try rig.status(steps).alarm == nil)
+        rig.model.state.withLock { $0.nowMs -= 3_600_000 }
+        await steps.ship()
+        #expect(try rig.status(steps).alarm?.contains("ahead of this node's clock") == true)
+    }
+
+    @Test func `a deleted record is reported until it is back or has expired`() async throws {
+        let rig = Rig()
+        var steps = try await rig.start(keep: 600)
+        let victim = try #require(rig.names(containing: "_backup").first)
+        let (bytes, earliest) = (rig.store.objects[victim], steps.report.timeline.spans.first?.lowerBound)
+        for object in [nil, bytes, nil] {
+            rig.store.objects[victim] = object
+            await rig.run(&steps, 4, secondsApart: 31)
+            let problems = try rig.status(steps).problems
+            #expect(problems == (object == nil ? ["\(victim) is missing"] : []))
+            if object != nil { try await rig.check(at: earliest) }
+        }
+        await rig.run(&steps, 2, secondsApart: 300)
+        #expect(try rig.status(steps).problems == [])
+    }
+
     @Test func `the only backup is kept however old it is`() async throws {
         let rig = Rig()
         var steps = try await rig.start(every: 60, keep: 60)

@@ -125,7 +125,7 @@ struct PlannerTests {
         }
         let timeline = tracer.finish(at: nil)
         #expect(timeline.backups.map(\.span) == [11...50, 31...40] && timeline.backups.map(\.isOpen) == [true, false])
-        #expect(timeline.oldestNeeded(since: 45) == backups[0].stamp)
+        #expect(timeline.oldestNeeded(since: 45, countMin: 0) == backups[0].stamp)
         #expect(timeline.cause(nowMs: 50, intervalMs: 1_000, request: nil)?.reason == "the log has a gap")
     }
 }

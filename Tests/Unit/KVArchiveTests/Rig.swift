@@ -57,6 +57,7 @@ struct Rig {
                 cluster: node,
                 clock: model,
                 log: Logger(label: "") { _ in SwiftLogNoOpLogHandler() },
+                dataDirectory: "/data/n\(id)/",
                 status: { node.status },
                 shards: { $0(.success(node.shards)) },
                 open: { _ in id == 3 ? other ?? store : store }

@@ -20,6 +20,16 @@ struct ScheduleTests {
         #expect(try rig.record == record && rig.store.objects == objects)
     }
 
+    @Test(arguments: ["/data/n2", "/data/n3/backups", "/data/other/../n1/backups/"])
+    func `a folder in the data directory of any node is refused`(_ folder: String) async throws {
+        let rig = Rig()
+        let error = await #expect(throws: ServiceError.self) {
+            try await rig.services[1].setSchedule(BackupSchedule(destination: folder))
+        }
+        #expect(error?.message.contains("is in the node's data directory") == true)
+        #expect(try await rig.services[1].setSchedule(BackupSchedule(destination: "/data/n2-backups")).schedule != nil)
+    }
+
     @Test func `a second cluster is refused, even if the owner's object was deleted`() async throws {
         let first = Rig()
         _ = try await first.start()

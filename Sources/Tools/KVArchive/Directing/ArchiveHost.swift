@@ -23,12 +23,20 @@ package struct ArchiveHost: Sendable {
         cluster: any ClusterService,
         clock: any Clock,
         log: Logger,
+        dataDirectory: String,
         status: @escaping @Sendable () async -> NodeStatus,
         shards: @escaping @Sendable (@escaping Completion<ClusterShards>) -> Void,
         open: @escaping @Sendable (Destination) async throws -> any ObjectStore = { try await $0.open() }
     ) {
         (self.backups, self.cluster, self.clock, self.log) = (backups, cluster, clock, log)
-        (self.status, self.shards, self.open) = (status, shards, open)
+        (self.status, self.shards) = (status, shards)
+        self.open = { destination in
+            guard destination.isInside(dataDirectory) else { return try await open(destination) }
+            throw ObjectStoreError(
+                .invalid,
+                "\(destination) is in the node's data directory, and would be lost with it; choose another disk"
+            )
+        }
     }
 
     /// For deadlines, in milliseconds.

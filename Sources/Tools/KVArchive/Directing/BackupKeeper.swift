@@ -63,10 +63,6 @@ struct BackupKeeper {
             let found = try await Survey(try await director.store(), through: head)
             let delay = UInt64(found.objectCount) * Self.auditMsPerObject
             auditDueMs = host.steadyMs + min(max(delay, Self.auditDelaysMs.lowerBound), Self.auditDelaysMs.upperBound)
-            let known = director.ledger.withLock { $0.report.problems }
-            for problem in found.problems where !known.contains(problem) {
-                host.log.warning("the destination of backups has lost an object", metadata: ["problem": "\(problem)"])
-            }
             survey = found
             director.note(.audit, nil)
         } catch {
@@ -74,11 +70,16 @@ struct BackupKeeper {
             backupAllowedMs = max(backupAllowedMs, auditDueMs)
             director.note(.audit, error)
         }
-        let isWriting = uploaded != nil
-        director.ledger.withLock { [survey] in
-            $0.endAudit(survey)
+        let (isWriting, nowMs) = (uploaded != nil, host.clock.wallMilliseconds)
+        let newProblems = director.ledger.withLock { [survey] ledger in
+            let known = ledger.report.problems
+            ledger.endAudit(survey, nowMs: nowMs)
             // A finished backup is shown as running until the timeline has it.
-            if !isWriting { $0.endBackup() }
+            if !isWriting { ledger.endBackup() }
+            return ledger.report.problems.filter { !known.contains($0) }
+        }
+        for problem in newProblems {
+            host.log.warning("the destination of backups has lost an object", metadata: ["problem": "\(problem)"])
         }
         return survey
     }

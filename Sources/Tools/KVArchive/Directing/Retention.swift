@@ -18,28 +18,28 @@ struct Retention {
     ///
     /// Records go first, so an interruption leaves unused objects rather than a backup that lacks some.
     func apply() async throws -> Bool {
-        let (nowMs, retentionMs) = (
-            director.host.clock.wallMilliseconds, director.ledger.withLock { $0.record.retentionMs }
-        )
-        let horizonMs = nowMs - min(nowMs, retentionMs)
+        let (record, lost) = director.ledger.withLock { ($0.record, $0.report.lostRecords.map(\.stamp)) }
+        let horizonMs = record.horizonMs(at: director.host.clock.wallMilliseconds)
         let backups = survey.timeline.backups
         guard let head = survey.timeline.head else { return false }
+        let needed = survey.timeline.oldestNeeded(since: horizonMs, countMin: record.keptCountMin)
         // Without a restorable backup, all are kept: an operator may be able to repair one.
-        guard let oldestKept = survey.timeline.oldestNeeded(since: horizonMs) ?? backups.first?.stamp else {
+        guard let oldestKept = needed ?? backups.first?.stamp else {
             return try await deleteRounds { $0 < protected ?? head && $0.timeMs < horizonMs }
         }
         let expired = backups.filter { $0.stamp < oldestKept }.map(\.name)
         director.ledger.withLock { $0.report.timeline.backups.removeAll { $0.stamp < oldestKept } }
         try await delete(expired)
         let kept = backups.filter { $0.stamp >= oldestKept }
-        // A backup whose record cannot be read may need any file that is not newer, and the log from an unknown round.
-        let unreadable = kept.last { $0.base == nil }?.stamp
+        // A lost or damaged record may need any file that is not newer, and the log from an unknown round.
+        let unreadable = kept.filter { $0.base == nil }.map(\.stamp) + lost
         let tables = survey.tables.unused(keeping: oldestKept).filter { table in
-            unreadable.map { table.stamp > $0 } ?? true
+            unreadable.allSatisfy { table.stamp > $0 }
         }
         try await delete(tables)
         let oldestBase = (kept.compactMap(\.base) + [protected ?? head]).min() ?? head
-        let hasCutLog = try await deleteRounds { kept.first?.base != nil && $0 < oldestBase }
+        let isBaseKnown = unreadable.allSatisfy { $0 > oldestKept }
+        let hasCutLog = try await deleteRounds { isBaseKnown && $0 < oldestBase }
         guard hasCutLog || !expired.isEmpty || !tables.isEmpty else { return false }
         try await director.store().removeAbandonedUploads(olderThan: Self.abandonedAge)
         return true

@@ -36,6 +36,11 @@ package struct BackupHealth: Sendable {
             let fact =
                 status.restorableUntil.map { "nothing after \($0) can be restored" } ?? "no complete backup is known"
             status.alarm = "\(fact): \(Self.cause(report, hasDirector: director != nil))"
+        } else if let endMs = span?.upperBound, endMs > nowMs &+ limit &* 1_000 {
+            // The schedule waits for that time, and a restore of the present would end too early.
+            status.alarm =
+                "the backups carry times up to \(backupTimeText(endMs)), which is ahead of this node's clock: correct"
+                + " the clock. If the backups' times are wrong, schedule another folder or prefix"
         } else if let failure = report.failure(of: .audit) ?? report.failure(of: .backup), newest != nil,
             age(lastBackupMs) > record.schedule.intervalSeconds &+ limit
         {

@@ -16,6 +16,8 @@ package struct DirectorReport: Document, Equatable {
     var isAudited = false
     var storedBytes: UInt64 = 0
     var problems: [String] = []
+    /// The records of backups that vanished from the destination before they expired.
+    var lostRecords: [ArchiveName] = []
     var running: BackupScheduleStatus.Progress?
     var failures: [Activity: BackupScheduleStatus.Failure] = [:]
     /// The name of the last object that the scrubber has read.

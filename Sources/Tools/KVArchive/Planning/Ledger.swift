@@ -95,15 +95,20 @@ struct Ledger: Sendable {
     }
 
     /// Replaces the timeline with what an audit has found; nil if it failed.
-    mutating func endAudit(_ survey: Survey?) {
+    mutating func endAudit(_ survey: Survey?, nowMs: UInt64) {
         defer { unaudited = nil }
         guard let survey else { return }
         var timeline = survey.timeline
         for (stamp, link) in unaudited ?? [] { timeline.add(stamp, link) }
         if isChainLost { timeline.close() }
         timeline.gap = timeline.backups.last?.isOpen == true ? nil : report.timeline.gap
-        (report.timeline, report.isAudited) = (timeline, true)
-        (report.storedBytes, report.problems) = (survey.storedBytes, survey.problems)
+        // No listing shows that a record was deleted, so the director remembers the records until they expire.
+        let found = Set(timeline.backups.map(\.name))
+        report.lostRecords = (report.lostRecords + report.timeline.backups.map(\.name)).filter {
+            !found.contains($0) && $0.stamp.timeMs > record.horizonMs(at: nowMs)
+        }
+        (report.timeline, report.isAudited, report.storedBytes) = (timeline, true, survey.storedBytes)
+        report.problems = survey.problems + report.lostRecords.prefix(Survey.problemsMax).map { "\($0) is missing" }
     }
 
     // MARK: Failures

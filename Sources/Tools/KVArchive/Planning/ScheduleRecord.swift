@@ -11,7 +11,11 @@ package struct ScheduleRecord: Document, Equatable {
     var request: BackupRequest?
 
     var intervalMs: UInt64 { schedule.intervalSeconds &* 1_000 }
-    var retentionMs: UInt64 { schedule.retentionSeconds &* 1_000 }
+    /// The number of scheduled backups that the retention spans.
+    var keptCountMin: Int { Int(clamping: schedule.retentionSeconds / max(1, schedule.intervalSeconds)) }
+
+    /// The earliest time that must be restorable.
+    func horizonMs(at nowMs: UInt64) -> UInt64 { nowMs - min(nowMs, schedule.retentionSeconds &* 1_000) }
 }
 
 /// A destination, and the owner that must be found there before anything is written or deleted.

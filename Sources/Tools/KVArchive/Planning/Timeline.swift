@@ -84,14 +84,17 @@ struct Timeline: Codable, Equatable, Sendable {
     }
 
     /// The oldest backup to keep, so that every time since `horizonMs` stays restorable; nil if none is restorable.
-    func oldestNeeded(since horizonMs: UInt64) -> Stamp? {
+    ///
+    /// At least `countMin` restorable backups are kept, so that a clock that jumps ahead does not expire them all.
+    func oldestNeeded(since horizonMs: UInt64, countMin: Int) -> Stamp? {
         let usable = backups.filter { $0.span != nil }
         let recent = usable.filter { $0.fromMs > horizonMs }
         let anchor = usable.filter { $0.fromMs <= horizonMs }.max { ($0.untilMs, $0.stamp) < ($1.untilMs, $1.stamp) }
         let needed = anchor.flatMap { $0.untilMs >= horizonMs || recent.isEmpty ? $0 : nil }
         // A damaged backup is kept for its full time, because the damage may be a misreading, or be repaired.
         let damaged = zip(backups, backups.dropFirst()).first { $0.span == nil && $1.stamp.timeMs > horizonMs }?.0
-        return usable.isEmpty ? nil : [needed, recent.first, damaged].compactMap { $0?.stamp }.min()
+        let counted = usable.suffix(countMin).first
+        return usable.isEmpty ? nil : [needed, recent.first, damaged, counted].compactMap { $0?.stamp }.min()
     }
 
     // MARK: Reports

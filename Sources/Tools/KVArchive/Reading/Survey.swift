@@ -6,7 +6,7 @@ import KVObjectStore
 ///
 /// It reads no table and no log, and its memory does not grow with the log.
 struct Survey: Sendable {
-    private static let problemsMax = 20
+    static let problemsMax = 20
 
     private(set) var timeline = Timeline()
     private(set) var tables = TableInventory()
