@@ -191,7 +191,7 @@ class Node:
         try:
             process = subprocess.Popen(
                 [self.cluster.program or find_program("kvnode"), "--config", self.config, *self.join_flags()],
-                cwd=ROOT, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+                cwd=ROOT, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=not self.cluster.shares_session)
         finally:
             log.close()
         self.pid_file.write_text(f"{process.pid}\n")
@@ -302,6 +302,8 @@ class LocalCluster:
         self.has_sentinels = False
         # The kvnode program that the nodes run; None for the built one.
         self.program = None
+        # Linux shares the processors between sessions first, so priorities count across nodes only within one session.
+        self.shares_session = False
         if self.description_file.exists():
             description = json.loads(self.description_file.read_text())
             self.nodes = [Node(self, record) for record in description["nodes"]]

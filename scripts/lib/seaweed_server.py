@@ -44,8 +44,12 @@ def find_weed() -> str | None:
 
 
 @contextlib.contextmanager
-def seaweed_server(*arguments: str, bucket: str = "backups", parent: str | None = None) -> Iterator[S3Server]:
-    """Runs a server with its files in a temporary folder under `parent`; `arguments` go to `weed server`."""
+def seaweed_server(
+    *arguments: str, bucket: str = "backups", parent: str | None = None, is_idle: bool = False
+) -> Iterator[S3Server]:
+    """Runs a server with its files in a temporary folder under `parent`; `arguments` go to `weed server`.
+
+    With `is_idle`, it gets only the processor time that the rest of the session leaves free."""
     program = find_weed()
     if not program:
         raise ClusterError("SeaweedFS is not installed; put `weed` on PATH, or set WEED to it")
@@ -54,6 +58,7 @@ def seaweed_server(*arguments: str, bucket: str = "backups", parent: str | None 
         folder = pathlib.Path(name).resolve()
         write_access_key(folder)
         command = [
+            *(["chrt", "--idle", "0"] if is_idle else []),
             program, "server", "-s3", f"-dir={folder}", f"-s3.config={folder}/s3.json",
             "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3.ip.bind=127.0.0.1", "-master.telemetry=false",
             "-s3.port.iceberg=0", f"-s3.localSocket={folder}/s3.sock", f"-filer.localSocket={folder}/filer.sock",
