@@ -7,6 +7,7 @@ from suite_run import LOGS, ROOT, Outcome
 
 MESSAGE_CHARACTERS_MAX = 6_000
 MESSAGES_MAX = 60
+SUMMARY_LINES_MAX = 5
 
 
 def clock(seconds: float) -> str:
@@ -43,10 +44,12 @@ def print_summary(outcomes: list[Outcome], seconds: float) -> None:
         print("\nSkipped:")
     for reason, count in reasons.most_common():
         print(f"{count:5}  {reason}")
-    failures = [(name, outcome.log) for outcome in outcomes for name in outcome.failures]
+    failures = [(name, outcome) for outcome in outcomes for name in outcome.failures]
     if failures:
         print("\nFailed (`make test F='PART OF A NAME'` repeats a test):")
-    for name, log in failures:
-        print(f"  {name}\n    see {log.relative_to(ROOT)}")
+    for name, outcome in failures:
+        lines = [line for message in outcome.failures[name] for line in message.splitlines() if line.strip()]
+        print(f"  {name}", *(f"    {line[:400]}" for line in lines[:SUMMARY_LINES_MAX]), sep="\n")
+        print(f"    see {outcome.log.relative_to(ROOT)}")
     print(f"\nThe tests ran for {clock(seconds)} minutes. Their output and times are in {LOGS.relative_to(ROOT)}.")
     print(f"{sum(len(outcome.results.passed) for outcome in outcomes)} passed, {len(failures)} failed")
