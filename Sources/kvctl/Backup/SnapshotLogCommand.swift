@@ -68,8 +68,11 @@ struct SnapshotLogCommand: AsyncParsableCommand {
     }
 
     private typealias Replica = (state: NodeStatus.Group, endpoint: Endpoint)
+    private typealias Failure = (group: UInt32, hasShards: Bool, error: any Error)
 
     /// Saves the log of every group; if one group fails, the other groups are still saved.
+    ///
+    /// Swift 6.3 crashes while it optimizes this function if the synchronous steps are inlined.
     private func extend(
         _ folder: BackupFolder,
         _ manifest: BackupManifest,
@@ -77,23 +80,42 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         _ client: KVClient,
         startedMs: UInt64
     ) async throws -> [Row] {
-        var groups: [UInt32: [Replica]] = [:]
-        for (status, endpoint) in nodes {
-            for state in status.groups {
-                if let id = UInt32(state.id), id != 0 { groups[id, default: []].append((state, endpoint)) }
-            }
-        }
-        var (rows, failures) = ([Row](), [(group: UInt32, hasShards: Bool, error: any Error)]())
+        let groups = replicasByGroup(nodes)
+        var (rows, failures) = ([Row](), [Failure]())
         for (group, replicas) in groups.ordered(by: { $0.key < $1.key }) {
             do {
                 let fetch = try await extend(folder, group, replicas, client, startedMs: startedMs)
                 if let from = fetch.from { rows.append(Row(group: group, from: from, last: fetch.last)) }
             } catch { failures.append((group, replicas.contains { !$0.state.shards.isEmpty }, error)) }
         }
+        try conclude(folder, manifest, groups, failures, startedMs: startedMs)
+        return rows
+    }
+
+    @inline(never)
+    private func replicasByGroup(_ nodes: Nodes) -> [UInt32: [Replica]] {
+        var groups: [UInt32: [Replica]] = [:]
+        for (status, endpoint) in nodes {
+            for state in status.groups {
+                if let id = UInt32(state.id), id != 0 { groups[id, default: []].append((state, endpoint)) }
+            }
+        }
+        return groups
+    }
+
+    /// Throws unless the log of every group that the backup needs was saved.
+    @inline(never)
+    private func conclude(
+        _ folder: BackupFolder,
+        _ manifest: BackupManifest,
+        _ groups: [UInt32: [Replica]],
+        _ failures: [Failure],
+        startedMs: UInt64
+    ) throws {
         if failures.isEmpty { try folder.noteLogsComplete(at: startedMs) }
         let serving = try folder.servingGroups()
         if let failure = failures.first(where: { $0.hasShards || serving.contains($0.group) }) { throw failure.error }
-        guard let absent = serving.first(where: { groups[$0] == nil }) else { return rows }
+        guard let absent = serving.first(where: { groups[$0] == nil }) else { return }
         guard Set(groups.values.joined().flatMap(\.state.shards)).count >= manifest.shardCount else {
             throw ClientError.unavailable(
                 "none of the nodes that answer has group \(absent); start its nodes, and try again"
