@@ -163,9 +163,11 @@ struct DirectorTests {
         #expect(try rig.status(steps).alarm?.contains("ahead of this node's clock") == true)
     }
 
-    @Test func `a deleted record is reported until it is back or has expired`() async throws {
+    @Test(arguments: [0, 900])
+    func `a deleted record is reported until it is back or has expired`(age: UInt64) async throws {
         let rig = Rig()
         var steps = try await rig.start(keep: 600)
+        await rig.run(&steps, 1, secondsApart: age)
         let victim = try #require(rig.names(containing: "_backup").first)
         let (bytes, earliest) = (rig.store.objects[victim], steps.report.timeline.spans.first?.lowerBound)
         for object in [nil, bytes, nil] {

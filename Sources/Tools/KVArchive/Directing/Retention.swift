@@ -25,7 +25,7 @@ struct Retention {
         let needed = survey.timeline.oldestNeeded(since: horizonMs, countMin: record.keptCountMin)
         // Without a restorable backup, all are kept: an operator may be able to repair one.
         guard let oldestKept = needed ?? backups.first?.stamp else {
-            return try await deleteRounds { $0 < protected ?? head && $0.timeMs < horizonMs }
+            return try await deleteRounds { lost.isEmpty && $0 < protected ?? head && $0.timeMs < horizonMs }
         }
         let expired = backups.filter { $0.stamp < oldestKept }.map(\.name)
         director.ledger.withLock { $0.report.timeline.backups.removeAll { $0.stamp < oldestKept } }

@@ -102,13 +102,16 @@ struct Ledger: Sendable {
         for (stamp, link) in unaudited ?? [] { timeline.add(stamp, link) }
         if isChainLost { timeline.close() }
         timeline.gap = timeline.backups.last?.isOpen == true ? nil : report.timeline.gap
-        // No listing shows that a record was deleted, so the director remembers the records until they expire.
-        let found = Set(timeline.backups.map(\.name))
-        report.lostRecords = (report.lostRecords + report.timeline.backups.map(\.name)).filter {
-            !found.contains($0) && $0.stamp.timeMs > record.horizonMs(at: nowMs)
-        }
+        report.lostRecords = lostRecords(given: timeline.backups.map(\.name), since: record.horizonMs(at: nowMs))
         (report.timeline, report.isAudited, report.storedBytes) = (timeline, true, survey.storedBytes)
         report.problems = survey.problems + report.lostRecords.prefix(Survey.problemsMax).map { "\($0) is missing" }
+    }
+
+    /// No listing shows that a record was deleted, so it is remembered until the next backup reaches the horizon.
+    private func lostRecords(given found: [ArchiveName], since horizonMs: UInt64) -> [ArchiveName] {
+        let lost = (report.lostRecords + report.timeline.backups.map(\.name)).filter { !found.contains($0) }
+        let anchor = (found + lost).map(\.stamp).filter { $0.timeMs <= horizonMs }.max()
+        return lost.filter { $0.stamp >= anchor ?? $0.stamp }
     }
 
     // MARK: Failures
