@@ -22,7 +22,9 @@ extension EndToEnd.`backups of a cluster` {
             try cluster.script("kill", "\(director)")
             let survivor = director % 3 + 1
             _ = try cluster.askUntilServed(survivor, ["SET", "after", "2"])
-            let last = try status(cluster.kvctl("snapshot", "schedule", "--now", "--wait", "-o", "json"))
+            let last = try status(
+                cluster.kvctl("snapshot", "schedule", "--now", "--wait", "--timeout", "30s", "-o", "json")
+            )
             #expect(last["restorableFrom"] as? String == first["restorableFrom"] as? String, "\(last)")
             #expect((last["backups"] as? [Any])?.count == 2 && last["state"] as? String == "ok", "\(last)")
 

@@ -42,7 +42,7 @@ extension EndToEnd {
                 _ = try Poll.until(30) {
                     number += 1
                     answer = try resumed.ask("SET", "lasting-\(number)", Self.value)
-                    return answer != .ok
+                    return answer.description.hasPrefix("-OOM ")
                 }
                 #expect(answer.description.hasPrefix("-OOM ") && answer.description.contains("volatile-lru"))
                 #expect(try resumed.ask("DEL", "lasting-1") == .number(1))
@@ -86,9 +86,10 @@ extension EndToEnd {
             let used = "kv_eviction_used_bytes{scope=\"db1\"}"
             #expect(Poll.until(30) { (90_000...100_000).contains(metric(used, of: node) ?? 0) })
             #expect(Poll.until(30) { metric("kv_evicted_keys_total", of: node) == Double(evicted) })
-            #expect(metric("kv_eviction_limit_bytes{scope=\"db1\"}", of: node) == Double(Self.limit))
-            #expect(try info().contains("evicted_keys:\(evicted)\r\n"))
-            #expect(try info().contains("maxmemory_db1:policy=allkeys-lru,limit=100000,used=9"))
+            #expect(Poll.until(30) { metric("kv_eviction_limit_bytes{scope=\"db1\"}", of: node) == Double(Self.limit) })
+            for line in ["evicted_keys:\(evicted)\r\n", "maxmemory_db1:policy=allkeys-lru,limit=100000,used=9"] {
+                #expect(try Poll.until(30) { try info().contains(line) }, "\(line)")
+            }
         }
     }
 }

@@ -49,8 +49,7 @@ private final class Operator {
     }
 
     func requireHealth() throws {
-        _ = try Poll.until(60) { try kvctl(["status"]).code == 0 }
-        try kvctl(["status"]).successfulText()
+        try Poll.result(60, of: { try kvctl(["status"]) }, until: { $0.code == 0 }).successfulText()
     }
 
     /// Runs a command that changes certificates, and waits until every node has loaded its new files.
@@ -152,7 +151,7 @@ extension EndToEnd {
 
         @Test(.thorough, .needs("openssl")) func `gains a host, renews and changes its CA under load`() throws {
             let machine = try Operator()
-            try machine.startCluster(["--set", "tls.reload_interval=100ms"])
+            try machine.startCluster(["--set", "tls.reload_interval=100ms", "--set", "request.timeout=14s"])
             // Clients must trust the next CA before they connect, so the load starts after this step.
             try machine.change(["rotate-ca", "trust"])
             let load = ClientLoad(

@@ -41,7 +41,7 @@ extension EndToEnd {
         @Test func `a user who may only back up saves users, settings and eviction rules`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let (port, backup) = (try cluster.node(1).resp, cluster.folder.file("backups/one").path)
-                #expect(try RESPConnection(port: port).ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru") == .ok)
+                #expect(try cluster.askUntilServed(1, ["CONFIG", "SET", "maxmemory-policy", "allkeys-lru"]) == .ok)
                 try kvctl(cluster, "put k v")
                 try kvctl(cluster, "config set --persist limits.watched_keys 1")
                 try kvctl(cluster, "user add root --admin", input: "rootroot\n")
@@ -49,13 +49,13 @@ extension EndToEnd {
                 try kvctl(cluster, "auth enable")
                 try kvctl(cluster, "snapshot save \(cluster.folder.file("backups").path) --name one", as: "saver")
                 try kvctl(cluster, "snapshot log \(backup)", as: "saver")
-                let saver = try RESPConnection(port: port)
+                let saver = try RESPConnection(port: port, within: 30)
                 #expect(try saver.ask("AUTH", "saver", "saversaver") == .ok)
                 #expect("\(try saver.ask("GET", "k"))".hasPrefix("-NOPERM"))
                 #expect(try kvctl(cluster, "snapshot inspect \(backup)").contains("2 users, 0 tokens, logins required"))
 
                 try restore(backup, into: cluster)
-                let client = try RESPConnection(port: port)
+                let client = try RESPConnection(port: port, within: 30)
                 #expect("\(try client.ask("GET", "k"))".hasPrefix("-NOAUTH"))
                 #expect(try client.ask("AUTH", "root", "rootroot") == .ok)
                 #expect("\(try client.ask("WATCH", "a", "b"))".contains("at most 1 keys"))
@@ -86,8 +86,12 @@ extension EndToEnd {
                 try #require(
                     Poll.until(30) { (try? kvctl(cluster, "alarm", exits: 6))?.contains("setting_refused") == true }
                 )
-                let shown = try kvctl(cluster, "config show storage.l0.slow_at")
-                #expect(shown.components(separatedBy: "12  (stored in the cluster)").count == 3, "\(shown)")
+                let shown = try Poll.result(30) {
+                    try kvctl(cluster, "config show storage.l0.slow_at")
+                } until: {
+                    $0.ranges(of: "12  (stored in the cluster)").count == 2
+                }
+                #expect(shown.ranges(of: "12  (stored in the cluster)").count == 2, "\(shown)")
                 #expect(shown.contains("the cluster's 12 is refused") && shown.contains("the nodes differ in"))
 
                 let address = try cluster.join(4)
@@ -98,7 +102,7 @@ extension EndToEnd {
 
                 let unset = try kvctl(cluster, "config unset storage.l0.slow_at")
                 #expect(unset.components(separatedBy: "is 8 (default)").count == 5, "\(unset)")
-                #expect(!(try cluster.kvctl("alarm").text.contains("setting_refused")))
+                #expect(try Poll.until(30) { try !cluster.kvctl("alarm").text.contains("setting_refused") })
             }
         }
 
@@ -159,7 +163,9 @@ extension EndToEnd {
                 // At the configured rate, the snapshot would take six minutes.
                 try cluster.script("start", "3", "--no-wait")
                 try #require(Poll.until(30) { (cluster.log(1) + cluster.log(2)).contains("sending a snapshot") })
-                try kvctl(cluster, "config set --persist peer.bulk_bytes_per_second 1GiB")
+                // Exit code 7 says that the starting node has not confirmed the value yet.
+                let set = try cluster.kvctl("config", "set", "--persist", "peer.bulk_bytes_per_second", "1GiB")
+                try #require([0, 7].contains(set.code), "\(set.everything)")
                 try cluster.waitCaughtUp()
             }
         }

@@ -96,4 +96,19 @@ enum Poll {
             usleep(10_000)
         }
     }
+
+    /// Repeats `attempt` until its result is accepted or `seconds` have passed, and returns the last result.
+    static func result<Value>(
+        _ seconds: Double,
+        of attempt: () throws -> Value,
+        until isAccepted: (Value) throws -> Bool
+    ) rethrows -> Value {
+        var last = try attempt()
+        _ = try until(seconds) {
+            if try isAccepted(last) { return true }
+            last = try attempt()
+            return false
+        }
+        return last
+    }
 }
