@@ -50,6 +50,19 @@ struct DirectorTests {
         #expect(try !rig.status(steps).backupRequested)
     }
 
+    @Test func `a backup is spread over time, unless an operator or the span waits for it`() async throws {
+        let rig = Rig()
+        var ledger = try await rig.start(every: 800).director.ledger.withLock { $0 }
+        #expect([1 << 20, 1_000 << 20].map(ledger.uploadRate) == [1 << 20, 10 << 20])
+        (ledger.record.schedule.intervalSeconds, ledger.record.schedule.bytesPerSecond) = (86_400, 50 << 20)
+        #expect([7_200 << 20, 1 << 40].map(ledger.uploadRate) == [2 << 20, 50 << 20])
+        var (requested, broken) = (ledger, ledger)
+        requested.record.request = BackupRequest(token: 1, isFull: false)
+        broken.noteGap("the log was truncated")
+        let first = Ledger(ledger.record, term: 1, inheriting: nil)
+        #expect([requested, broken, first].allSatisfy { $0.uploadRate(forBytes: 1 << 20) == 50 << 20 })
+    }
+
     @Test func `a truncated log is shown as a gap, and a new backup ends it`() async throws {
         let rig = Rig()
         var steps = try await rig.start()

@@ -107,13 +107,17 @@ struct BackupUploader {
     ) async throws -> [String: ArchiveName] {
         let director = director
         let byNode = Dictionary(grouping: files, by: \.node).values
+        let shared = { @Sendable (file: SourceFile) in
+            sharable[file.content].flatMap { file.isTable && $0.size == file.size ? $0 : nil }
+        }
         let stored = try await byNode.map(inParallel: .max) { files in
-            try await files.map(inParallel: Self.filesPerNode) { file -> (String, ArchiveName) in
+            let newBytes = files.filter { shared($0) == nil }.map(\.size).reduce(0, +)
+            return try await files.map(inParallel: Self.filesPerNode) { file -> (String, ArchiveName) in
                 let name: ArchiveName
-                if file.isTable, let shared = sharable[file.content], shared.size == file.size {
-                    name = shared
+                if let existing = shared(file) {
+                    name = existing
                 } else {
-                    let rate = director.ledger.withLock { $0.record.schedule.bytesPerSecond }
+                    let rate = director.ledger.withLock { $0.uploadRate(forBytes: newBytes) }
                     let job = ArchiveJob.upload(claim: director.claim, backup: stamp, file: file, bytesPerSecond: rate)
                     name = try await director.order(job, on: file.node)
                 }

@@ -20,6 +20,9 @@ struct Ledger: Sendable {
         case broken
     }
 
+    private static let unhurriedSecondsMax: UInt64 = 3_600
+    private static let unhurriedBytesPerSecondMin: UInt64 = 1 << 20
+
     var record: ScheduleRecord
     var report: DirectorReport
     /// Whether the director has looked for the end of the log at the destination.
@@ -84,6 +87,16 @@ struct Ledger: Sendable {
 
     func cause(nowMs: UInt64) -> BackupRecord.Cause? {
         report.timeline.cause(nowMs: nowMs, intervalMs: record.intervalMs, request: record.request)
+    }
+
+    /// The bytes per second for a node that has `bytes` to upload in all; 0 is no limit.
+    ///
+    /// While the log continues the previous backup and no operator waits, a burst would only slow the clients down.
+    func uploadRate(forBytes bytes: UInt64) -> UInt64 {
+        let limit = record.schedule.bytesPerSecond
+        guard cause(nowMs: .max)?.reason == Timeline.scheduledReason else { return limit }
+        let seconds = min(max(1, record.schedule.intervalSeconds / 8), Self.unhurriedSecondsMax)
+        return min(max(bytes / seconds, Self.unhurriedBytesPerSecondMin), limit == 0 ? .max : limit)
     }
 
     // MARK: Audits

@@ -25,6 +25,7 @@ struct Timeline: Codable, Equatable, Sendable {
         var span: ClosedRange<UInt64>? { problem == nil && fromMs <= untilMs ? fromMs...untilMs : nil }
     }
 
+    static let scheduledReason = "scheduled"
     private static let lostLog = "a part of the log is missing or damaged at the destination"
 
     /// Oldest first.
@@ -76,7 +77,7 @@ struct Timeline: Codable, Equatable, Sendable {
         } else if request != nil, request != newest.cause.request {
             cause.reason = "requested"
         } else if nowMs >= newest.stamp.timeMs &+ intervalMs {
-            cause.reason = "scheduled"
+            cause.reason = Self.scheduledReason
         } else {
             return nil
         }
