@@ -39,12 +39,23 @@ final class MockServer: Sendable {
     private let replies: [Reply]
     private let received = Mutex<[Request]>([])
     private let port = Mutex(0)
+    /// The connections that `cutAfter` will close; nil if it closes them immediately.
+    private let heldCuts = Mutex<[any Channel]?>(nil)
 
     private init(_ replies: [Reply]) { self.replies = replies }
 
     var requests: [Request] { received.withLock { $0 } }
     var lines: [String] { requests.map(\.line) }
     var authority: String { "127.0.0.1:\(port.withLock { $0 })" }
+
+    /// Delays the effect of `cutAfter` until `releaseCuts`, because a client may discard a body that it has not read yet.
+    func holdCuts() { heldCuts.withLock { $0 = [] } }
+
+    func releaseCuts() { for channel in heldCuts.withLock({ $0.take() }) ?? [] { channel.close(promise: nil) } }
+
+    private func cut(_ channel: any Channel) {
+        if heldCuts.withLock({ $0?.append(channel) }) == nil { channel.close(promise: nil) }
+    }
 
     static var limits: S3Limits {
         var limits = S3Limits()
@@ -93,7 +104,7 @@ final class MockServer: Sendable {
             let fields = HTTPHeaders(headers.map { ($0, $1) } + [("content-length", "\(body.count)")])
             send(.head(.init(version: .http1_1, status: .init(statusCode: status), headers: fields)))
             let part = HTTPServerResponsePart.body(.byteBuffer(ByteBuffer(bytes: body.prefix(cutAfter ?? .max))))
-            channel.writeAndFlush(part).whenComplete { _ in if cutAfter != nil { channel.close(promise: nil) } }
+            channel.writeAndFlush(part).whenComplete { [self] _ in if cutAfter != nil { cut(channel) } }
             if cutAfter == nil { send(.end(nil)) }
         case .trickle:
             send(.head(.init(version: .http1_1, status: .ok)))

@@ -128,11 +128,20 @@ import Testing
             return .answer(206, Array(whole[start...]), headers: ["etag": tag, "content-range": range])
         }
         try await MockServer.run(.answer(200, whole, headers: ["etag": "\"1\""], cutAfter: 3 << 20), rest) { server in
+            var received: [UInt8] = []
+            func download() async throws {
+                server.holdCuts()
+                try await server.store().download("a") { piece in
+                    received += piece
+                    server.releaseCuts()
+                }
+            }
             if tag == "\"1\"" {
-                let isSame = try await Data(server.store().get("a")) == Data(whole)
+                try await download()
+                let isSame = Data(received) == Data(whole)
                 #expect(isSame)
             } else {
-                await failure(.invalid, saying: "replaced") { _ = try await server.store().get("a") }
+                await failure(.invalid, saying: "replaced") { try await download() }
             }
             #expect(server.requests.map { $0["if-match"] } == [nil, "\"1\""])
         }
