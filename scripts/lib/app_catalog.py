@@ -90,7 +90,7 @@ FRAMEWORKS = [
               "can repeat the job that it is deleting", 0, 1,
               packages="php-illuminate-queue php-illuminate-redis php-illuminate-events php-redis php-cli"),
     Framework("rspamd", None, ["python3 -m rspamd_app"], "Bayes classifier",
-              "recognizes every message that it reported as learned", 0, 0, packages="rspamd"),
+              "can lose the message that it is learning, because it ignores an error reply", 1, 0, packages="rspamd"),
 ]
 SENTINEL_FRAMEWORKS = [
     Framework("redis-py", TESTS, ["-m redis_py_app", "-m redis_py_app worker"], "queue on the master, results from replicas",
