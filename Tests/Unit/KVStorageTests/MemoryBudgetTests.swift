@@ -23,16 +23,16 @@ struct MemoryBudgetTests {
         harness.run()
     }
 
-    @Test func `evenly filled tablets with hints flush before the budget is used up`() throws {
+    @Test func `evenly filled tablets with indexes flush before the budget is used up`() throws {
         let shared = SharedResources(blockCacheBytes: 0, memtableBytesMax: 4 << 20)
         let tablets = try tablets(count: 4, sharing: shared)
-        var hadHints = false
+        var hadIndexes = false
         for number in 0..<3_000 {
             try put(number, into: tablets[number % 4])
-            hadHints = hadHints || tablets.allSatisfy { $0.tablet.active.hints.byteCount > 0 }
+            hadIndexes = hadIndexes || tablets.allSatisfy { $0.tablet.active.index.byteCount > 0 }
             try #require(shared.pressure < 0.9)
         }
-        #expect(hadHints)
+        #expect(hadIndexes)
     }
 
     @Test func `tablets still flush while a reader keeps half of the budget`() throws {

@@ -177,18 +177,17 @@ struct KeyList {
         return next == 0 ? 0 : newest(next)
     }
 
-    /// The newest version of `key` at or below `tag`; 0 if there is none.
-    ///
-    /// `guess` is an unverified hint for the key's anchor, or 0 for no hint.
+    /// The anchor of `key`; 0 if the key is absent.
     @inline(__always)
-    func find(_ key: ByteView, _ tag: UInt64, guess: UInt32 = 0) -> UInt32 {
-        var anchor = guess
-        if guess == 0 || compareBytes(self.key(guess), key) != 0 {
-            if self.anchor(after: Self.head) == 0 { return 0 }
-            let found = search(key, strictly: false)
-            guard found.isFound else { return 0 }
-            anchor = found.anchor
-        }
+    func anchor(of key: ByteView) -> UInt32 {
+        if anchor(after: Self.head) == 0 { return 0 }
+        let found = search(key, strictly: false)
+        return found.isFound ? found.anchor : 0
+    }
+
+    /// The newest version of an anchor's key at or below `tag`; 0 if there is none.
+    @inline(__always)
+    func version(of anchor: UInt32, atMost tag: UInt64) -> UInt32 {
         var node = newest(anchor)
         while self.tag(node) > tag {
             if node == anchor { return 0 }

@@ -9,13 +9,13 @@ import Synchronization
 /// would not fit. Keys grow up from the start and values down from the end, so that searches touch fewer cache lines.
 /// 3. The flush stores the last batch's mark with the data. Until then, the Raft log must be kept from the first
 /// batch's applied index.
-// SENDABLE: `list` and `hints` allow one writer and many readers. The writer's fields are used only on the home
+// SENDABLE: `list` and `index` allow one writer and many readers. The writer's fields are used only on the home
 // scheduler until sealing publishes them through the tablet's mutex. `ranges` and `expiries` have their own mutexes.
 final class Memtable: @unchecked Sendable {
     let id: UInt64
     let list: KeyList
     let capacity: Int
-    let hints: AnchorHints
+    let index: AnchorIndex
     let expiries = Mutex(MemtableExpiries())
 
     // Only the writer uses these fields until the memtable is sealed.
@@ -26,6 +26,7 @@ final class Memtable: @unchecked Sendable {
     /// Values grow downwards from the end of the arena.
     private var back: Int
     private(set) var entryCount = 0
+    private var keyCount = 0
     private(set) var tombstoneCount = 0
     private var expiringCount = 0
     /// The node that was stored last.
@@ -88,7 +89,7 @@ final class Memtable: @unchecked Sendable {
         precondition(capacity > KeyList.firstFree && capacity < Int(UInt32.max), "memtable of \(capacity) bytes")
         self.id = id
         self.capacity = capacity
-        hints = AnchorHints(arenaBytes: capacity)
+        index = AnchorIndex(arenaBytes: capacity)
         back = capacity
         self.mark = mark
         self.lastSequence = lastSequence
@@ -119,7 +120,7 @@ final class Memtable: @unchecked Sendable {
     /// The number of bytes that the memtable's indexes use outside the arena.
     ///
     /// Only the writer may read this property.
-    var indexBytes: Int { hints.byteCount &+ expiringCount &* MemtableExpiries.bytesPerEntry }
+    var indexBytes: Int { index.byteCount &+ expiringCount &* MemtableExpiries.bytesPerEntry }
 
     /// Adds the memtable's growth since the last call to the shared memory budget.
     ///
@@ -197,7 +198,8 @@ final class Memtable: @unchecked Sendable {
     /// Thread-safe.
     @inline(__always)
     func find(_ key: ByteView, hash: UInt64, _ tag: UInt64) -> UInt32 {
-        list.find(key, tag, guess: hints.guess(hash: hash))
+        let anchor = index.probe(hash: hash)?.anchor(of: key, in: list) ?? list.anchor(of: key)
+        return anchor == 0 ? 0 : list.version(of: anchor, atMost: tag)
     }
 
     /// Stores the prefetched anchors for the next batch.
@@ -221,6 +223,8 @@ final class Memtable: @unchecked Sendable {
             // The anchors may have been prefetched for a different batch, so verify the key.
             if anchor != 0, compareBytes(list.key(anchor), key) == 0 { return addVersion(anchor, key, tag, value) }
         }
+        let probe = index.probe(hash: hashKey(key))
+        if let anchor = probe?.anchor(of: key, in: list), anchor != 0 { return addVersion(anchor, key, tag, value) }
         if mayRelyOnCommon, list.compareCommon(key) != 0 { shortenCommonPrefix(key) }
         // Keys often arrive in sorted order, so compare with the last key before searching the tree.
         let order = lastAnchor == KeyList.head ? -1 : compareBytes(list.key(lastAnchor), key)
@@ -233,10 +237,7 @@ final class Memtable: @unchecked Sendable {
                 _ = descend(to: key)
                 plant(node)
             }
-            // Skip the lookup hints if keys arrive in sorted order. That indicates a bulk load, whose keys are rarely
-            // read back immediately.
-            if !isInOrder { noteAnchor(node, of: key) }
-            return
+            return noteKey(node, at: probe)
         }
         let (before, next, isFound) = descend(to: key)
         if isFound { return addVersion(before, key, tag, value) }
@@ -246,7 +247,7 @@ final class Memtable: @unchecked Sendable {
         // miss.
         link(node, after: before, before: next != 0 ? next : list.anchor(after: before))
         plant(node)
-        noteAnchor(node, of: key)
+        noteKey(node, at: probe)
     }
 
     /// Records the expiry time of the most recently inserted entry.
@@ -260,11 +261,14 @@ final class Memtable: @unchecked Sendable {
         expiries.withLock { $0.add(lastNode, moment: moment, sequence: sequence) }
     }
 
+    /// Adds a newly linked key to the index.
+    ///
+    /// There is no index while keys arrive in order. That indicates a bulk load, whose keys are rarely read back soon.
     @inline(__always)
-    private func noteAnchor(_ anchor: UInt32, of key: ByteView) {
-        // Do not record lookup hints while the memtable is nearly empty. They would increase the memtable's memory use
-        // by over 50 %.
-        if isWorthPrefetching, used > capacity / 16 { hints.note(anchor, hash: hashKey(key)) }
+    private func noteKey(_ anchor: UInt32, at probe: AnchorIndex.Probe?) {
+        keyCount &+= 1
+        probe?.add(anchor)
+        if !isInOrder { index.grow(toHold: keyCount, of: list) }
     }
 
     /// Stores the base sequence; entries store only their offset from it.
@@ -283,12 +287,9 @@ final class Memtable: @unchecked Sendable {
     /// Adds a newer version to the chain of an existing key.
     @inline(__always)
     private func addVersion(_ anchor: UInt32, _ key: ByteView, _ tag: UInt64, _ value: ByteView) {
-        isInOrder = false
+        if exchange(&isInOrder, with: false) { index.grow(toHold: keyCount, of: list) }
         let older = list.newest(anchor)
         precondition(list.tag(older) < tag, "version \(tag) after \(list.tag(older))")
-        // Store the lookup hint again. The key may have been inserted before hints were enabled, or a colliding key may
-        // have overwritten its hint.
-        noteAnchor(anchor, of: key)
         if rewriting.covers(key), overwrite(older, tag, value) { return }
         let node = storeNode(key, tag, value, flag: KeyList.versionBit)
         list.link(node).initialize(to: Atomic(older))

@@ -3,7 +3,7 @@ import CMemory
 /// Prefetches the values of upcoming reads into the CPU cache.
 ///
 /// A read follows up to five pointers, and each can miss the cache. This type advances all reads one pointer at a time,
-/// so that their misses overlap. It uses only `AnchorHints`, and modifies nothing.
+/// so that their misses overlap. It uses only the `AnchorIndex`, and modifies nothing.
 ///
 /// Collect keys with `Tablet.announceRead`, call `run`, and then read. Reuse the instance, which keeps its memory. Not
 /// thread-safe.
@@ -15,28 +15,28 @@ package struct ReadPrefetch {
 
     private struct Read {
         let list: KeyList
-        let slot: AnchorHints.Slot
+        let probe: AnchorIndex.Probe
         var node: UInt32 = 0
     }
 
     private var reads: [Read] = []
-    /// Retains the memtables, which own the key lists and hint slots that the collected reads point to.
+    /// Retains the memtables, which own the key lists and buckets that the collected reads point to.
     private var memtables: [Memtable] = []
 
     package init() {}
 
     mutating func add(_ key: ByteView, in memtable: Memtable) {
-        guard let slot = memtable.hints.slot(hash: hashKey(key)) else { return }
-        reads.append(Read(list: memtable.list, slot: slot))
+        guard let probe = memtable.index.probe(hash: hashKey(key)) else { return }
+        kv_prefetch(probe.bucket)
+        reads.append(Read(list: memtable.list, probe: probe))
         memtables.append(memtable)
     }
 
     /// Prefetches the values of the collected keys, and clears the list.
     package mutating func run() {
         reads.withUnsafeMutableBufferPointer { reads in
-            for read in reads { kv_prefetch(read.slot) }
             for position in reads.indices {
-                reads[position].node = reads[position].slot.pointee.load(ordering: .acquiring)
+                reads[position].node = reads[position].probe.guess
                 kv_prefetch(reads[position].list.link(reads[position].node))
             }
             for read in reads where read.node != 0 { kv_prefetch(read.list.row(read.node)) }

@@ -1,3 +1,5 @@
+import CMemory
+
 /// Prefetches the memtable search paths of upcoming writes to several tablets.
 ///
 /// This lets CPU cache misses overlap, even if each tablet's batch is small. Pass each batch to `Tablet.announce`, call
@@ -6,7 +8,7 @@ package struct WritePrefetch {
     private static let bytesKept = 1 << 20
 
     private var keys: [UInt8] = []
-    private var walks: [(list: KeyList, offset: Int, count: Int, guess: UInt32)] = []
+    private var walks: [(list: KeyList, offset: Int, count: Int, probe: AnchorIndex.Probe?)] = []
     /// The anchor that each search found; 0 if the key is absent.
     private var anchors: [UInt32] = []
     /// The memtables to search, each with its number of keys.
@@ -16,10 +18,9 @@ package struct WritePrefetch {
 
     mutating func add(_ batch: StagedBatch, to memtable: Memtable) {
         let before = walks.count
-        let list = memtable.list
         var cursor = WriteBatchCursor(batch.bytes)
         while cursor.next({ _, key, _ in
-            walks.append((list, keys.count, key.count, memtable.hints.guess(hash: hashKey(key))))
+            walks.append((memtable.list, keys.count, key.count, Self.probe(key, in: memtable)))
             keys.append(contentsOf: key.buffer)
         }) {}
         memtables.append((memtable, walks.count - before))
@@ -27,11 +28,20 @@ package struct WritePrefetch {
 
     mutating func add(_ prefix: UInt8, _ suffixes: [UnsafeRawBufferPointer], to memtable: Memtable) {
         for suffix in suffixes {
-            walks.append((memtable.list, keys.count, 1 + suffix.count, 0))
+            let (offset, count) = (keys.count, 1 + suffix.count)
             keys.append(prefix)
             keys.append(contentsOf: suffix)
+            let probe = keys.withView { Self.probe(ByteView($0.base + offset, count), in: memtable) }
+            walks.append((memtable.list, offset, count, probe))
         }
         memtables.append((memtable, suffixes.count))
+    }
+
+    @inline(__always)
+    private static func probe(_ key: ByteView, in memtable: Memtable) -> AnchorIndex.Probe? {
+        guard let probe = memtable.index.probe(hash: hashKey(key)) else { return nil }
+        kv_prefetch(probe.bucket)
+        return probe
     }
 
     /// Looks up all collected keys, and clears the list.
@@ -54,7 +64,7 @@ package struct WritePrefetch {
                 position &+= 1
                 return (walk.list, ByteView(bytes.base + walk.offset, walk.count))
             } guess: { number in
-                walks[number].guess
+                walks[number].probe?.guess ?? 0
             } found: { number, anchor in
                 anchors[number] = anchor
             }

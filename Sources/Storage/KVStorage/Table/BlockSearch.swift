@@ -1,3 +1,5 @@
+import CMemory
+
 /// Finds a key in a block without reconstructing the prefix-compressed keys.
 enum BlockSearch {
     enum Outcome {
@@ -23,9 +25,12 @@ enum BlockSearch {
         var nextRestart = restart + 1
         var restartAt = nextRestart < layout.restartCount ? layout.restart(nextRestart) : -1
         var position = layout.restart(restart)
-        var matched = 0
+        var (matched, hasPrefetched) = (0, false)
         while position < layout.limit {
             guard entry.parse(layout.base, position, layout.limit) else { return .corrupt }
+            if entry.shared > 0, !exchange(&hasPrefetched, with: true) {
+                prefetchEntries(ofSize: entry.end &- position, from: entry.end, to: restartAt, in: layout)
+            }
             if position == restartAt {
                 matched = 0
                 nextRestart += 1
@@ -58,6 +63,18 @@ enum BlockSearch {
             }
         }
         return .absent
+    }
+
+    /// Prefetches the heads of the entries up to the next restart point, if there is one, or else to the block's end.
+    ///
+    /// Each head tells where the next is, so their cache misses cannot overlap unless the positions are guessed.
+    /// Neighbouring rows tend to have the same size.
+    @inline(__always)
+    private static func prefetchEntries(ofSize size: Int, from start: Int, to restart: Int, in layout: BlockLayout) {
+        let (step, end) = (max(size, 64), restart < 0 ? layout.limit : min(restart, layout.limit))
+        for position in stride(from: start, to: min(end, start &+ 16 &* step), by: step) {
+            kv_prefetch(layout.base + position)
+        }
     }
 
     /// The index of the last restart point before (key, tag), or 0 if there is none.

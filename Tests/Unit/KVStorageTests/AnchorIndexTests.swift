@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVStorage
 
-struct AnchorHintsTests {
+struct AnchorIndexTests {
     private static let filler = [UInt8](repeating: 7, count: 40)
 
     private static func key(_ number: UInt64) -> [UInt8] { Array("key:\(number)".utf8) }
@@ -22,25 +22,22 @@ struct AnchorHintsTests {
         return node == 0 ? nil : EntryTag.sequence(memtable.list.tag(node))
     }
 
-    @Test func `a read finds the version of its moment, whether its hint is right, wrong or missing`() {
+    @Test func `a read finds the version of its moment, whether the index or the tree answers`() {
         let (memtable, random) = (Memtable(capacity: 2 << 20), SeededRandomness(seed: 4))
         var versions: [UInt64: [UInt64]] = [:]
         for sequence in UInt64(1)...12_000 {
-            let number = random.next() % 8_000
+            let number = random.next() % 5_400
             Self.put(number, sequence: sequence, into: memtable)
             versions[number, default: []].append(sequence)
         }
-        var hints = (right: 0, wrong: 0, missing: 0)
+        var answers = (found: 0, absent: 0, unknown: 0)
         var prefetch = ReadPrefetch()
         for number in UInt64(0)..<9_000 {
             Self.key(number).withView { key in
-                let guess = memtable.hints.guess(hash: hashKey(key))
-                if guess == 0 {
-                    hints.missing += 1
-                } else if compareBytes(memtable.list.key(guess), key) == 0 {
-                    hints.right += 1
-                } else {
-                    hints.wrong += 1
+                switch memtable.index.probe(hash: hashKey(key))?.anchor(of: key, in: memtable.list) {
+                case nil: answers.unknown += 1
+                case 0?: answers.absent += 1
+                default: answers.found += 1
                 }
                 prefetch.add(key, in: memtable)
             }
@@ -49,18 +46,32 @@ struct AnchorHintsTests {
                 #expect(Self.find(number, at: moment, in: memtable) == versions[number]?.last { $0 <= moment })
             }
         }
-        #expect(hints.right > 3_000 && hints.wrong > 100 && hints.missing > 100, "\(hints)")
+        #expect(
+            answers.found > 4_000 && answers.absent > 3_000 && (100..<1_000).contains(answers.unknown),
+            "\(answers)"
+        )
     }
 
-    @Test func `a small memtable has no hints, and those of a large one count against the budget`() {
+    @Test func `keys that came in order are indexed once one of them is overwritten`() {
+        let memtable = Memtable(capacity: 2 << 20)
+        for sequence in UInt64(1)...3_000 { Self.put(1_000 + sequence, sequence: sequence, into: memtable) }
+        #expect(memtable.index.byteCount == 0)
+        Self.put(2_000, sequence: 3_001, into: memtable)
+        #expect(memtable.index.byteCount > 0)
+        let found = (UInt64(1)...3_000).map { Self.find(1_000 + $0, at: 3_000, in: memtable) }
+        #expect(found == (UInt64(1)...3_000).map { $0 })
+    }
+
+    @Test func `a small memtable has no index, and that of a large one counts against the budget`() {
         let ledger = MemoryLedger()
         let memtable = Memtable(id: 1, capacity: 2 << 20, mark: TabletMark(), lastSequence: 0, ledger: ledger)
         for sequence in UInt64(1)...8_000 {
             Self.put(sequence &* 7919 % 10_000, sequence: sequence, into: memtable)
             memtable.chargeGrowth()
-            if sequence == 1_000 { #expect(ledger.memtableBytes == memtable.used) }
+            if sequence == 200 { #expect(ledger.memtableBytes == memtable.used) }
         }
-        #expect(ledger.memtableBytes == memtable.used + (2 << 20) / 32)
+        // Three tables, each with a header of one bucket.
+        #expect(ledger.memtableBytes == memtable.used + (3 + 256 + 1_024 + 4_096) * 32)
     }
 
     @Test(.timeLimit(.minutes(30))) func `another thread finds each key as soon as it was written`() {
