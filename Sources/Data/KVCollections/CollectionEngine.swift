@@ -10,8 +10,6 @@ package struct CommandOutcome {
     package var rest: Listing?
     /// How many bytes the command read.
     package var workBytes = 0
-    /// Whether the outcome depends on `CommandContext.secret`.
-    package var usesSecret = false
     package var allowanceUse = Allowance.Use.unused
 }
 

@@ -5,6 +5,7 @@ import Testing
 
 @Suite struct PackedEditTests {
     private static let scores = ["0", "-0", "1", "007", "-2.5", "inf", "-inf", "nan", "NX", "CH", ""]
+    private static let amounts = ["0", "1", "-1", "9", "-10", "99", "01", "+1", "1.0", "", "\(Int.max)", "\(Int.min)"]
 
     @Test(arguments: [0, 3, 128]) func `wherever the shortcut applies, its row and reply are the engine's`(
         limit: Int
@@ -25,7 +26,7 @@ import Testing
             #expect(run.last?.changes.pages.isEmpty == true)
         }
         let all: Set<CollectionCommand> = [
-            .hset, .sadd, .lpush, .rpush, .zadd, .hdel, .srem, .zrem, .lpop, .rpop, .lrem,
+            .hset, .hincrby, .sadd, .lpush, .rpush, .zadd, .hdel, .srem, .zrem, .lpop, .rpop, .lrem,
         ]
         #expect(taken == (limit == 0 ? [] : all))
     }
@@ -35,13 +36,15 @@ import Testing
             String(repeating: "m", count: [0, 1, 9, 130][random.below(4)]) + ["", "a", "b", "1"][random.below(4)]
         let value = String(repeating: "v", count: [0, 5, 126, 127, 700][random.below(5)])
         let score = scores[random.below(scores.count)]
+        let amount = amounts[random.below(amounts.count)]
         let commands: [(CollectionCommand, [String])] = [
             (.hset, ["h", member, value]), (.sadd, ["s", member]), (.lpush, ["l", member]), (.rpush, ["l", value]),
             (.zadd, ["z", score, member]), (.hset, ["h", member, value, "other", value]), (.sadd, ["s", member, "x"]),
             (.sadd, ["h", member]), (.hexpire, ["h", "100", "FIELDS", "1", member]), (.hdel, ["h", member]),
             (.lpop, ["l"]), (.zrem, ["z", member]), (.srem, ["s", member]), (.rpop, ["l"]), (.rpop, ["l", "1"]),
             (.lpush, ["l", member]), (.lrem, ["l", ["1", "-1", "0", "2"][random.below(4)], member]),
-            (.srem, ["s", member, "x"]), (.zrem, ["s", member]),
+            (.srem, ["s", member, "x"]), (.zrem, ["s", member]), (.hincrby, ["h", member, amount]),
+            (.hincrby, ["n", member, amount]), (.hset, ["n", member, amount]), (.hdel, ["n", member]),
         ]
         return commands[random.below(commands.count)]
     }

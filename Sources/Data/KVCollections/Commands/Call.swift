@@ -17,6 +17,8 @@ final class Call {
     var rest: Listing?
     /// The keyspace events that the command has recorded with `notice(_:_:)`.
     var notices: [(event: KeyEvent, key: Bytes)] = []
+    /// The stream that XADD has opened, which stays open for the rest of a series.
+    var appended: StoredStream?
     private var edited: [StoredCollection] = []
 
     init(_ command: CollectionCommand, _ arguments: [Bytes], _ workspace: Workspace) {
@@ -65,7 +67,6 @@ final class Call {
             changes: changes,
             rest: rest,
             workBytes: workspace.workBytes,
-            usesSecret: draws.isUsed || changes.idsUsed > 0,
             allowanceUse: workspace.allowance.use
         )
     }

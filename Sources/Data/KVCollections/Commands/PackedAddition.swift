@@ -1,7 +1,7 @@
 import KVBase
 package import KVRequests
 
-/// A fast path for an HSET, SADD, LPUSH, RPUSH or ZADD of one element, if the collection stays packed.
+/// A fast path for an HSET, HINCRBY, SADD, LPUSH, RPUSH or ZADD of one element, if the collection stays packed.
 ///
 /// SAFETY: it holds views into the request and the row; the caller keeps both alive and unchanged.
 package struct PackedAddition: PackedEdit {
@@ -15,10 +15,12 @@ package struct PackedAddition: PackedEdit {
     private var score: SortableScore?
     private var member: UnsafeRawBufferPointer
     private var value: UnsafeRawBufferPointer?
+    /// Whether the field's value is `number` as text, instead of `value`.
+    private var isSum = false
 
     package init?(_ request: CollectionRequest, on row: (kind: ValueKind, bytes: UnsafeRawBufferPointer)?) {
         switch request.command {
-        case .hset: type = .hash
+        case .hset, .hincrby: type = .hash
         case .sadd: type = .set
         case .lpush, .rpush: type = .list
         case .zadd: type = .sortedSet
@@ -32,6 +34,7 @@ package struct PackedAddition: PackedEdit {
         guard (try? readArguments(request.encodedArguments)) == true, (try? place(request.command)) == true else {
             return nil
         }
+        if request.command == .hincrby, (try? addToOldValue()) != true { return nil }
         guard count <= request.packedElementsMax, cellBytes <= CollectionFormat.packedBytesMax else { return nil }
     }
 
@@ -50,13 +53,13 @@ package struct PackedAddition: PackedEdit {
         if let value {
             // Write the field's flags byte, which is 0 because the field has no expiry time.
             writer.write(0)
-            writer.write(value)
+            if isSum { writer.write(decimal: number) } else { writer.write(value) }
         }
         writer.write(UnsafeRawBufferPointer(rebasing: cells[replaced.upperBound...]))
     }
 
     private var keyBytes: Int { member.count + (score == nil ? 0 : 8) }
-    private var valueBytes: Int { value.map { $0.count + 1 } ?? 0 }
+    private var valueBytes: Int { value.map { 1 + (isSum ? CellWriter.size(ofDecimal: number) : $0.count) } ?? 0 }
     private var cellBytes: Int {
         cells.count - replaced.count + CellWriter.size(ofField: keyBytes) + CellWriter.size(ofField: valueBytes)
     }
@@ -72,6 +75,20 @@ package struct PackedAddition: PackedEdit {
         member = try reader.readView()
         if type == .hash { value = try reader.readView() }
         return reader.isAtEnd
+    }
+
+    /// Turns the amount in `value` into the field's new value; returns false if the command must be refused.
+    private mutating func addToOldValue() throws -> Bool {
+        var old: Int64? = 0
+        if !replaced.isEmpty {
+            var cell = CellReader(UnsafeRawBufferPointer(rebasing: cells[replaced]))
+            _ = try cell.readView()
+            old = decimal(UnsafeRawBufferPointer(rebasing: try cell.readView().dropFirst()))
+        }
+        guard let old, let amount = value.flatMap(decimal) else { return false }
+        let (sum, overflows) = old.addingReportingOverflow(amount)
+        (number, isSum) = (Int(sum), true)
+        return !overflows
     }
 
     /// Finds the position at which the element must be written.

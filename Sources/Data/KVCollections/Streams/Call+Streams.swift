@@ -38,9 +38,8 @@ extension Call {
         if case .exactly(.zero) = wanted {
             throw ServiceError.refused("The ID specified in XADD must be greater than 0-0")
         }
-        guard let stream = try stream(arguments[0]) ?? (options.createsStream ? createStream(arguments[0]) : nil) else {
-            return reply(.null)
-        }
+        appended = try appended ?? stream(arguments[0]) ?? (options.createsStream ? createStream(arguments[0]) : nil)
+        guard let stream = appended else { return reply(.null) }
         let id = try resolve(wanted, after: stream.state.lastID)
         try stream.changeState { ($0.lastID, $0.addedCount) = (id, $0.addedCount.incremented) }
         try stream.insert(StreamEntry(id, fields: fields))

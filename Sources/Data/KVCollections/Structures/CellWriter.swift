@@ -30,6 +30,25 @@ struct CellWriter {
     @inline(__always)
     static func size(ofField count: Int) -> Int { size(of: UInt64(count)) + count }
 
+    static func size(ofDecimal number: Int) -> Int {
+        var (size, rest) = (number < 0 ? 2 : 1, number.magnitude)
+        while rest >= 10 { (size, rest) = (size + 1, rest / 10) }
+        return size
+    }
+
+    /// Writes a number as text.
+    mutating func write(decimal number: Int) {
+        let end = offset + Self.size(ofDecimal: number)
+        precondition(end <= bytes.count, "a page is too short")
+        var rest = number.magnitude
+        for position in (offset..<end).reversed() {
+            bytes[position] = UInt8(ascii: "0") + UInt8(rest % 10)
+            rest /= 10
+        }
+        if number < 0 { bytes[offset] = UInt8(ascii: "-") }
+        offset = end
+    }
+
     /// Writes a varint.
     @inline(__always)
     mutating func write(_ number: UInt64) {

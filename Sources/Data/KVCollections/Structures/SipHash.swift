@@ -59,8 +59,6 @@ struct Draws {
         self.secondSeed = secondSeed
     }
 
-    var isUsed: Bool { count > 0 }
-
     mutating func next() -> UInt64 {
         count += 1
         return withUnsafeBytes(of: count.littleEndian) { SipHash.hash($0, seed: seed, secondSeed) }

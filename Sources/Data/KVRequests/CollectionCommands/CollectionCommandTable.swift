@@ -168,7 +168,8 @@ extension CollectionCommand.Group {
     ])
 
     package static let stream = Self(type: .stream, level: FeatureLevel.applications, [
-        Row(.xadd, -5, .write, [.quick, .shortReply], event: .xadd, "Appends an entry, and can trim the stream."),
+        Row(.xadd, -5, .write, [.quick, .shortReply, .joinsSeries], event: .xadd,
+            "Appends an entry, and can trim the stream."),
         Row(.xlen, 2, .read, [.quick, .shortReply], "Counts the entries."),
         Row(.xrange, -4, .read, [], reach: .countOption(default: .max), "Reads a range of entries."),
         Row(.xrevrange, -4, .read, [], reach: .countOption(default: .max),

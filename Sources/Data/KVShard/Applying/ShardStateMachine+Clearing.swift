@@ -26,7 +26,10 @@ extension ShardStateMachine {
         }
         let cleared = databases ?? .all
         collections.cleared.rawValue |= cleared.rawValue
-        if cleared == .all { (collections.pages, collections.arePagesCleared) = (PageChanges(), true) }
+        if cleared == .all {
+            (collections.pages, collections.earlierPages) = (PageChanges(), PageChanges())
+            collections.arePagesCleared = true
+        }
         withUnsafeBytes(of: cleared.rawValue.littleEndian) {
             if demand.contains(.changes) { events.append(.flush, $0) }
             recordChange(.flush, $0)

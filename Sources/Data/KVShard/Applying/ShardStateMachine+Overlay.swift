@@ -2,8 +2,8 @@ import KVBase
 import KVCollections
 import KVRequests
 
-// An overlay is a copy of the state machine that runs on a worker and never commits. The real state machine either
-// takes over the overlay's results, or executes the same commands again when it applies the log.
+// An overlay is a copy of the state machine that runs on a worker and never commits. The real state machine on
+// the same node takes over the overlay's results.
 
 extension ShardStateMachine {
     /// Prepares an entry that is not applied yet, reading the disk if necessary.
@@ -42,21 +42,17 @@ extension ShardStateMachine {
     func beginTrials(_ entry: EntryStamp) {
         precondition(isOnWorker, "only an overlay may block")
         begin(entry)
+        known.reserveCapacity(12)
+        arena.reserveCapacity(960)
     }
 
-    /// Starts executing the next entry speculatively.
-    ///
-    /// The previous entry's staged rows are kept, because they may not have reached the store yet.
-    ///
-    /// From now on, `mark.chainedHash` is out of date. If a command uses that hash, `hasUsedHash` is set and the caller
-    /// must discard the result.
+    /// Starts executing the next entry speculatively; `endTrials` must have ended the previous entry.
     func continueTrials(_ entry: EntryStamp) {
         (staged.appliedIndex, staged.loggedTime) = (entry.index, max(staged.loggedTime, entry.time))
-        collections.hasUsedHash = false
     }
 
     /// The memory used by the requests that `trial` has executed speculatively, in bytes.
-    var trialBytes: Int { arena.count + batch.byteCount + collections.byteCount }
+    var trialBytes: Int { arena.count + batch.byteCount + collections.byteCount + collections.earlierPages.byteCount }
 
     /// Like `trialBytes`, but counts each row, page and reply only once.
     var trialHeldBytes: Int { arena.count + collections.pages.byteCount }

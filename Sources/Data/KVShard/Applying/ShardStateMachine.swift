@@ -21,7 +21,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     package let shard: ShardID
     package let store: Store
     /// The tablet's applied state: index, term, revision, time and hash.
-    package private(set) var mark: TabletMark
+    package internal(set) var mark: TabletMark
 
     /// The commands of the current entry.
     var commands: [EntryCommand] = []
@@ -59,6 +59,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// The keys of the missing rows for which only the row header must be fetched, not the value.
     private(set) var missingHeads: Set<[UInt8]> = []
     var fetched = FetchedRows()
+    /// The changes that this node's leader executor has computed for coming entries, oldest first.
+    var computed: [ComputedChanges] = []
     var collections = CollectionStage()
     package var longPages = LongPages()
     /// The raised size limits for the commands that are currently running.
@@ -164,6 +166,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         guard entry.index > mark.appliedIndex else { return .skipped }
         if let prepared = fetched.prepared { return try adopt(prepared) }
         begin(entry)
+        if !computed.isEmpty { stageComputedChanges(in: payload) }
         defer {
             known.removeAll(keepingCapacity: true)
             requests.removeAll(keepingCapacity: true)
@@ -188,10 +191,16 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             replies.removeAll(keepingCapacity: true)
             return collections.needsWorker ? .needsWorker : .blocked(missing)
         }
-        if collections.byteCount > 0 { writeDeferredRows() }
-        if !recordedChanges.isEmpty { writeHistoryRows() }
+        completeBatch()
         isReady = true
         return .ready
+    }
+
+    /// Adds the rows that are written only at the end of an entry.
+    @inline(__always)
+    func completeBatch() {
+        if collections.byteCount > 0 { writeDeferredRows() }
+        if !recordedChanges.isEmpty { writeHistoryRows() }
     }
 
     /// Discards all staged changes, and starts an entry.

@@ -19,6 +19,8 @@ struct CollectionStage {
     static let rememberedBytesMax = 4 << 10
 
     var pages = PageChanges()
+    /// In an overlay, the pages that its earlier entries changed, which may not have reached the store yet.
+    var earlierPages = PageChanges()
     /// The total size of the changed pages and deferred key rows.
     var byteCount = 0
     /// The databases that this entry has cleared.
@@ -39,8 +41,6 @@ struct CollectionStage {
     var needsWorker = false
     /// Whether the entry wrote a spread collection with an unusually long key row; see `LongPages.hasLongRoot`.
     var hasLongRoot = false
-    /// Whether a staged change depends on the shard's chained hash.
-    var hasUsedHash = false
     /// Whether a command may read keys that its arguments do not name.
     ///
     /// If so, the writes to all keys must be tracked.
@@ -48,7 +48,7 @@ struct CollectionStage {
 
     mutating func goBack(to earlier: CollectionStage, keepsPages: Bool) {
         if !keepsPages { (pages, byteCount) = (earlier.pages, earlier.byteCount) }
-        (cleared, arePagesCleared) = (earlier.cleared, earlier.arePagesCleared)
+        (cleared, arePagesCleared, earlierPages) = (earlier.cleared, earlier.arePagesCleared, earlier.earlierPages)
     }
 }
 

@@ -50,7 +50,6 @@ extension ShardStateMachine {
         }
         collections.workBytes += outcome.workBytes
         allowance.use = max(allowance.use, outcome.allowanceUse)
-        if outcome.usesSecret, !outcome.changes.isEmpty { collections.hasUsedHash = true }
         switch outcome.result {
         case .failure(let refusal): return failed(refusal)
         case .success(let result):
@@ -115,6 +114,7 @@ extension ShardStateMachine: CollectionRows {
     @_specialize(where Store == BorrowedRows)
     package func page(_ key: PageKey) throws -> [UInt8]? {
         if let page = collections.pages[key] { return page }
+        if isOnWorker, let page = collections.earlierPages[key] { return page }
         return collections.arePagesCleared ? nil : try reader.page(key, memoryOnly: !isOnWorker)
     }
 }

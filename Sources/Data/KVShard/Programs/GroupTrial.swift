@@ -25,10 +25,13 @@ package final class GroupTrial<Store: RowStore> {
         case otherGroup
     }
 
-    /// The overlays are reused for the next round only if they hold at most this many bytes.
+    /// The overlays are reused for the next round only within these limits, since ending a round visits all their rows.
     private static var continuedBytesMax: Int { 2 << 20 }
+    private static var continuedRowsMax: Int { 2_048 }
 
     package private(set) var stamp: EntryStamp
+    private var demand: EventDemand = []
+    private var hasEnded = false
     /// Whether the current round started while the previous round's log entry was still unapplied.
     private(set) var isContinued = false
     /// Whether any job has been rolled back.
@@ -90,6 +93,21 @@ package final class GroupTrial<Store: RowStore> {
     package var canContinue: Bool {
         !hasUndone && !needsParts
             && overlays.values.reduce(copiedBytes) { $0 + $1.trialBytes } <= Self.continuedBytesMax
+            && overlays.values.reduce(0) { $0 + $1.known.count } <= Self.continuedRowsMax
+    }
+
+    /// Chooses the keyspace events of the current round, before its first job.
+    ///
+    /// Events that need extra reads are left out, because those reads would count against the limits of a job.
+    package func recordEvents(_ wanted: EventDemand) {
+        demand = wanted.intersection(.changes)
+        for overlay in overlays.values { overlay.demand = demand }
+    }
+
+    /// Ends the round, and returns the changes of the shards whose overlays are left.
+    package func endRound() -> [ComputedChanges] {
+        hasEnded = true
+        return overlays.values.compactMap { $0.endTrials() }
     }
 
     /// Starts another round on the same overlays.
@@ -97,10 +115,10 @@ package final class GroupTrial<Store: RowStore> {
     /// Its log entry must directly follow the previous round's entry.
     package func continueRound(_ next: EntryStamp) {
         precondition(
-            !hasUndone && next.index == stamp.index + 1,
+            hasEnded && !hasUndone && next.index == stamp.index + 1,
             "the overlays do not have the state before this entry"
         )
-        (stamp, isContinued, writtenBytes) = (next, true, 0)
+        (stamp, isContinued, hasEnded, writtenBytes) = (next, true, false, 0)
         writes.removeAll(keepingCapacity: true)
         for overlay in overlays.values { overlay.continueTrials(next) }
     }
@@ -199,7 +217,7 @@ package final class GroupTrial<Store: RowStore> {
             throw failing(with: ServiceError(.moving, "shard \(shard) is moving to another group; try again"))
         }
         let overlay = ShardStateMachine(overlaying: seed)
-        overlay.allowance = Allowance(bytes: limits.bytesMax)
+        (overlay.allowance, overlay.demand) = (Allowance(bytes: limits.bytesMax), demand)
         overlay.beginTrials(stamp)
         do {
             for write in writes where write.shard == shard {
@@ -256,7 +274,6 @@ package final class GroupTrial<Store: RowStore> {
                 return false
             }
             guard let isChanged else { throw limits.tooMuchWork }
-            if isContinued, overlay.collections.hasUsedHash { throw Self.startsOver }
             spend(overlay.trialWork - before)
             heldBytes += overlay.trialHeldBytes - held
             if heldBytes > limits.heldBytesMax { fail(limits.tooLarge) }

@@ -73,11 +73,14 @@ final class ScriptCache: Sendable {
 
     /// The SHA-1 of the source in lower-case hexadecimal; it only names the script, and is not used for security.
     static func digest(_ source: [UInt8]) -> String {
-        let digits = Array("0123456789abcdef".utf8)
-        return String(
-            decoding: Digest.sha1(source).flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] },
-            as: UTF8.self
-        )
+        let hash = Digest.sha1(source)
+        return String(unsafeUninitializedCapacity: 2 * hash.count) { text in
+            for position in 0..<2 * hash.count {
+                let digit = position.isMultiple(of: 2) ? hash[position / 2] >> 4 : hash[position / 2] & 15
+                text[position] = digit < 10 ? UInt8(ascii: "0") + digit : UInt8(ascii: "a") + digit - 10
+            }
+            return 2 * hash.count
+        }
     }
 
     func find(_ digest: String, sentAt: UInt64? = nil) -> CachedScript? {

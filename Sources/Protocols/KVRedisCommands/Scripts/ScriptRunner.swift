@@ -4,6 +4,7 @@ import KVRequests
 import KVScript
 import KVService
 import NIOCore
+import Synchronization
 
 /// Runs scripts at a group's leader or at the coordinator, where no other write can change their keys during the run.
 ///
@@ -16,6 +17,10 @@ final class ScriptRunner: ProgramRunner {
     ///
     /// It is separate from the listener's cache, because clients can observe which scripts the listener has cached.
     private let scripts = ScriptCache()
+    /// Sessions between two runs; there is one for each worker that has run scripts at the same time.
+    private let idleSessions = Mutex<[RedisSession]>([])
+    /// A sequence of seeds for `math.random`, which saves a system call for each script.
+    private let lastSeed = Atomic(UInt64.random(in: .min ... .max))
 
     init(_ shared: RESPShared, _ eventLoop: any EventLoop) {
         self.shared = shared
@@ -48,6 +53,20 @@ final class ScriptRunner: ProgramRunner {
         return ProgramOutcome(answer: Array(output.readableBytesView), isCommitted: false)
     }
 
+    private func takeSession(for user: Principal?) -> RedisSession {
+        guard let session = idleSessions.withLock({ $0.popLast() }) else {
+            return RedisSession(detachedFrom: shared, loop, user: user)
+        }
+        session.authorization.begin(as: user)
+        return session
+    }
+
+    private func nextSeed() -> UInt64 {
+        let count = lastSeed.wrappingAdd(0x9e37_79b9_7f4a_7c15, ordering: .relaxed).newValue
+        let product = count.multipliedFullWidth(by: count ^ 0xd6e8_feb8_6659_fd93)
+        return product.high ^ product.low
+    }
+
     private func run(_ program: ScriptProgram, on keys: any ProgramKeys) -> ScriptOutcome {
         // If no login is required, an unknown user would otherwise get the rights of an anonymous client.
         if let user = program.user, let control = shared.authenticator?.control, !control.isRequired,
@@ -55,13 +74,15 @@ final class ScriptRunner: ProgramRunner {
         {
             return .failure("TRYAGAIN the node that runs the script does not know this login, so nothing was done")
         }
-        let session = RedisSession(detachedFrom: shared, loop, user: program.user)
+        let session = takeSession(for: program.user)
+        // A pass leaves its inputs in the session.
+        defer { if keys.seed == nil { idleSessions.withLock { $0.append(session) } } }
         let (view, seed) = (LeaderKeys(keys, session.service, program.order), keys.seed)
         if let seed { session.destination.beginPass(PassInputs(time: keys.time, seed: seed)) }
         let settings = shared.current(\.scripts)
         let host = ScriptHost(program.order, session, view, program.isBrief ? settings.brief : settings.full)
         host.traces = ScriptTraces()
-        let outcome = host.run(scripts.engine, seed: seed ?? .random(in: .min ... .max))
+        let outcome = host.run(scripts.engine, seed: seed ?? nextSeed())
         switch outcome {
         // These runs will be repeated, so they leave no traces.
         case .answer(let answer, _) where answer.count > program.answerBytesMax ?? .max: return outcome

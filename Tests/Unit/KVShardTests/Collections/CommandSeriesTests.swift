@@ -37,6 +37,13 @@ struct CommandSeriesTests {
             case ("list", false): [(.lpop, []), (.rpop, ["\(below(9))"]), (.rpushx, [member])]
             case ("set", true): [(.sadd, [member, number])]
             case ("set", false): [(.srem, [member]), (.srem, [number])]
+            case ("stream", true):
+                [(.xadd, ["*", member, value]), (.xadd, ["MAXLEN", "~", "900", "*", member, value])]
+            case ("stream", false):
+                [
+                    (.xadd, ["MAXLEN", number, "*", member, value]), (.xadd, ["NOMKSTREAM", "*", member, ""]),
+                    (.xadd, [below(40) == 0 ? "1-1" : "1000-*", member, value]),
+                ]
             case (_, true):
                 [(.zadd, [number, member]), (.zadd, ["GT", "CH", number, member]), (.zincrby, [number, member])]
             case (_, false): [(.zrem, [member]), (.zpopmin, []), (.zpopmax, ["\(below(12))"])]
@@ -52,7 +59,7 @@ struct CommandSeriesTests {
         var pageCountMax = 0
         for round in 0..<40 {
             let payload = replicas[0].payload { batch in
-                for key in ["hash", "list", "set", "scores"] {
+                for key in ["hash", "list", "set", "scores", "stream"] {
                     for _ in 0..<below(70) {
                         let (command, words) = command(for: key, isGrowing: below(10) < (round < 20 ? 9 : 1), below)
                         batch.collection(command, words.map { Array($0.utf8) }, tag: 0)

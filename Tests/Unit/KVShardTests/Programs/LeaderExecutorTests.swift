@@ -1,6 +1,7 @@
 import KVBase
 import KVCollections
 import KVRequests
+import KVSimulation
 import Testing
 
 @testable import KVShard
@@ -16,7 +17,17 @@ extension RequestBatch {
 
 extension GroupTrial {
     fileprivate func continueWithNextEntry() {
+        _ = endRound()
         continueRound(EntryStamp(index: stamp.index + 1, term: stamp.term, time: stamp.time))
+    }
+}
+
+extension KeyEvents {
+    /// The events that `EventDemand.changes` promises; the others appear only if a row happens to be known.
+    fileprivate var sorted: [String] {
+        var found: [String] = []
+        visit { found.append("\($0.name) \(String(decoding: $1, as: UTF8.self))") }
+        return found.filter { !$0.hasPrefix("new ") && !$0.hasPrefix("expired ") }.sorted()
     }
 }
 
@@ -31,7 +42,10 @@ private final class ExecutorHarness {
 
     var limits = AtomicLimits()
 
-    init() { bench = ApplyBench(stores) }
+    init(keepsHistory: Bool = false) {
+        if keepsHistory { for store in stores { store.change { $0.mark.flags.insert(.keepsHistory) } } }
+        bench = ApplyBench(stores)
+    }
 
     static func shard(_ slot: Slot) -> ShardID { ShardID(UInt32(slot.rawValue / 8_192)) }
 
@@ -268,15 +282,106 @@ private final class ExecutorHarness {
     }
 
     @Test(arguments: [true, false])
-    func `a continued trial hands back a change that depends on the hash of the last entry`(isDraw: Bool) throws {
-        try harness.call(.sadd, "{a}set x y z")
+    func `a continued trial knows the hash of the entry before it`(isDraw: Bool) throws {
+        try harness.call(.sadd, "{a}set a b c d e f g h i j k l")
         let trial = harness.makeTrial()
-        _ = harness.decide(on: trial) { $0.increment("{a}count") }
+        let first = harness.decide(on: trial) { $0.increment("{a}count") }.payload
         trial.continueWithNextEntry()
-        let (answer, payload) = harness.decide(on: trial) {
-            $0.collection(isDraw ? .spop : .sadd, words(isDraw ? "{a}set" : "{a}set \(many)"), tag: 0)
+        let (answer, second) = harness.decide(on: trial) {
+            $0.collection(isDraw ? .spop : .sadd, words(isDraw ? "{a}set 5" : "{a}set \(many)"), tag: 0)
         }
-        #expect((try? answer.get()) == nil && payload.isEmpty && trial.needsAppliedState && !trial.canContinue)
+        try harness.bench.apply(first)
+        #expect(try harness.bench.apply(second).first?.reply.value == answer.get().value)
+    }
+
+    private func addRandomRequest(to batch: inout RequestBatch, _ below: (Int) -> Int) {
+        func key(_ name: String) -> String { ["{a}", "{b}"][below(2)] + name + "\(below(2))" }
+        switch below(13) {
+        case 0: batch.put(key("text"), "\(below(9))", .none, below(2) == 0 ? .none : .after(milliseconds: 4))
+        case 1: batch.increment(key("text"))
+        case 2: batch.delete(key(["text", "list", "hash"][below(3)]))
+        case 3: batch.get(key("text"))
+        case 4: batch.collection(.rpush, words(key("list") + " " + (below(4) == 0 ? many : "x")), tag: 0)
+        case 5: batch.collection(.lpop, words(key("list") + " \(below(40))"), tag: 0)
+        case 6: batch.across(.rpoplpush, key("list") + " " + key("list"))
+        case 7: batch.collection(.sadd, words(key("set") + " " + (below(4) == 0 ? many : "x")), tag: 0)
+        case 8: batch.collection(.spop, words(key("set") + " \(below(40))"), tag: 0)
+        case 9: batch.collection(.hincrby, words(key("hash") + " n 1"), tag: 0)
+        case 10: batch.put(key("hash"), "no hash", .none, .after(milliseconds: 2))
+        case 11: batch.expire(key("list"), .after(milliseconds: 9))
+        default: batch.collection(.xadd, words(key("stream") + " MAXLEN 50 * f v"), tag: 0)
+        }
+    }
+
+    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    func `a leader that keeps the computed changes ends up like a replica that runs the commands`(seed: UInt64) throws {
+        let (harness, replica) = (ExecutorHarness(keepsHistory: true), ExecutorHarness(keepsHistory: true))
+        let random = SeededRandomness(seed: seed)
+        func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
+        for side in [harness, replica] {
+            side.bench.applier.demand = seed.isMultiple(of: 2) ? .changes : []
+        }
+        var unapplied: [(payload: [UInt8], time: UInt64)] = []
+        var (trial, time, keptCount) = (GroupTrial<MemoryRowStore>?.none, harness.bench.time, 0)
+        func applyOldest() throws {
+            let (payload, time) = unapplied.removeFirst()
+            (harness.bench.time, replica.bench.time) = (time, time)
+            let replies = [try harness.bench.apply(payload), try replica.bench.apply(payload)]
+            try #require(harness.stores.map(\.mark) == replica.stores.map(\.mark))
+            #expect(harness.stores.map(\.rows) == replica.stores.map(\.rows))
+            #expect(harness.bench.applier.takeEvents().sorted == replica.bench.applier.takeEvents().sorted)
+            // Only the placeholder is answered, so no command has run.
+            #expect(replies[0] == replies[1].filter { $0.ordinal == 0 })
+            keptCount += replies[1].count - 1
+        }
+        for _ in 0..<120 {
+            time += UInt64(below(3))
+            if let last = trial, last.canContinue, below(6) > 0 {
+                last.continueRound(EntryStamp(index: last.stamp.index + 1, term: 3, time: time))
+            } else {
+                while !unapplied.isEmpty { try applyOldest() }
+                harness.bench.time = time
+                trial = harness.makeTrial()
+            }
+            let round = try #require(trial)
+            round.recordEvents(harness.bench.applier.demand)
+            for _ in 0..<below(8) { _ = harness.decide(on: round) { addRandomRequest(to: &$0, below) } }
+            var entry = EntryBuilder()
+            entry.appendAdvanceTime(shard: ShardID(UInt32(below(2))), epoch: Epoch(1))
+            for write in round.writes { entry.append(write.request, shard: write.shard, epoch: write.epoch) }
+            for changes in round.endRound() { harness.bench.applier[changes.shard]?.expect(changes) }
+            unapplied.append((entry.take(), time))
+            if unapplied.count > 1 { try applyOldest() }
+        }
+        #expect(keptCount > 150)
+    }
+
+    @Test(arguments: ["state", "events", "term"]) func `changes that were computed for another entry are ignored`(
+        difference: String
+    ) throws {
+        let trial = harness.makeTrial()
+        var payload = harness.decide(on: trial) { $0.increment("{b}count") }.payload
+        for changes in trial.endRound() { harness.bench.applier[changes.shard]?.expect(changes) }
+        if difference == "events" { harness.bench.applier.demand = .changes }
+        if difference == "state" { try harness.bench.run { $0.increment("{b}count") } }
+        if difference == "term" { payload = harness.bench.payload { $0.increment("{b}count", 7) } }
+        let (index, term) = (harness.bench.index + 1, Term(difference == "term" ? 4 : 3))
+        let entry = Entry(index: index, term: term, kind: .commands, time: 1_000, checksum: 0, payload: payload)
+        _ = try harness.bench.applier.apply(entry, wantsReplies: true)
+        #expect(harness.bench.answers().map(\.reply.integer) == [["state": 2, "events": 1, "term": 7][difference]])
+    }
+
+    @Test func `listeners for keyspace events do not use up a job's limit on reads`() throws {
+        let keys = (0..<8).map { "{\(["a", "b"][$0 % 2])}\($0)" }
+        for key in keys { try harness.run { $0.put(key, String(repeating: "x", count: 50_000)) } }
+        harness.limits.readBytesMax = 100_000
+        let trial = harness.makeTrial()
+        trial.recordEvents([.changes, .newKeys, .expiries])
+        let (answer, _) = harness.decide(on: trial) { batch in
+            for key in keys { batch.put(key, "short") }
+            batch.joinAcrossSlots(from: 0, tag: 0)
+        }
+        #expect(throws: Never.self) { try answer.get() }
     }
 
     @Test func `requests that span slots nest only two levels deep`() {

@@ -34,6 +34,8 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
     let trial: GroupTrial<Store>
     /// The writes of the last request that ran, if they are too large for one entry and must be logged in parts.
     var parted: PartedWrite?
+    /// The changes that the round's entry makes, which the leader need not compute again.
+    private(set) var changes: [ComputedChanges] = []
     private let millisecondsAhead: UInt64
 
     init(_ programs: [HeldRequest], _ trial: GroupTrial<Store>, millisecondsAhead: UInt64) {
@@ -49,6 +51,7 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
     /// At least one request runs, unless the first request must wait until the previous round's entry is applied.
     func run(_ runner: (any ProgramRunner)?, _ clock: some Clock) {
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
+        defer { changes = trial.endRound() }
         for program in programs {
             let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead)
             let writeCount = trial.writes.count

@@ -39,6 +39,7 @@ extension GroupReplica {
             continued ?? GroupTrial(id, shards.seeds, locate, stamp, limits: settings.atomicLimits),
             millisecondsAhead: millisecondsAhead
         )
+        round.trial.recordEvents(eventDemand)
         host.readers.submit { [weak self, home = host.home, clock = host.clock, runner = host.programRunner] in
             round.run(runner, clock)
             home.execute { [weak self] in
@@ -148,6 +149,7 @@ extension GroupReplica {
             return
         }
         proposals.wait(filled, index: proposed.index, term: proposed.term)
+        for changes in round.changes { (machine as? ShardGroupMachine)?.machine(of: changes.shard)?.expect(changes) }
         if round.trial.canContinue, proposed.index == round.stamp.index { executor.lastTrial = round.trial }
         counters.programs += UInt64(filled.origins.count)
         observer?.spannedSlots(self, count: round.outcomes.count(where: \.spansSlots))
