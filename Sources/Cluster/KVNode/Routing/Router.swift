@@ -25,16 +25,16 @@ final class Router: @unchecked Sendable {
     let calls: PeerCalls
     let parking: RequestParking
     private let log: Logger
-    private let lifecycle: Lifecycle
-    private let leaders: LeaderDirectory
-    private let controllerClient: ControllerClient
+    let lifecycle: Lifecycle
+    let leaders: LeaderDirectory
+    let controllerClient: ControllerClient
 
     let longMessages = LongMessages()
     /// The number of atomic multi-slot requests that this process has served as leader, by group.
     private(set) var multiSlotRequests: [GroupID: UInt64] = [:]
     var slotLoad = SlotLoad()
     private var proxies: OutgoingProxies
-    private var gate = FeatureGate()
+    var gate = FeatureGate()
     /// The sequence number to store in the next request's `Origin.arrival`.
     private var nextArrival: UInt64 = 0
 
@@ -112,7 +112,7 @@ final class Router: @unchecked Sendable {
         routePastGate(batch, to: sink)
     }
 
-    private func routePastGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+    func routePastGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
         if batch.joins, let rest = routingJoinedReads(copy batch, to: sink) { return routePastGate(rest, to: sink) }
         if let rest = batch.withoutOutgrown({ sink.complete($0, .failed(RequestBatch.outgrownError(bytes: $1))) }) {
             return routePastGate(rest, to: sink)
@@ -126,11 +126,14 @@ final class Router: @unchecked Sendable {
         }
         let first = takeArrivals(items.count)
         batch.bytes.withUnsafeBytes { bytes in
+            // Retaining a replica is slow, because it has weak references, so consecutive requests share one lookup.
+            var (id, group) = (GroupID?.none, GroupReplica?.none)
             for (arrival, item) in zip(first..., items) {
                 let start = Int(item.offset)
-                let request = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
+                let (request, owner) = locate(.init(rebasing: bytes[start..<(start + Int(item.length))]), item)
+                if owner != id { (id, group) = (owner, groups[owner]) }
                 let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: arrival)
-                route(request, item: item, origin: origin)
+                route(request, to: owner, group, origin: origin, isRetry: false)
             }
         }
         turnEnd.ask()
@@ -146,11 +149,23 @@ final class Router: @unchecked Sendable {
 
     /// Routes one request; the caller must then call `turnEnd.ask()`.
     func route(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, isRetry: Bool = false) {
+        let (request, owner) = locate(bytes, item)
+        route(request, to: owner, groups[owner], origin: origin, isRetry: isRetry)
+    }
+
+    @inline(__always)
+    private func locate(_ bytes: UnsafeRawBufferPointer, _ item: RequestBatch.Item) -> (RoutedRequest, GroupID) {
         let shard = cluster.shardMap.shard(of: item.slot)
         let owner = cluster.shardMap.owner(of: shard)
-        let group = groups[owner.group]
-        let request = RoutedRequest(bytes: bytes, item: item, shard: shard, epoch: owner.epoch)
-        switch Route.decide(facts(for: request, origin: origin, isRetry: isRetry, owner.group, group)) {
+        return (RoutedRequest(bytes: bytes, item: item, shard: shard, epoch: owner.epoch), owner.group)
+    }
+
+    /// Routes a request to a group; `group` is this node's replica of it, if any.
+    @inline(never)
+    private func route(_ request: RoutedRequest, to id: GroupID, _ group: GroupReplica?, origin: Origin, isRetry: Bool)
+    {
+        let (bytes, item) = (request.bytes, request.item)
+        switch Route.decide(facts(for: request, origin: origin, isRetry: isRetry, id, group)) {
         case .submit:
             slotLoad.count(item)
             group?.submit(request, origin: origin)
@@ -164,16 +179,16 @@ final class Router: @unchecked Sendable {
                 let text = "\(proxies.count) requests are already waiting for node \(leader); reduce the load"
                 return origin.fail(ServiceError(.overloaded, text))
             }
-            proxies.add(request, origin: origin, target: leader, group: owner.group, joinsPrevious: item.joinsPrevious)
+            proxies.add(request, origin: origin, target: leader, group: id, joinsPrevious: item.joinsPrevious)
         case .redirect(let leader):
             origin.fail(ServiceError(.notLeader, "node \(leader) leads this shard", leader: leader, slot: item.slot))
-        case .sendBack: origin.fail(leaders.notLeaderError(of: owner.group))
+        case .sendBack: origin.fail(leaders.notLeaderError(of: id))
         case .awaitLeader, .awaitTurn, .awaitFormerLeader: parking.wait(bytes, item: item, origin: origin)
         case .followEarlierWrites: parking.follow(bytes, item: item, origin: origin)
         case .awaitGroup, .awaitShard: parking.hold(bytes, item: item, origin: origin)
         case .refuseRetired: origin.fail(lifecycle.retirement ?? lifecycle.stoppingError)
         case .refuseNoReplica:
-            origin.fail(ServiceError(.unavailable, "group \(owner.group) has no replica on node \(settings.node)"))
+            origin.fail(ServiceError(.unavailable, "group \(id) has no replica on node \(settings.node)"))
         }
     }
 
@@ -515,81 +530,5 @@ final class Router: @unchecked Sendable {
     func noteNewLeaders(of changed: [GroupID]) {
         if cluster.routesByPlacement { sendForwarded() }
         for group in changed { proxies.leaderChanged(of: group, to: leaders.leader(of: group)) }
-    }
-
-    // MARK: Feature levels
-
-    private static func features(ofLevel level: UInt8) -> String {
-        guard level < FeatureLevel.installations else { return "the commands of Redis 8 and Valkey 9" }
-        guard level < FeatureLevel.transactions else { return "transactions and scripts across groups" }
-        guard level < FeatureLevel.largeWrites else { return "atomic writes of this size" }
-        return level <= FeatureLevel.collections
-            ? "hashes, lists, sets, sorted sets and bit commands"
-            : "keys of several slots, scripts at the leader, blocking commands, streams and databases"
-    }
-
-    func requestLargeWrites() throws(ServiceError) -> Bool {
-        guard !cluster.hasLargeWrites else { return true }
-        let level = FeatureLevel.largeWrites
-        controllerClient.tellController(try cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level)))
-        return false
-    }
-
-    /// Queues or refuses a batch that must wait for a feature level; returns false if the caller should route it.
-    private func stopsAtGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) -> Bool {
-        guard gate.holds(sink) || mustWait(batch) else { return false }
-        guard gate.requestCount < settings.leaderWaitersMax else {
-            let error = ServiceError(.overloaded, "too many requests are waiting for the feature level; try again")
-            for item in batch.items { sink.complete(item.tag, .failed(error)) }
-            return true
-        }
-        gate.waiting.append((copy batch, sink, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds))
-        retryGate()
-        return true
-    }
-
-    /// Whether a batch must wait for the cluster's feature level to rise.
-    ///
-    /// Reads change nothing, so they wait only if they could be forwarded to a node that runs an older release.
-    private func mustWait(_ batch: borrowing RequestBatch) -> Bool {
-        guard batch.featureLevel > cluster.featureLevel, !settings.plantedBugs.contains(.logsCollectionsEarly) else {
-            return false
-        }
-        return batch.items.contains { $0.featureLevel > cluster.featureLevel && $0.isWrite }
-            || cluster.connected.values.contains { $0.featureLevel < batch.featureLevel }
-    }
-
-    /// Retries the batches that wait for a feature level, and asks group 0 to raise the level if necessary.
-    ///
-    /// Batches that have waited too long fail.
-    func retryGate() {
-        guard !gate.isEmpty else { return }
-        let now = clock.monotonicNanoseconds
-        func raising(for batch: borrowing RequestBatch) -> Result<ControllerCommand, ServiceError> {
-            let level = batch.featureLevel
-            return Result { () throws(ServiceError) in
-                try cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level))
-            }
-        }
-        for (batch, sink, until) in exchange(&gate.waiting, with: []) {
-            if gate.holds(sink) || (mustWait(batch) && until > now && lifecycle.retirement == nil) {
-                gate.waiting.append((batch, sink, until))
-            } else if mustWait(batch), lifecycle.retirement == nil {
-                let error =
-                    if case .failure(let refusal) = raising(for: batch) { refusal } else { leaders.noLeaderError }
-                routePastGate(
-                    batch.limited(toLevel: cluster.featureLevel) { sink.complete($0, .failed(error)) },
-                    to: sink
-                )
-            } else {
-                routePastGate(batch, to: sink)
-            }
-        }
-        for level in Set(gate.waiting.map(\.batch.featureLevel)).ordered() where level > cluster.featureLevel {
-            if let command = try? cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level)) {
-                controllerClient.tellController(command)
-            }
-        }
-        turnEnd.ask()
     }
 }

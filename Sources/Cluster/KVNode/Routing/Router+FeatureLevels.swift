@@ -1,0 +1,82 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVRequests
+
+// Requests that wait for the cluster's feature level to rise.
+
+extension Router {
+    private static func features(ofLevel level: UInt8) -> String {
+        guard level < FeatureLevel.installations else { return "the commands of Redis 8 and Valkey 9" }
+        guard level < FeatureLevel.transactions else { return "transactions and scripts across groups" }
+        guard level < FeatureLevel.largeWrites else { return "atomic writes of this size" }
+        return level <= FeatureLevel.collections
+            ? "hashes, lists, sets, sorted sets and bit commands"
+            : "keys of several slots, scripts at the leader, blocking commands, streams and databases"
+    }
+
+    func requestLargeWrites() throws(ServiceError) -> Bool {
+        guard !cluster.hasLargeWrites else { return true }
+        let level = FeatureLevel.largeWrites
+        controllerClient.tellController(try cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level)))
+        return false
+    }
+
+    /// Queues or refuses a batch that must wait for a feature level; returns false if the caller should route it.
+    func stopsAtGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) -> Bool {
+        guard gate.holds(sink) || mustWait(batch) else { return false }
+        guard gate.requestCount < settings.leaderWaitersMax else {
+            let error = ServiceError(.overloaded, "too many requests are waiting for the feature level; try again")
+            for item in batch.items { sink.complete(item.tag, .failed(error)) }
+            return true
+        }
+        gate.waiting.append((copy batch, sink, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds))
+        retryGate()
+        return true
+    }
+
+    /// Whether a batch must wait for the cluster's feature level to rise.
+    ///
+    /// Reads change nothing, so they wait only if they could be forwarded to a node that runs an older release.
+    private func mustWait(_ batch: borrowing RequestBatch) -> Bool {
+        guard batch.featureLevel > cluster.featureLevel, !settings.plantedBugs.contains(.logsCollectionsEarly) else {
+            return false
+        }
+        return batch.items.contains { $0.featureLevel > cluster.featureLevel && $0.isWrite }
+            || cluster.connected.values.contains { $0.featureLevel < batch.featureLevel }
+    }
+
+    /// Retries the batches that wait for a feature level, and asks group 0 to raise the level if necessary.
+    ///
+    /// Batches that have waited too long fail.
+    func retryGate() {
+        guard !gate.isEmpty else { return }
+        let now = clock.monotonicNanoseconds
+        func raising(for batch: borrowing RequestBatch) -> Result<ControllerCommand, ServiceError> {
+            let level = batch.featureLevel
+            return Result { () throws(ServiceError) in
+                try cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level))
+            }
+        }
+        for (batch, sink, until) in exchange(&gate.waiting, with: []) {
+            if gate.holds(sink) || (mustWait(batch) && until > now && lifecycle.retirement == nil) {
+                gate.waiting.append((batch, sink, until))
+            } else if mustWait(batch), lifecycle.retirement == nil {
+                let error =
+                    if case .failure(let refusal) = raising(for: batch) { refusal } else { leaders.noLeaderError }
+                routePastGate(
+                    batch.limited(toLevel: cluster.featureLevel) { sink.complete($0, .failed(error)) },
+                    to: sink
+                )
+            } else {
+                routePastGate(batch, to: sink)
+            }
+        }
+        for level in Set(gate.waiting.map(\.batch.featureLevel)).ordered() where level > cluster.featureLevel {
+            if let command = try? cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level)) {
+                controllerClient.tellController(command)
+            }
+        }
+        turnEnd.ask()
+    }
+}
