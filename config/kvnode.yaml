@@ -312,10 +312,10 @@ log:
 
 # The memory of this node: docs/operations/sizing.md.
 # memory:
-  # The memory that caches, memtables and buffers share. If it is set, the block cache may use all that the
-  # others leave free. Leave room for the operating system's page cache.
+  # The memory that caches, memtables and buffers share. The block cache grows into what the others leave free,
+  # unless the machine runs short of memory. Leave room for the operating system's page cache.
   # Takes a size from 256MiB to 16TiB. Environment: KVNODE_MEMORY_LIMIT.
-  # Default: Half of the memory of the machine or the container, with a small block cache.
+  # Default: Half of the memory of the machine or the container.
   # limit: 4GiB
 
 # The storage engine; memory is shared by all tablets of this node.

@@ -2,15 +2,19 @@ import CMalloc
 import KVConfiguration
 import KVEnvironment
 import KVNode
+import KVPosix
 import KVRequests
 import NIOCore
 import Synchronization
 
 /// Keeps the process within its memory limit by measuring resident memory and resizing the cache and buffers.
 ///
-/// Resident memory includes allocations that no budget tracks, such as scripts and allocator overhead.
+/// Resident memory includes allocations that no budget tracks, such as scripts and allocator overhead. A large cache
+/// also gives way if the machine runs short of memory.
 final class MemoryKeeper: Sendable {
     static let interval = TimeAmount.milliseconds(250)
+    /// A bound on how much the cache can grow in one interval.
+    private static let growthBytesMax = 1 << 30
 
     let plan: MemoryPlan
     /// The memory for the buffers of all listeners.
@@ -44,14 +48,18 @@ final class MemoryKeeper: Sendable {
     func look() {
         let (resident, cached) = (Int(clamping: HostProcess.residentBytes), node.blockCacheBytes)
         resizeBuffers(to: plan.bufferCapacity(uncachedBytes: resident - cached, bufferedBytes: bufferedBytes))
-        let capacity = plan.cacheCapacity(residentBytes: resident, cachedBytes: cached)
-        let isShort = resident > plan.targetBytes
-        guard isShort || capacity < plan.blockCacheBytes || hasShrunk.load(ordering: .relaxed),
+        let withinLimit = plan.cacheCapacity(residentBytes: resident, cachedBytes: cached)
+        let isOverLimit = resident > plan.targetBytes
+        let mayOutgrow = withinLimit < min(plan.blockCacheBytes, cached + Self.growthBytesMax)
+        guard isOverLimit || mayOutgrow || cached > MemoryPlan.keptCacheBytes || hasShrunk.load(ordering: .relaxed),
             !isLooking.exchange(true, ordering: .acquiring)
         else { return }
-        hasShrunk.store(capacity < plan.blockCacheBytes, ordering: .relaxed)
         workers.submit { [self] in
-            node.resizeBlockCache(to: capacity, isShort: isShort)
+            let isLarge = cached > MemoryPlan.keptCacheBytes / 2
+            let available = isLarge ? Int(clamping: ProcessLimits.current.availableBytes) : .max
+            let capacity = min(withinLimit, plan.cacheCapacity(availableBytes: available, cachedBytes: cached))
+            hasShrunk.store(capacity < plan.blockCacheBytes, ordering: .relaxed)
+            node.resizeBlockCache(to: capacity, isShort: isOverLimit || capacity < cached)
             isLooking.store(false, ordering: .releasing)
         }
     }

@@ -48,6 +48,7 @@ extension NodeConfiguration {
         settings.keyspaceFlags = respLimits.keyspaceEvents.flatMap(KeyspaceFlags.init(letters:)) ?? []
         settings.blockCacheBytes = memory.blockCacheBytes
         settings.indexBytes = memory.indexBytes
+        settings.accessBytes = memory.accessBytes
         settings.logBytesInMemory = memory.logBytes
         settings.waitingBytesMax = memory.waitingBytes
         settings.replyBytesMax = memory.replyBytes

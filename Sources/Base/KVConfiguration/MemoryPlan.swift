@@ -1,14 +1,14 @@
 /// How a node divides its memory limit.
 ///
 /// Memtables, buffers, indexes and log entries each have a bound, and together these bounds fit into the limit. The
-/// block cache uses what they leave free, and shrinks when they grow.
+/// block cache uses what they leave free, and shrinks when they grow or the machine runs short of memory.
 package struct MemoryPlan: Sendable, Equatable {
     /// The smallest allowed memory limit, which still leaves enough buffer space for the largest command.
     package static let limitBytesMin = 256 << 20
     /// The memory set aside for the program's code, stacks and small tables.
     private static let baseBytes = 64 << 20
-    /// The block cache's size if `memory.limit` is not set; small, because the page cache also holds blocks.
-    private static let usualCacheBytes = 96 << 20
+    /// The part of the block cache that a node keeps even if the machine is short of memory.
+    package static let keptCacheBytes = 96 << 20
     /// The block cache's default share of `storage.memory_budget`.
     private static let budgetedCacheBytes = 256 << 20
     private static let usualMemtableBytes = 512 << 20
@@ -20,6 +20,12 @@ package struct MemoryPlan: Sendable, Equatable {
     package let memtableBytes: Int
     /// The block cache's maximum size; the cache shrinks if other components need the memory.
     package let blockCacheBytes: Int
+    /// The size of the table that records reads for eviction.
+    ///
+    /// Even a few keys touch many of its pages, so it is small unless a setting asks for more memory.
+    package let accessBytes: Int
+    /// The memory that the block cache leaves available on the machine, for the page cache and other programs.
+    private let spareBytes: Int
     /// The memory limit for the indexes and filters of open tables.
     package let indexBytes: Int
     /// The memory limit for the unfinished requests of all clients.
@@ -60,9 +66,11 @@ package struct MemoryPlan: Sendable, Equatable {
             blockCacheBytes = storage.blockCacheBytes ?? usual
             memtableBytes = budget - blockCacheBytes
         } else {
-            blockCacheBytes = storage.blockCacheBytes ?? (limit == nil ? Self.usualCacheBytes : shared)
+            blockCacheBytes = storage.blockCacheBytes ?? shared
             memtableBytes = min(shared / 3, limit == nil ? Self.usualMemtableBytes : .max)
         }
+        accessBytes = (limit == nil && claimed == 0 ? Self.keptCacheBytes : blockCacheBytes) / 4
+        spareBytes = min(machineBytes / 4, max(0, machineBytes - limitBytes) / 2)
         let rest = shared - memtableBytes
         bufferBytes = rest / 2
         indexBytes = rest / 4
@@ -92,6 +100,11 @@ package struct MemoryPlan: Sendable, Equatable {
     /// Computes the block cache's capacity from the process's resident memory and the cache's current size.
     package func cacheCapacity(residentBytes: Int, cachedBytes: Int) -> Int {
         min(blockCacheBytes, max(Self.cacheBytesMin, cachedBytes + targetBytes - residentBytes))
+    }
+
+    /// Computes the block cache's capacity from the memory that the machine or the container has available.
+    package func cacheCapacity(availableBytes: Int, cachedBytes: Int) -> Int {
+        min(blockCacheBytes, max(Self.keptCacheBytes, cachedBytes + min(availableBytes, 1 << 60) - spareBytes))
     }
 
     /// Computes the capacity of the request buffers, which always fits the largest write.

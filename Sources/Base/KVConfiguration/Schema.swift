@@ -267,10 +267,10 @@ enum Schema {
         .optionalBytes(
             "memory.limit",
             \.memoryLimitBytes,
-            "Half of the memory of the machine or the container, with a small block cache.",
+            "Half of the memory of the machine or the container.",
             MemoryPlan.limitBytesMin...1 << 44,
-            "The memory that caches, memtables and buffers share. If it is set, the block cache may use all that "
-                + "the others leave free. Leave room for the operating system's page cache."
+            "The memory that caches, memtables and buffers share. The block cache grows into what the others leave "
+                + "free, unless the machine runs short of memory. Leave room for the operating system's page cache."
         ),
         .bytes(
             "storage.memtable_bytes",

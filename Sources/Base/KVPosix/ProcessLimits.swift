@@ -42,6 +42,25 @@ package struct ProcessLimits {
         }.filter { $0 > 0 }.reduce(installed, min)
     }
 
+    /// The memory that the process could still get, within the machine and all enclosing cgroups.
+    ///
+    /// The page cache counts as available. The result is `UInt64.max` if the system does not tell.
+    package var availableBytes: UInt64 {
+        let kibibytes = read("/proc/meminfo").utf8.split(separator: UInt8(ascii: "\n"))
+            .first { $0.starts(with: "MemAvailable:".utf8) }
+            .flatMap { Self.numbers(in: Substring($0)).first }
+        return groups(of: "memory").compactMap { folder, isVersion2 -> UInt64? in
+            let limits = isVersion2 ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"]
+            guard let limit = limits.flatMap({ numbers(in: "\(folder)/\($0)") }).filter({ $0 > 0 }).min(),
+                let usage = numbers(in: "\(folder)/\(isVersion2 ? "memory.current" : "memory.usage_in_bytes")").first
+            else { return nil }
+            let pageCache = ["active_file ", "inactive_file "]
+                .compactMap { field((isVersion2 ? "" : "total_") + $0, in: "\(folder)/memory.stat") }
+                .reduce(UInt64(0)) { $0 + (UInt64($1) ?? 0) }
+            return limit - min(limit, usage - min(usage, pageCache))
+        }.reduce(kibibytes.map { $0 << 10 } ?? .max, min)
+    }
+
     /// The number of processors in the affinity mask, which also reflects a cpuset.
     private var affinity: Int? {
         field("Cpus_allowed:", in: "/proc/self/status")?.reduce(0) { $0 + ($1.hexDigitValue ?? 0).nonzeroBitCount }
@@ -64,8 +83,10 @@ package struct ProcessLimits {
     }
 
     /// Reads the numbers in a file, skipping `max` and `-1`, which mean no limit.
-    private func numbers(in path: String) -> [UInt64] {
-        read(path).split(whereSeparator: \.isWhitespace).compactMap { UInt64($0) }
+    private func numbers(in path: String) -> [UInt64] { Self.numbers(in: read(path)[...]) }
+
+    private static func numbers(in text: Substring) -> [UInt64] {
+        text.split(whereSeparator: \.isWhitespace).compactMap { UInt64($0) }
     }
 
     private func field(_ name: String, in path: String) -> Substring? {

@@ -7,8 +7,8 @@ struct MemoryPlanTests {
         MemoryPlan(try load(least, flags: flags).get().configuration, machineBytes: machineMiB << 20)
     }
 
-    @Test func `the default limit is half of the machine, with a small block cache`() throws {
-        #expect(try plan().limitBytes == 12 << 30 && plan().blockCacheBytes <= 128 << 20)
+    @Test func `the default limit is half of the machine, most of which the block cache may use`() throws {
+        #expect(try plan().limitBytes == 12 << 30 && plan().blockCacheBytes > 11 << 30)
         #expect(try plan(machineMiB: 300).limitBytes == MemoryPlan.limitBytesMin)
     }
 
@@ -48,6 +48,22 @@ struct MemoryPlanTests {
             plan.cacheCapacity(residentBytes: ($0 + 300) << 20, cachedBytes: 300 << 20) >> 20
         }
         #expect(capacities == [796, 396, 1])
+    }
+
+    @Test func `the cache leaves a quarter of the machine available, but keeps a small part`() throws {
+        func capacity(_ plan: MemoryPlan, availableMiB: Int) -> Int {
+            plan.cacheCapacity(availableBytes: availableMiB << 20, cachedBytes: 3_000 << 20) >> 20
+        }
+        #expect(
+            try [20_000, 7_144, 5_144, 0].map { try capacity(plan(), availableMiB: $0) } == [12_224, 4_000, 2_000, 96]
+        )
+        // A limit of 20 GiB leaves 4 GiB, and the cache yields only once half of that is gone.
+        #expect(try capacity(plan("memory.limit=20GiB"), availableMiB: 2_048) == 3_000)
+        #expect(try capacity(plan("storage.block_cache_bytes=8MiB"), availableMiB: 0) == 8)
+    }
+
+    @Test func `the record of reads is small unless a setting asks for memory`() throws {
+        #expect(try plan().accessBytes == 24 << 20 && plan("memory.limit=1088MiB").accessBytes == 256 << 20)
     }
 
     @Test func `buffers give way before the limit, and always hold the longest write`() throws {

@@ -8,6 +8,7 @@ import Testing
         mask: String = "ffffffff,ffffffff"
     ) -> ProcessLimits {
         var all = ["/proc/self/cgroup": groups, "/proc/self/status": "Name:\tkv\nCpus_allowed:\t\(mask)\nThreads:\t1"]
+        all["/proc/meminfo"] = "MemTotal:       900 kB\nMemFree:        100 kB\nMemAvailable:   500 kB\n"
         for (path, text) in files { all["/sys/fs/cgroup/" + path] = text + "\n" }
         return ProcessLimits { all[$0] ?? "" }
     }
@@ -20,6 +21,19 @@ import Testing
         for found in [limits("1:cpu:/\n0::/a", unlimited), ProcessLimits { _ in "" }] {
             #expect(found.processors(online: 16) == 16 && found.memoryBytes(installed: 900) == 900)
         }
+    }
+
+    @Test func `available memory is the least that the host and the cgroups have left, with their page cache`() {
+        #expect(ProcessLimits { _ in "" }.availableBytes == .max)
+        #expect(limits("0::/a", ["a/memory.max": "max", "a/memory.current": "7"]).availableBytes == 500 << 10)
+        let stat = "anon 600\ninactive_file 200\nactive_file 100"
+        let new = ["a/memory.max": "1000", "a/memory.current": "900", "a/memory.stat": stat]
+        #expect(limits("0::/a/b", new).availableBytes == 400)
+        let old = [
+            "memory/memory.limit_in_bytes": "1000", "memory/memory.usage_in_bytes": "1200",
+            "memory/memory.stat": "active_file 900\ntotal_inactive_file 50\ntotal_active_file 100",
+        ]
+        #expect(limits("4:memory:/", old).availableBytes == 0)
     }
 
     @Test func `the affinity limits the processors`() {

@@ -90,6 +90,7 @@ struct NodeOpener {
             blockCacheBytes: settings.blockCacheBytes,
             tablesOpenMax: settings.tablet.tablesOpenMax,
             indexBytesMax: settings.indexBytes,
+            accessBytesMax: settings.accessBytes,
             memtableBytesMax: min(settings.tablet.memoryBudgetBytes, Int(clamping: reserve.rules.memtableBytesMax)),
             reserve: reserve
         )

@@ -45,6 +45,8 @@ package struct NodeSettings: Sendable {
     ///
     /// If this is nil, the limit is derived from `blockCacheBytes`.
     package var indexBytes: Int?
+    /// The size of the table that records reads for eviction; if this is nil, it is derived from `blockCacheBytes`.
+    package var accessBytes: Int?
     /// How many bytes of recent log entries all groups together keep in memory.
     package var logBytesInMemory = Int.max
     /// A group's event loop is woken only if at least this many bytes of entries are waiting.

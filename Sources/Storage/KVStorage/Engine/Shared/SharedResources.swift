@@ -5,7 +5,7 @@ import Synchronization
 package final class SharedResources: Sendable {
     package let blockCache: BlockCache
     package let tableCache: SSTableCache
-    /// The recent uses of keys; it takes a quarter of the block cache's size, once an eviction policy needs it.
+    /// The recent uses of keys; it takes memory only once an eviction policy needs it.
     package let accesses: AccessTable
     /// How many bytes all memtables may take before the larger ones are sealed early.
     package let memtableBytesMax: Int
@@ -23,16 +23,17 @@ package final class SharedResources: Sendable {
     /// The minimum default budget for the indexes and filters of open tables.
     private static let tableBytesMin = 64 << 20
 
-    /// By default, `indexBytesMax` is half of the block cache, and at least 64 MiB.
+    /// By default, `indexBytesMax` is half of the block cache, and at least 64 MiB; `accessBytesMax` is a quarter.
     package init(
         blockCacheBytes: Int = 256 << 20,
         tablesOpenMax: Int = 512,
         indexBytesMax: Int? = nil,
+        accessBytesMax: Int? = nil,
         memtableBytesMax: Int = 512 << 20,
         reserve: DiskReserve? = nil
     ) {
         blockCache = BlockCache(bytesMax: blockCacheBytes)
-        accesses = AccessTable(bytesMax: blockCacheBytes / 4)
+        accesses = AccessTable(bytesMax: accessBytesMax ?? blockCacheBytes / 4)
         tableCache = SSTableCache(
             openMax: tablesOpenMax,
             bytesMax: indexBytesMax ?? max(Self.tableBytesMin, blockCacheBytes / 2)
