@@ -83,8 +83,8 @@ let libraries = [
     Library("apple/swift-protobuf", "1.39.0", ["SwiftProtobuf"], traits: []),
     Library("apple/swift-system", "1.8.1", ["SystemPackage"]),
     Library("grpc/grpc-swift-2", "2.4.3", ["GRPCCore"]),
-    // We need only the core of this package. On Linux the product …TransportServices is just that core, while …Posix
-    // also compiles X.509, RSA and a second BoringSSL.
+    // The tests' gRPC client needs only the core of this package. On Linux the product …TransportServices is just that
+    // core, while …Posix also compiles X.509, RSA and a second BoringSSL.
     Library("grpc/grpc-swift-nio-transport", "2.9.2", ["GRPCNIOTransportHTTP2TransportServices"]),
     Library("grpc/grpc-swift-protobuf", "2.4.1", ["GRPCProtobuf"]),
     Library("HdrHistogram/hdrhistogram-swift", "0.2.0", ["Histogram"]),
@@ -184,8 +184,7 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVAccess", "KVBase", "KVListening", "KVRequests", "KVService", "KVTelemetry", "GRPCCore",
-                "GRPCNIOTransportHTTP2TransportServices", "GRPCProtobuf", "Logging", "NIOCore", "NIOHPACK", "NIOHTTP2",
-                "NIOPosix", "SwiftProtobuf",
+                "GRPCProtobuf", "Logging", "NIOCore", "NIOHPACK", "NIOHTTP2", "NIOPosix", "SwiftProtobuf",
             ]
         ),
         Module(
@@ -357,9 +356,9 @@ let tree: [[Module]] = [
             "KVGRPCTests",
             .test,
             [
-                "KVAccess", "KVBase", "KVFakeService", "KVGRPC", "KVListening", "KVRequests", "KVTelemetry",
-                "KVTestSupport", "GRPCCore", "GRPCNIOTransportHTTP2TransportServices", "GRPCProtobuf", "Logging",
-                "NIOCore", "NIOEmbedded", "NIOHPACK", "NIOHTTP2", "NIOPosix", "SwiftProtobuf",
+                "KVAccess", "KVBase", "KVFakeService", "KVGRPC", "KVListening", "KVRequests", "KVSimulation",
+                "KVTelemetry", "KVTestSupport", "GRPCCore", "GRPCNIOTransportHTTP2TransportServices", "GRPCProtobuf",
+                "Logging", "NIOCore", "NIOEmbedded", "NIOHPACK", "NIOHTTP2", "NIOPosix", "SwiftProtobuf",
             ]
         ),
         Module(

@@ -12,8 +12,7 @@ import Testing
 
     private func written(_ writes: [[UInt8]]) throws -> [[UInt8]] {
         let channel = EmbeddedChannel()
-        let watch = ConnectionWatch(StreamSweeper(), GRPCSettings())
-        try channel.pipeline.syncOperations.addHandlers([watch, ConnectionFrames(watch)])
+        try channel.pipeline.syncOperations.addHandler(ConnectionFrames(CallTable(channel, .small()) { _, _ in }))
         for bytes in writes { channel.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil) }
         var found: [[UInt8]] = []
         while let bytes = try channel.readOutbound(as: ByteBuffer.self) { found.append(Array(buffer: bytes)) }

@@ -1,4 +1,5 @@
 import NIOCore
+import NIOHTTP2
 
 /// Handles stream resets and pings, because the HTTP/2 library closes a connection after 200 of either in 30 seconds.
 ///
@@ -12,7 +13,7 @@ final class ConnectionFrames: ChannelDuplexHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private let connection: ConnectionWatch
+    private let calls: CallTable
     private var reader = FrameReader()
     private var lastStream = LastStreamCorrection()
     private var pace = CancellationPace()
@@ -21,7 +22,7 @@ final class ConnectionFrames: ChannelDuplexHandler {
     private var isCancelling = false
     private var hasPonged = false
 
-    init(_ connection: ConnectionWatch) { self.connection = connection }
+    init(_ calls: CallTable) { self.calls = calls }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = Self.unwrapInboundIn(data)
@@ -32,6 +33,7 @@ final class ConnectionFrames: ChannelDuplexHandler {
             case .ping(let data): pong(data, context)
             }
         }
+        calls.noteDataFrames(bytes: reader.takeDataBytes())
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
@@ -44,7 +46,7 @@ final class ConnectionFrames: ChannelDuplexHandler {
     private func cancel(_ stream: UInt32) {
         pace.note(.now())
         isCancelling = true
-        connection.calls.first { $0.streamID == stream }?.cancel()
+        calls.reset(HTTP2StreamID(Int(stream)), .cancel)
         isCancelling = false
     }
 

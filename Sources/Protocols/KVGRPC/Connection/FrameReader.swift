@@ -3,6 +3,7 @@ import NIOCore
 /// The header of an HTTP/2 frame (RFC 9113, 4.1).
 struct FrameHead {
     static let bytes = 9
+    static let data: UInt8 = 0
     static let reset: UInt8 = 3
     static let ping: UInt8 = 6
     static let goAway: UInt8 = 7
@@ -43,6 +44,10 @@ struct FrameReader {
     private var left = prefaceBytes
     /// The first bytes of a frame, kept until enough has arrived to classify the frame.
     private var beginning = ByteBuffer()
+    private var dataBytes = 0
+
+    /// The size of the DATA frames that have begun since the last call, as flow control counts them.
+    mutating func takeDataBytes() -> Int { exchange(&dataBytes, with: 0) }
 
     /// The next part of `bytes`; nil if more input is needed.
     mutating func next(_ bytes: inout ByteBuffer) -> Part? {
@@ -69,6 +74,7 @@ struct FrameReader {
                 return take(head, &bytes)
             }
             left = FrameHead.bytes + head.length
+            if head.kind == FrameHead.data { dataBytes += head.length }
         }
         return bytes.readSlice(length: offset - start).flatMap { $0.readableBytes > 0 ? .other($0) : nil }
     }

@@ -61,7 +61,7 @@ extension Metadata {
         return given
     }
 
-    /// The call's `grpc-timeout`, which `StreamWatch` has already validated.
+    /// The call's `grpc-timeout`, which `CallOpener` has already validated.
     var grpcTimeout: GRPCTimeout? { first("grpc-timeout").flatMap(GRPCTimeout.init) }
 }
 

@@ -17,9 +17,6 @@ struct PlainCall {
             .removeElements, .popElements, .incrementElement,
         ].map { ($0.path, $0) }
     )
-    private static let ignored: Set<String> = [
-        ":authority", ":scheme", "user-agent", "accept-encoding", "grpc-accept-encoding",
-    ]
 
     /// Returns nil if the headers are invalid or do not qualify for the fast path.
     init?(_ headers: HPACKHeaders) {
@@ -34,7 +31,8 @@ struct PlainCall {
             case "grpc-timeout" where timeout == nil:
                 guard let timeout = GRPCTimeout(value) else { return nil }
                 self.timeout = timeout
-            default: guard Self.ignored.contains(name) else { return nil }
+            case ":authority", ":scheme", "user-agent", "accept-encoding", "grpc-accept-encoding": break
+            default: return nil
             }
         }
         guard let method, isPost, isGRPC, hasTrailers else { return nil }

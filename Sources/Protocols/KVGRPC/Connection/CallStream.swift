@@ -1,0 +1,276 @@
+import GRPCCore
+import KVRequests
+import NIOCore
+import NIOHPACK
+import NIOHTTP2
+
+/// Serves one call; its `CallStream` calls these methods on the connection's event loop.
+protocol CallHandler: AnyObject {
+    /// More input has arrived, or the input has ended.
+    func inputArrived()
+    /// All messages that were sent have been written to the socket.
+    func outputDrained()
+    /// The node is stopping, so a call without a natural end should end now.
+    func serverIsStopping()
+    /// The call has ended without the handler's status. This is the last event.
+    func callWasCut()
+}
+
+/// The limits that all calls of a listener share.
+final class CallLimits: Sendable {
+    let settings: GRPCSettings
+    /// The budget for answers that have not been written to a socket.
+    let unread: ByteBudget
+    /// The budget for partly received messages.
+    let unfinished: ByteBudget
+    let messageBytesMax: Int
+
+    init(_ settings: GRPCSettings, unread: ByteBudget, unfinished: ByteBudget, messageBytesMax: Int) {
+        (self.settings, self.unread, self.unfinished) = (settings, unread, unfinished)
+        self.messageBytesMax = messageBytesMax
+    }
+}
+
+/// The HTTP/2 stream of one call: it turns frames into messages and back, within the limits and timeouts.
+///
+/// The client's flow-control window is refilled only while the handler waits for input. A call therefore buffers at
+/// most one window and one message. `look` checks the deadlines, so streams need no timers.
+///
+/// Use it only on the connection's event loop.
+final class CallStream {
+    enum Input {
+        case message(ByteBuffer)
+        /// The handler will be told when more input has arrived.
+        case awaited
+        case ended
+    }
+
+    /// The time between a status and the reset of the stream, so that a client that is still sending sees the status.
+    static let refusalGrace = TimeAmount.seconds(2)
+    /// If other requests are waiting for memory, a call is ended once its client has stopped reading for this long.
+    private static let stallMax = TimeAmount.seconds(2)
+    /// Long messages are written in pieces of this size, so that a slow client's progress can be seen.
+    private static let pieceBytes = 64 << 10
+    /// A message starts with a compression flag and its length.
+    private static let prefixBytes = 5
+
+    let id: HTTP2StreamID
+    let connection: CallTable
+    let startedAt = NIODeadline.now()
+    /// Nil once the call has a status or is closed.
+    var handler: (any CallHandler)?
+    /// Whether the client may send no message for as long as it likes.
+    var mayBeSilent = false
+    /// Whether the client has closed its side of the stream.
+    private(set) var isInputOver: Bool
+    private(set) var unreadBytes = 0
+
+    private var received: ByteBuffer?
+    private var progress = MessageProgress()
+    private var unfinishedBytes = 0
+    /// The bytes by which the client's window has shrunk.
+    private var windowDebt = 0
+    /// Since when the handler has been waiting for its next message; nil if it is busy.
+    private var awaitedSince: NIODeadline?
+    /// When the client last made room for output, or the output began.
+    private var outputMovedAt = NIODeadline.distantPast
+    private var hasSentHeaders = false
+    /// Whether the call has a status or is closed.
+    private(set) var hasEnded = false
+    private var isClosed = false
+
+    init(_ id: HTTP2StreamID, isInputOver: Bool, on connection: CallTable) {
+        (self.id, self.isInputOver, self.connection) = (id, isInputOver, connection)
+        awaitedSince = startedAt
+    }
+
+    private var limits: CallLimits { connection.limits }
+
+    // MARK: Input
+
+    /// Takes the payload of a DATA frame; `paddingBytes` also count against the window.
+    func receive(_ bytes: ByteBuffer, paddingBytes: Int = 0, isLast: Bool) {
+        windowDebt += bytes.readableBytes + paddingBytes
+        isInputOver = isLast
+        guard !hasEnded else { return refillWindow() }
+        let count = progress.count
+        bytes.withUnsafeReadableBytes { progress.take($0) }
+        guard progress.longest <= limits.messageBytesMax else {
+            let text = "a message of \(progress.longest) bytes is over the limit of \(limits.messageBytesMax)"
+            return refuse(.resourceExhausted, "\(text); see limits.value_bytes")
+        }
+        if isLast, !progress.hasBegun, !mayBeSilent { return refuseWithoutMessage() }
+        if isLast || progress.count > count { forgetUnfinished() }
+        if progress.isInside, !isLast {
+            if unfinishedBytes == 0, mayBeSilent, awaitedSince != nil { awaitedSince = .now() }
+            unfinishedBytes += bytes.readableBytes
+            guard limits.unfinished.add(bytes.readableBytes) else {
+                let text = "the server's buffer for incomplete messages (\(limits.unfinished.bytesMax) bytes) is full"
+                return refuse(.resourceExhausted, "\(text); try again later")
+            }
+        }
+        if received == nil {
+            received = bytes
+        } else {
+            received?.discardReadBytes()
+            received?.writeImmutableBuffer(bytes)
+        }
+        handler?.inputArrived()
+    }
+
+    /// Takes the next message.
+    /// - Throws: if the rest of the input is unreadable.
+    func nextInput() throws(RPCError) -> Input {
+        guard let size = firstMessageBytes, size <= bufferedBytes else {
+            guard isInputOver else {
+                awaitInput()
+                return .awaited
+            }
+            guard bufferedBytes > 0 else { return .ended }
+            throw RPCError(code: .invalidArgument, message: "the call ended in the middle of a message")
+        }
+        guard let message = firstMessage else {
+            let text = "a message is compressed, but grpc-encoding names no compression"
+            throw RPCError(code: .internalError, message: text)
+        }
+        if size == bufferedBytes { received = nil } else { received?.moveReaderIndex(forwardBy: size) }
+        awaitedSince = nil
+        return .message(message)
+    }
+
+    /// The next message, which stays in the input; nil if it is incomplete or compressed.
+    var firstMessage: ByteBuffer? {
+        guard let size = firstMessageBytes, let start = received?.readerIndex,
+            received?.getInteger(at: start, as: UInt8.self) == 0
+        else { return nil }
+        return received?.getSlice(at: start + Self.prefixBytes, length: size - Self.prefixBytes)
+    }
+
+    var hasInput: Bool { bufferedBytes > 0 }
+
+    /// Whether input has arrived after the next message.
+    var hasSecondMessage: Bool { firstMessageBytes.map { $0 < bufferedBytes } ?? false }
+
+    func discardInput() { received = nil }
+
+    /// Lets the client send more; the handler calls this only if the buffered input is not enough.
+    func awaitInput() {
+        if awaitedSince == nil { awaitedSince = .now() }
+        refillWindow()
+    }
+
+    private var bufferedBytes: Int { received?.readableBytes ?? 0 }
+
+    /// The size of the next message with its prefix; nil if the prefix is incomplete.
+    private var firstMessageBytes: Int? {
+        received.flatMap { $0.getInteger(at: $0.readerIndex + 1, as: UInt32.self) }.map { Self.prefixBytes + Int($0) }
+    }
+
+    private func refillWindow() {
+        guard windowDebt >= connection.windowBytes / 2, !isInputOver, !isClosed else { return }
+        connection.write(.windowUpdate(windowSizeIncrement: exchange(&windowDebt, with: 0)), to: id)
+    }
+
+    private func forgetUnfinished() {
+        if unfinishedBytes > 0 { limits.unfinished.remove(exchange(&unfinishedBytes, with: 0)) }
+    }
+
+    // MARK: Output
+
+    /// Starts the response; without this call, it starts with the usual headers when they are needed.
+    func send(headers: HPACKHeaders) {
+        guard !hasEnded, !exchange(&hasSentHeaders, with: true) else { return }
+        connection.write(.headers(.init(headers: headers)), to: id)
+    }
+
+    /// Sends a message, and returns false if the call has ended.
+    @discardableResult
+    func send(message: [UInt8]) -> Bool {
+        guard !hasEnded else { return false }
+        let size = Self.prefixBytes + message.count
+        guard limits.unread.add(size) else {
+            limits.unread.remove(size)
+            let text = "the server's buffer for unread responses (\(limits.unread.bytesMax) bytes) is full"
+            refuse(.resourceExhausted, text)
+            return false
+        }
+        send(headers: .answered)
+        var bytes = ByteBufferAllocator().buffer(capacity: size)
+        bytes.writeMultipleIntegers(UInt8(0), UInt32(message.count))
+        bytes.writeBytes(message)
+        if unreadBytes == 0 { outputMovedAt = .now() }
+        unreadBytes += size
+        while let piece = bytes.readSlice(length: min(bytes.readableBytes, Self.pieceBytes)), piece.readableBytes > 0 {
+            // The pieces share the message's memory, so it is free only after the last one.
+            let freed = bytes.readableBytes == 0 ? size : 0
+            let written = connection.eventLoop.makePromise(of: Void.self)
+            written.futureResult.assumeIsolated().whenComplete { [self] _ in pieceLeft(freeing: freed) }
+            connection.write(.data(.init(data: .byteBuffer(piece))), to: id, promise: written)
+        }
+        return true
+    }
+
+    private func pieceLeft(freeing count: Int) {
+        limits.unread.remove(count)
+        unreadBytes -= count
+        outputMovedAt = .now()
+        if unreadBytes == 0 { handler?.outputDrained() }
+    }
+
+    /// Sends the call's status, and discards any further input.
+    func finish(_ trailers: HPACKHeaders) {
+        guard !hasEnded else { return }
+        var headers = trailers
+        if !hasSentHeaders, !trailers.contains(name: ":status") {
+            headers = .answered
+            headers.add(contentsOf: trailers)
+        }
+        end()
+        if unreadBytes == 0 { outputMovedAt = .now() }
+        connection.write(.headers(.init(headers: headers, endStream: true)), to: id)
+        refillWindow()
+    }
+
+    /// Ends the call with a status that does not come from its handler.
+    func refuse(_ code: Status.Code, _ text: String) {
+        let handler = handler
+        finish(HPACKHeaders(status: code, text))
+        handler?.callWasCut()
+    }
+
+    func refuseWithoutMessage() { refuse(.invalidArgument, "the call ended without a request message") }
+
+    // MARK: Ending
+
+    /// Resets the stream if its client has missed a deadline.
+    func look(_ now: NIODeadline) {
+        let settings = limits.settings
+        if hasEnded, !isInputOver, unreadBytes == 0 {
+            if outputMovedAt + Self.refusalGrace <= now { connection.reset(id, .noError) }
+            return
+        }
+        let owesInput = !isInputOver && !hasEnded && (!mayBeSilent || progress.isInside)
+        let isInputLate = owesInput && awaitedSince.map { $0 + settings.messageTimeout.amount <= now } == true
+        var patience = settings.writeTimeout.amount
+        if settings.replies?.needsRoom == true { patience = min(patience, Self.stallMax) }
+        let isOutputLate = (hasEnded || unreadBytes > 0) && outputMovedAt + patience <= now
+        if isInputLate || isOutputLate { connection.reset(id, .cancel) }
+    }
+
+    /// Releases the call's memory, because the stream is gone.
+    func didClose() {
+        let handler = handler
+        isClosed = true
+        end()
+        handler?.callWasCut()
+    }
+
+    private func end() {
+        (hasEnded, handler, received) = (true, nil, nil)
+        forgetUnfinished()
+    }
+}
+
+extension Duration {
+    var amount: TimeAmount { .nanoseconds(Int64(self / .nanoseconds(1))) }
+}
