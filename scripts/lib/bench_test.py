@@ -122,7 +122,7 @@ class CommandTest(Case):
         return {one.name: plan for one in measurements if (plan := one.plan(given))}
 
     def test_without_a_section_the_overview_runs(self):
-        self.assertEqual(list(self.plans("")), ["redis", "etcd", "spread", "large", "ycsb"])
+        self.assertEqual(list(self.plans("")), ["redis", "equal", "etcd", "spread", "large", "ycsb"])
 
     def test_a_section_does_not_overwrite_the_report(self):
         outputs = [command.parse(words)[0].output for words in ([], ["types"])]

@@ -4,6 +4,7 @@ import os
 import platform
 import re
 import resource
+import shutil
 import subprocess
 from collections.abc import Collection
 from pathlib import Path
@@ -34,6 +35,8 @@ def describe(folder: Path, programs: Collection[str]) -> dict[str, str]:
     for peer, program, pattern in (("Redis", "redis-server", r"v=(\S+)"), ("etcd", "etcd", "etcd Version:(.*)")):
         if program in programs:
             found[peer] = ask(program, "--version", pattern=pattern)
+    if "redis-server" in programs and shutil.which("valkey-server"):
+        found["Valkey"] = ask("valkey-server", "--version", pattern=r"v=(\S+)")
     return found
 
 

@@ -102,9 +102,9 @@ class Testbed(contextlib.ExitStack):
         cluster.start(timeout=90)
         return cluster
 
-    def redis(self, *flags: str, is_synced: bool = True) -> Store:
+    def redis(self, *flags: str, is_synced: bool = True, program: str = "redis-server") -> Store:
         persistence = ["--appendonly", "yes" if is_synced else "no", "--appendfsync", "always"]
-        port = self.enter_context(redis_server(*persistence, *flags, parent=self.folder))
+        port = self.enter_context(redis_server(*persistence, *flags, program=program, parent=self.folder))
         client = self.client(port)
         pid = int(client.call(b"INFO", b"server").partition(b"process_id:")[2].split()[0])
 

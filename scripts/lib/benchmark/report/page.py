@@ -14,7 +14,7 @@ STYLES = ["first", "second"]
 HEADLINES = {
     "redis/set-256": "durable SETs on 256 connections, relative to one Redis server",
     "etcd/put": "puts over the Redis protocol, relative to three etcd nodes over gRPC",
-    "large/get": "GETs with many keys in the page cache, relative to few keys",
+    "large/get": "GETs with many keys in the block cache, relative to few keys",
 }
 LATENCY_PLOTS = ["etcd/put", "large/set", "spread/set", "etcd/get", "large/get", "spread/get"]
 SETUP = ("The kv nodes, the peers and the load generator share this machine and one disk. kv syncs every write on a "

@@ -5,6 +5,7 @@ from benchmark.sections import (
     cluster,
     collection_types,
     engine,
+    equal_work,
     eviction,
     failures,
     messaging,
@@ -17,7 +18,7 @@ from benchmark.sections import (
 
 OVERVIEW = overview.MEASUREMENTS
 SECTIONS = {
-    "cluster": cluster.MEASUREMENTS,
+    "cluster": [*cluster.MEASUREMENTS, equal_work.EQUAL_WORK],
     "types": collection_types.MEASUREMENTS + messaging.MEASUREMENTS,
     "changes": changes.MEASUREMENTS,
     "eviction": eviction.MEASUREMENTS,

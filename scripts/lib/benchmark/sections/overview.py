@@ -11,9 +11,9 @@ from benchmark.loads import CONNECTIONS, kvbench, kvbench_load, run_of
 from benchmark.machine import metered
 from benchmark.measurement import Figures, Measurement, Plan, progress
 from benchmark.sections.cluster import REDIS
+from benchmark.sections.equal_work import EQUAL_WORK
 from benchmark.testbed import Target, Testbed, settle, store_of, target_of
 from local_cluster import ClusterError, LocalCluster
-from page_cache import tables_in_page_cache
 from process_usage import resident_bytes
 
 KEY_BYTES, VALUE_BYTES = 32, 256
@@ -101,12 +101,10 @@ def large(bed: Testbed, plan: Plan) -> Figures:
     tables, memtables = (leader.metric(name) / 1e6 for name in ("kv_table_bytes", "kv_memtable_bytes"))
     yield Figure("large/stored", "the leader's tables, relative to keys and values", tables / written, RATIO,
                  f"{written:,.0f} MB in {tables:,.0f} MB of tables and {memtables:,.0f} MB of memtables")
-    yield compare_sizes("get-as-loaded", "get", "GET, page cache as loading left it")
-    with tables_in_page_cache(leader) as is_locked:
-        figure = compare_sizes("get", "get", "GET, tables in the page cache")
-    if not is_locked:
-        figure.caveat = "The leader's tables could not be locked in the page cache. Locking needs root."
-    yield figure
+    yield compare_sizes("get-as-loaded", "get", "GET, while the block cache fills")
+    # A block holds 28 rows, so these reads reach 99 % of the blocks.
+    Strings(keys, "get").run(target_of(cluster), requests=keys // 6, pipeline=16)
+    yield compare_sizes("get", "get", "GET, after one key in six has been read")
     after_reads = resident_bytes(leader.pid) / 1e6
     yield compare_sizes("set", "set", "SET")
     peak = int(Path(f"/proc/{leader.pid}/status").read_text().split("VmHWM:")[1].split()[0]) * 1024 / 1e6
@@ -139,6 +137,7 @@ def ycsb(bed: Testbed, plan: Plan) -> Figures:
 measurement = partial(Measurement, rounds=3, seconds=2, disk_bytes=lambda plan: 4e9 * plan.scale)
 MEASUREMENTS = [
     replace(REDIS, rounds=3, workloads=[name for name in REDIS.workloads if name != "get-256"]),
+    replace(EQUAL_WORK, rounds=3),
     measurement(
         "etcd", "Relative to three etcd nodes (kv over the Redis protocol, etcd over gRPC)", etcd,
         "kvnode kvbench etcd",
