@@ -18,7 +18,7 @@ help:
 	@echo 'make test M=KVLog   Run the tests of one module. F=REGEX selects tests by name.'
 	@echo 'make check          Lint the Swift, Python and shell files, and check that generated code is up to date.'
 	@echo 'make demo           Import a real data set while the leader is killed, and verify every record.'
-	@echo 'make bench          Compare with Redis and etcd for ten minutes, and write build/bench.html. ARGS=--quick is shorter.'
+	@echo 'make bench          Compare with Redis and etcd for 12 minutes, and write build/bench.html. ARGS=--quick is shorter.'
 	@echo 'make build          Build all five programs, optimized, in .build/release.'
 	@echo 'make build M=KVLog  Compile one module, in the debug build.'
 	@echo 'make dist           Build a tarball, a Debian package and a Helm chart, for machines without Swift.'

@@ -1,6 +1,6 @@
 """Measure kv on this machine, and compare the results with their minimums.
 
-Without a section, compare a three-node cluster with Redis and etcd for about ten minutes, and write an HTML report.
+Without a section, compare kv with Redis and etcd for about twelve minutes, and write an HTML report.
 The exit code is 1 if something could not be measured. A missed minimum changes it only with --check.
 
 The minimums are in scripts/lib/benchmark/minimums.toml. docs/operations/performance.md has results and methods.
