@@ -122,7 +122,8 @@ enum GRPCMethod: String, CaseIterable {
 
     /// The method that a call names; nil if it is not served.
     init?(_ descriptor: MethodDescriptor) {
-        if descriptor == Kv_V1_KV.Method.Watch.descriptor {
+        // A generated descriptor also holds the kind of call, so only the names can be compared.
+        if descriptor.fullyQualifiedMethod == Kv_V1_KV.Method.Watch.descriptor.fullyQualifiedMethod {
             self = .watchChanges
         } else {
             self.init(rawValue: descriptor.method)
