@@ -52,15 +52,17 @@ struct GRPCHarness: Sendable {
                     .connect(host: "127.0.0.1", port: port, channelInitializer: configure)
             }
             try await withGRPCClient(transport: transport) { client in
-                try await body(
-                    GRPCHarness(
-                        service: service,
-                        registry: registry,
-                        listener: listener,
-                        client: client,
-                        port: port
-                    )
+                let harness = GRPCHarness(
+                    service: service,
+                    registry: registry,
+                    listener: listener,
+                    client: client,
+                    port: port
                 )
+                try await body(harness)
+                // The transport traps if it is shut down before it has started, and any call waits for that start.
+                let _: Grpc_Health_V1_HealthCheckResponse? =
+                    try? await harness.call(.check, Grpc_Health_V1_HealthCheckRequest(), timeout: .seconds(10))
             }
             listener.stop()
             try await group.next()
