@@ -15,4 +15,6 @@ package enum FeatureLevel {
     package static let installations: UInt8 = 9
     /// The feature level that introduces lasting settings, scheduled backups and the right to back up.
     package static let operations: UInt8 = 10
+    /// The feature level that introduces the splitting of shards.
+    package static let splits: UInt8 = 11
 }

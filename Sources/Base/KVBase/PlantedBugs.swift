@@ -176,4 +176,25 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let evictsProtectedDatabase = PlantedBugs(rawValue: 1 << 64)
     /// A volatile policy also evicts keys that have no expiry.
     package static let evictsKeyWithoutExpiry = PlantedBugs(rawValue: 1 << 65)
+
+    // MARK: Splits
+
+    /// The lower half is narrowed and flushed before the group's manifest lists the upper half.
+    package static let narrowsBeforeManifest = PlantedBugs(rawValue: 1 << 66)
+    /// A half removes the expired keys of the other half that its tablet still stores.
+    package static let sweepsForeignRow = PlantedBugs(rawValue: 1 << 67)
+    /// A scan or FLUSHALL takes a shard's answer for all slots that the sender's map gives that shard.
+    package static let coversByShardNumber = PlantedBugs(rawValue: 1 << 68)
+    /// A node with an old map reads the lower half's changes as those of the whole shard.
+    package static let readsHistoryByOldRange = PlantedBugs(rawValue: 1 << 69)
+    /// A blocked client settles its claim once for each shard of its node's map, instead of each slot.
+    package static let settlesByShard = PlantedBugs(rawValue: 1 << 70)
+    /// Foreign rows are dropped although a snapshot from before the split is open.
+    package static let cleansUnderSnapshot = PlantedBugs(rawValue: 1 << 71)
+    /// The upper half starts without the shard's sessions.
+    package static let splitLosesSessions = PlantedBugs(rawValue: 1 << 72)
+    /// Writes enter the log behind a split, so only their parts for other shards take effect.
+    package static let splitsWithinRequest = PlantedBugs(rawValue: 1 << 73)
+    /// The placement driver moves leaders after every change in load.
+    package static let chasesLoad = PlantedBugs(rawValue: 1 << 74)
 }

@@ -66,6 +66,13 @@ extension ControllerCommand {
             bytes.append(ControllerFormat.moveGivenUp)
             bytes.append(varint: UInt64(shard.rawValue))
             bytes.append(varint: epoch.rawValue)
+        case .splitPlanned(let shard, let cut):
+            bytes.append(ControllerFormat.splitPlanned)
+            bytes.append(varint: UInt64(shard.rawValue))
+            bytes.append(varint: UInt64(cut))
+        case .shardSplit(let cut):
+            bytes.append(ControllerFormat.shardSplit)
+            bytes.append(varint: UInt64(cut))
         case .placementOn(let replicas):
             bytes.append(ControllerFormat.placementOn)
             bytes.append(UInt8(clamping: replicas))
@@ -201,6 +208,8 @@ extension ControllerCommand {
             )
         case ControllerFormat.moveGivenUp:
             self = .moveGivenUp(try reader.readShard(), Epoch(try reader.readVarint()))
+        case ControllerFormat.splitPlanned: self = .splitPlanned(try reader.readShard(), cut: try reader.readCut())
+        case ControllerFormat.shardSplit: self = .shardSplit(cut: try reader.readCut())
         case ControllerFormat.placementOn: self = .placementOn(replicas: Int(try reader.readByte()))
         case ControllerFormat.placementPaused: self = .placementPaused(try reader.readFlag())
         case ControllerFormat.divideAgreed: self = .divideAgreed(try reader.readFlag())

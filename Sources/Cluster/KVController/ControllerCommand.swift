@@ -80,6 +80,10 @@ package enum ControllerCommand: Sendable, Equatable {
     case shardMoved(ShardID, Epoch, revision: UInt64, chainedHash: UInt64)
     /// Aborts a move; the shard stays with its owner.
     case moveGivenUp(ShardID, Epoch)
+    /// Plans to split a shard; `cut` is the first slot of the upper half.
+    case splitPlanned(ShardID, cut: Int)
+    /// Adds the upper half to the shard map, after its group has applied the planned split.
+    case shardSplit(cut: Int)
     /// Sets how much change history is kept; if both `milliseconds` and `bytes` are 0, the history is turned off.
     case retentionSet(milliseconds: UInt64, bytes: UInt64, atMilliseconds: UInt64)
     /// Replaces the eviction rules; the generation must be higher than that of the present rules.
@@ -140,7 +144,7 @@ package enum ControllerCommand: Sendable, Equatable {
         switch self {
         case .initialize, .nodeAnnounced, .nodeAdded, .nodePromoted, .nodeRemoved, .nodeReplaced, .replicasGone,
             .levelRaised, .groupAdded, .movesPlanned, .shardMoved, .moveGivenUp, .placementOn, .retentionSet,
-            .evictionSet, .recordSet:
+            .evictionSet, .recordSet, .splitPlanned, .shardSplit:
             false
         default: true
         }

@@ -38,6 +38,7 @@ package enum ControllerFormat {
     static let changesVersion: UInt8 = 1
     static let evictionVersion: UInt8 = 1
     static let recordsVersion: UInt8 = 1
+    static let splitsVersion: UInt8 = 1
     static let initialize: UInt8 = 1
     static let nodeAnnounced: UInt8 = 2
     static let nodeAdded: UInt8 = 3
@@ -71,6 +72,8 @@ package enum ControllerFormat {
     static let retentionSet: UInt8 = 31
     static let evictionSet: UInt8 = 32
     static let recordSet: UInt8 = 33
+    static let splitPlanned: UInt8 = 34
+    static let shardSplit: UInt8 = 35
 
     enum Flag {
         static let hasIncarnation: UInt8 = 1

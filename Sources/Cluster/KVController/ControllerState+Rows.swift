@@ -3,7 +3,7 @@ extension ControllerState {
     ///
     /// See docs/formats/controller.md.
     package enum Row: String {
-        case controller, shards, placement, changes, eviction, records
+        case controller, shards, placement, changes, eviction, records, splits
     }
 
     /// The state, encoded as rows; unused rows are omitted.
@@ -11,6 +11,7 @@ extension ControllerState {
         let all: [(Row, [UInt8]?)] = [
             (.controller, encoded), (.shards, encodedShards), (.placement, encodedPlacement),
             (.changes, retention.encoded), (.eviction, eviction.encoded), (.records, records.encoded),
+            (.splits, encodedSplits),
         ]
         return all.compactMap { row, bytes in bytes.map { (row, $0) } }
     }

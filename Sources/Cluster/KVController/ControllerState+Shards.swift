@@ -116,6 +116,7 @@ extension ControllerState {
                 ? .unchanged : .refused("shard \(shard) is already moving to group \(move.target)")
         }
         guard owner.group != target else { return .unchanged }
+        if plannedSplit?.shard == shard, let reason = refusalOfSplit(shard) { return .refused(reason) }
         if placement != nil, !plantedBugs.contains(.skipsColocationCheck),
             let reason = refusalOfColocation(owner.group, target)
         {

@@ -81,6 +81,10 @@ package struct ControllerState: Sendable, Equatable {
     package internal(set) var moves: [ShardID: Move] = [:]
     /// The latest completed move of each shard that has moved.
     package internal(set) var arrivals: [ShardID: Arrival] = [:]
+    /// The first slot of the upper half of the split that is under way.
+    var plannedCut: Int?
+    /// The group and epoch in which a split created each shard; a restored cluster does not know its earlier ones.
+    var firstOwners: [ShardID: ShardMap.Owner] = [:]
     /// The cluster's feature level, which determines the formats and messages that nodes may use.
     package private(set) var featureLevel: UInt32 = 0
 
@@ -178,6 +182,8 @@ package struct ControllerState: Sendable, Equatable {
         case .shardMoved(let shard, let epoch, let revision, let chainedHash):
             finish(shard, epoch, revision: revision, chainedHash: chainedHash)
         case .moveGivenUp(let shard, let epoch): giveUp(shard, epoch)
+        case .splitPlanned(let shard, let cut): planSplit(of: shard, at: cut)
+        case .shardSplit(let cut): finishSplit(at: cut)
         case .placementOn(let replicas): turnPlacementOn(replicas: replicas)
         case .placementPaused(let isPaused): changePolicy { $0.isPaused = isPaused }
         case .divideAgreed(let mayDivide): changePolicy { $0.mayDivide = mayDivide }

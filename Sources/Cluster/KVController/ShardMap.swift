@@ -2,14 +2,12 @@ package import KVBase
 
 /// The group that owns each shard, and the epoch of that ownership.
 ///
-/// The number of shards is fixed when the cluster is created. Shard s of n has the slots `s * 16384 / n ..< (s + 1) *
-/// 16384 / n`, so the ranges are contiguous and differ in length by at most one. Only owners change: a move gives a
-/// shard another group and a higher epoch.
+/// A move gives a shard another group and a higher epoch. A split gives both halves a higher epoch in the same group.
 package struct ShardMap: Sendable, Equatable {
     package struct Owner: Sendable, Equatable {
         /// The group that owns the shard; this is never group 0, the controller.
         package var group: GroupID
-        /// Starts at 1 and increases with every attempted move.
+        /// Starts at 1 and increases with every split and every attempted move.
         package var epoch: Epoch
 
         package init(group: GroupID, epoch: Epoch) {
@@ -20,10 +18,14 @@ package struct ShardMap: Sendable, Equatable {
 
     /// The owner of each shard, by the shard's number; never empty.
     package private(set) var owners: [Owner]
+    package private(set) var ranges: ShardRanges
 
-    /// Validates the owners and creates a map.
-    package init(owners: [Owner]) throws(ShardMapError) {
-        guard (1...ShardMapFormat.shardsMax).contains(owners.count) else { throw .badShardCount(owners.count) }
+    /// Validates the owners and creates a map; `cuts` has the first slot of each shard that a split has created.
+    package init(owners: [Owner], cuts: [Int] = []) throws(ShardMapError) {
+        guard let ranges = ShardRanges(initialCount: owners.count - cuts.count, cuts: cuts) else {
+            throw cuts.isEmpty ? .badShardCount(owners.count) : .badCuts
+        }
+        self.ranges = ranges
         for (shard, owner) in owners.enumerated() {
             guard owner.group != .controller else { throw .ownedByController(ShardID(UInt32(shard))) }
             guard owner.epoch >= Epoch(1) else { throw .staleEpoch(ShardID(UInt32(shard)), owner.epoch) }
@@ -42,9 +44,7 @@ package struct ShardMap: Sendable, Equatable {
     /// Which shard a slot belongs to.
     ///
     /// - Complexity: O(1).
-    package func shard(of slot: Slot) -> ShardID {
-        ShardID(UInt32(((Int(slot.rawValue) + 1) * owners.count - 1) / Slot.count))
-    }
+    package func shard(of slot: Slot) -> ShardID { ranges.shard(of: slot) }
 
     /// The owner of a shard.
     ///
@@ -57,17 +57,22 @@ package struct ShardMap: Sendable, Equatable {
     /// The slots of a shard, as numbers.
     ///
     /// - Precondition: `shard` is below `shardCount`.
-    package func slots(of shard: ShardID) -> Range<Int> {
-        precondition(shard.rawValue < owners.count, "shard \(shard) of \(owners.count)")
-        let number = Int(shard.rawValue)
-        return number * Slot.count / owners.count..<(number + 1) * Slot.count / owners.count
-    }
+    package func slots(of shard: ShardID) -> Range<Int> { ranges.slots(of: shard) }
 
     /// The shards of a group, ascending.
     ///
     /// - Complexity: O(shards).
     package func shards(of group: GroupID) -> [ShardID] {
         owners.indices.filter { owners[$0].group == group }.map { ShardID(UInt32($0)) }
+    }
+
+    /// Starts a new shard at the slot `cut`; returns nil if that is impossible.
+    @discardableResult
+    package mutating func split(at cut: Int) -> ShardSplit? {
+        guard let split = ranges.split(at: cut) else { return nil }
+        owners[Int(split.shard.rawValue)].epoch = owner(of: split.shard).epoch.next
+        owners.append(owner(of: split.shard))
+        return split
     }
 
     /// Gives a shard to a group.
@@ -85,6 +90,8 @@ package struct ShardMap: Sendable, Equatable {
 package enum ShardMapError: Error, Equatable, Sendable {
     /// The count is not in `1...ShardMapFormat.shardsMax`.
     case badShardCount(Int)
+    /// A cut does not divide a shard, or there are too many cuts for the number of owners.
+    case badCuts
     /// A shard was assigned to group 0, which cannot own shards.
     case ownedByController(ShardID)
     /// The epoch is zero, or is not greater than the shard's current epoch.

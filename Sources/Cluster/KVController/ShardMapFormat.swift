@@ -3,10 +3,12 @@ package import KVBase
 // A shard map as group 0 stores and sends it. docs/formats/controller.md
 //
 //   varint shard count · per shard: varint group · varint epoch
+//
+// The splits have a row of their own, so that an older release can still read the feature level, and name it.
 
 package enum ShardMapFormat {
-    /// The greatest number of shards that a cluster can be created with.
-    package static let shardsMax = 4096
+    /// The greatest number of shards that a cluster can have.
+    package static let shardsMax = ShardRanges.countMax
 }
 
 extension ShardMap {

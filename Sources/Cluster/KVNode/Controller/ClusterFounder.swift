@@ -55,7 +55,7 @@ final class ClusterFounder: @unchecked Sendable {
         // A cluster that uses placement cannot be downgraded anyway, so enable the higher feature levels immediately.
         for level in [
             FeatureLevel.collections, FeatureLevel.applications, FeatureLevel.largeWrites, FeatureLevel.transactions,
-            FeatureLevel.installations, FeatureLevel.operations,
+            FeatureLevel.installations, FeatureLevel.operations, FeatureLevel.splits,
         ].map(UInt32.init)
         where plan.placedReplicas != nil && unconfirmedFounders(level).isEmpty {
             plan.featureLevel = level

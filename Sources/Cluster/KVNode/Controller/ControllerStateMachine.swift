@@ -18,6 +18,7 @@ final class ControllerStateMachine: GroupStateMachine {
     private static let changesRow = TabletRows.internalKey(ControllerState.Row.changes.rawValue)
     private static let evictionRow = TabletRows.internalKey(ControllerState.Row.eviction.rawValue)
     private static let recordsRow = TabletRows.internalKey(ControllerState.Row.records.rawValue)
+    private static let splitsRow = TabletRows.internalKey(ControllerState.Row.splits.rawValue)
     private static let accessRow = TabletRows.internalKey(AccessFormat.rowName)
 
     private var hosted: HostedTablet
@@ -45,6 +46,7 @@ final class ControllerStateMachine: GroupStateMachine {
         if let stored = try stored(Self.row) { state = try stored.withUnsafeBytes { try ControllerState($0) } }
         // Check the feature level first, because the other rows may have a newer format.
         try check(state.featureLevel)
+        if let stored = try stored(Self.splitsRow) { try stored.withUnsafeBytes { try state.takeSplits($0) } }
         if let stored = try stored(Self.shardsRow) { try stored.withUnsafeBytes { try state.takeShards($0) } }
         if let stored = try stored(Self.placementRow) { try stored.withUnsafeBytes { try state.takePlacement($0) } }
         if let stored = try stored(Self.changesRow) { try stored.withUnsafeBytes { try state.takeRetention($0) } }

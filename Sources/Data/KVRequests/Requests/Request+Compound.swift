@@ -77,6 +77,13 @@ extension Request {
                 revision: try reader.readVarint(),
                 chainedHash: try reader.readLittleEndian()
             )
+        case 4:
+            let (shard, slots) = (ShardID(UInt32(clamping: try reader.readVarint())), try reader.readSlotRange())
+            let (cut, upper) = (Int(clamping: try reader.readVarint()), UInt32(clamping: try reader.readVarint()))
+            guard let split = ShardSplit(shard, slots, at: cut, upper: ShardID(upper)) else {
+                throw .invalid(offset: reader.offset - 1, what: "a split at slot \(cut) into shard \(upper)")
+            }
+            return .split(split, isRepeat: try reader.readByte() != 0)
         default: throw .invalid(offset: reader.offset - 1, what: "shard order \(kind)")
         }
     }

@@ -224,6 +224,10 @@ package enum ShardOrder: Equatable, Sendable {
     ///
     /// The revision and chained hash are the values that the shard had when the other group froze it.
     case adopt(from: GroupID, revision: UInt64, chainedHash: UInt64)
+    /// The shard keeps its lower half, and the upper half becomes a new shard of the same group.
+    ///
+    /// A group that has lost a split in a recovery repeats it. A repeat also ends the shard's freeze or locks.
+    case split(ShardSplit, isRepeat: Bool)
 }
 
 package struct RenameOptions: OptionSet, Sendable {

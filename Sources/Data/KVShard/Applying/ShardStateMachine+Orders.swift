@@ -1,6 +1,6 @@
 package import KVBase
 package import KVRequests
-import KVStorage
+package import KVStorage
 
 // The steps of moving a shard between groups. Each order has an epoch, and affects only a tablet that has not reached
 // this step. Late or duplicate orders therefore change nothing.
@@ -9,6 +9,8 @@ import KVStorage
 //         ▲                            │                          │
 //         └──────── resume g > f ──────┘                          │
 //         └──────── adopt g > f, by another tablet in its place ──┘
+//
+// A split under f > e turns `serving e` into two shards that are `serving f`.
 //
 // An order never shares its entry with client commands.
 
@@ -35,6 +37,10 @@ extension ShardStateMachine {
             // Only offline tools get here. A running node installs the adopted tablet first, so its epoch is already
             // current.
             throw .arrival(shard, from: source)
+        case .split(let split, let isRepeat) where mark.admitsSplit(under: command.epoch, isRepeat: isRepeat):
+            // The caller has already made the upper half's tablet; see `ShardOrderEntry.upperHalf`.
+            staged.narrow(to: split.lowerSlots, under: command.epoch)
+            cachedLock = nil
         default: break
         }
         guard wantsReply else { return }
@@ -68,5 +74,31 @@ package struct ShardOrderEntry: Sendable, Equatable {
         shard = command.shard
         epoch = command.epoch
         self.order = order
+    }
+
+    /// The shard that this order splits off, and its first mark; nil if the order splits nothing.
+    ///
+    /// `mark` is that of the shard before `entry`. The caller must make a checkpoint of the shard's tablet with the new
+    /// mark, and only then apply the entry.
+    package func upperHalf(of mark: TabletMark, at entry: Entry) -> (shard: ShardID, mark: TabletMark)? {
+        guard case .split(let split, let isRepeat) = order, entry.index > mark.appliedIndex,
+            mark.admitsSplit(under: epoch, isRepeat: isRepeat)
+        else { return nil }
+        var upper = mark
+        (upper.appliedIndex, upper.appliedTerm) = (entry.index, entry.term)
+        upper.loggedTime = max(mark.loggedTime, entry.time)
+        upper.narrow(to: split.upperSlots, under: epoch)
+        return (split.upper, upper)
+    }
+}
+
+extension TabletMark {
+    fileprivate func admitsSplit(under next: Epoch, isRepeat: Bool) -> Bool {
+        next > epoch && flags.isDisjoint(with: isRepeat ? .released : [.frozen, .locked])
+    }
+
+    fileprivate mutating func narrow(to half: Range<Int>, under next: Epoch) {
+        (slots, epoch) = (half, next)
+        flags.subtract([.frozen, .locked])
     }
 }

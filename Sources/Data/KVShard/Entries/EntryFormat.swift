@@ -102,7 +102,7 @@ package struct EntryBuilder: Sendable {
         return request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
     }
 
-    /// Adds one step of a shard move; `epoch` is the epoch of that `ShardOrder`.
+    /// Adds one step of a shard move or a split; `epoch` is the epoch of that `ShardOrder`.
     @discardableResult
     package mutating func append(_ order: ShardOrder, shard: ShardID, epoch: Epoch) -> Int {
         var request: [UInt8] = [Operation.shardOrder.rawValue, 0]
@@ -121,6 +121,13 @@ package struct EntryBuilder: Sendable {
             request.append(varint: UInt64(group.rawValue))
             request.append(varint: revision)
             request.append(littleEndian: chainedHash)
+        case .split(let split, let isRepeat):
+            request.append(4)
+            request.append(varint: UInt64(split.shard.rawValue))
+            request.append(slotRange: split.slots)
+            request.append(varint: UInt64(split.cut))
+            request.append(varint: UInt64(split.upper.rawValue))
+            request.append(isRepeat ? 1 : 0)
         }
         return request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
     }

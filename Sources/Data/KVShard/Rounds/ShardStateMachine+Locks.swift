@@ -20,6 +20,8 @@ extension ShardStateMachine {
         if let cachedLock { return cachedLock }
         var lock = ShardLock()
         if let row = try reader.copyOfRow(RoundRows.lock) { lock = try parsed(row, ShardLock.init(_:)) }
+        // A repeated split ends a lock in the mark alone.
+        if !isLocked { lock = ShardLock(round: lock.round) }
         cachedLock = lock
         return lock
     }

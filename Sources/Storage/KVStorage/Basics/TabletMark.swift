@@ -19,6 +19,8 @@ package struct TabletMark: Equatable, Sendable {
     package var chainedHash: UInt64
     /// The extent of the shard's history of changes.
     package var history = HistoryMark()
+    /// The shard's slots; nil if the shard still has the range that it got when the cluster was created.
+    package var slots: Range<Int>?
 
     package struct Flags: OptionSet, Sendable {
         package let rawValue: UInt64
@@ -65,6 +67,7 @@ enum TabletMarkFormat {
     static let historyAddedBytes: UInt64 = 20
     static let historyTrimmedBytes: UInt64 = 22
     static let historyOldestTime: UInt64 = 24
+    static let slots: UInt64 = 26
 }
 
 extension TabletMark {
@@ -85,6 +88,10 @@ extension TabletMark {
         append(TabletMarkFormat.historyAddedBytes, history.addedBytes)
         append(TabletMarkFormat.historyTrimmedBytes, history.trimmedBytes)
         append(TabletMarkFormat.historyOldestTime, history.oldestTime)
+        guard let slots else { return }
+        var field: [UInt8] = []
+        field.append(slotRange: slots)
+        TagLength.append(TabletMarkFormat.slots, field, to: &bytes)
     }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(DecodingError) {
@@ -107,6 +114,7 @@ extension TabletMark {
             case TabletMarkFormat.historyAddedBytes: history.addedBytes = try field.readVarint()
             case TabletMarkFormat.historyTrimmedBytes: history.trimmedBytes = try field.readVarint()
             case TabletMarkFormat.historyOldestTime: history.oldestTime = try field.readVarint()
+            case TabletMarkFormat.slots: slots = try field.readSlotRange()
             default:
                 guard tag % 2 == 1 else { throw .invalid(offset: at, what: "mark tag \(tag)") }
             }
