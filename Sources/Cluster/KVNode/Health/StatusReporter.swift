@@ -180,7 +180,7 @@ final class StatusReporter: @unchecked Sendable {
                 storage.compactions += statistics.compactions
                 storage.tables += UInt64(statistics.tablesPerLevel.reduce(0, +))
                 storage.tableBytes += statistics.bytesPerLevel.reduce(0, +)
-                storage.dataBytes += statistics.bytesPerLevel.reduce(UInt64(statistics.activeMemtableBytes), +)
+                storage.dataBytes += statistics.ownBytes
             }
         }
         storage.expiredKeys = host.expiredKeys

@@ -21,6 +21,7 @@ extension NodeOpener {
         let (id, shared, reporter) = (home.group, home.shared, home.reporter)
         var options = settings.tablet.options(directory, environment, shared) { _ in reporter.flushed(id) }
         options.directoryLease = home.lease
+        options.plantedBugs = settings.plantedBugs
         // The reserve must hold two tables: one from a compaction and one from a concurrent flush.
         if let reserve = shared.reserve { options.tableBytes = min(options.tableBytes, reserve.rules.leastBytes / 2) }
         options.onStateChange = { [log, shared] state in

@@ -132,7 +132,7 @@ final class Reports: @unchecked Sendable {
         var sizes: [ShardID: UInt64] = [:]
         for hosted in group.tablets where group.id != .controller && !hosted.isReleased {
             let statistics = hosted.tablet.statistics
-            sizes[hosted.shard] = statistics.bytesPerLevel.reduce(UInt64(statistics.activeMemtableBytes), +)
+            sizes[hosted.shard] = statistics.ownBytes
         }
         return sizes
     }

@@ -39,12 +39,14 @@ package struct TabletSettings: Sendable {
             shared: shared
         )
         options.flushWorkers = environment.flushers
+        options.urgentWorkers = environment.errands
         options.flushHelpers = environment.background
         options.memtableBytes = memtableBytes
         options.firstMemtableBytes =
             memtableBytes / 4 + Int(environment.randomness.next() % UInt64(memtableBytes * 3 / 4 + 1))
         options.rewrittenPrefix = TabletRows.rewrittenPrefix
         options.expiry = TabletRows.expiry
+        options.slots = TabletRows.slots
         options.tableBytes = tableBytes
         options.baseLevelBytes = baseLevelBytes
         options.levelZeroCompactAt = levelZeroCompactAt

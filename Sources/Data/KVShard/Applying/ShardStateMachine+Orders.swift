@@ -39,7 +39,7 @@ extension ShardStateMachine {
             throw .arrival(shard, from: source)
         case .split(let split, let isRepeat) where mark.admitsSplit(under: command.epoch, isRepeat: isRepeat):
             // The caller has already made the upper half's tablet; see `ShardOrderEntry.upperHalf`.
-            staged.narrow(to: split.lowerSlots, under: command.epoch)
+            staged.narrow(to: split.lowerSlots, of: split, under: command.epoch)
             cachedLock = nil
         default: break
         }
@@ -87,7 +87,7 @@ package struct ShardOrderEntry: Sendable, Equatable {
         var upper = mark
         (upper.appliedIndex, upper.appliedTerm) = (entry.index, entry.term)
         upper.loggedTime = max(mark.loggedTime, entry.time)
-        upper.narrow(to: split.upperSlots, under: epoch)
+        upper.narrow(to: split.upperSlots, of: split, under: epoch)
         return (split.upper, upper)
     }
 }
@@ -97,7 +97,8 @@ extension TabletMark {
         next > epoch && flags.isDisjoint(with: isRepeat ? .released : [.frozen, .locked])
     }
 
-    fileprivate mutating func narrow(to half: Range<Int>, under next: Epoch) {
+    fileprivate mutating func narrow(to half: Range<Int>, of split: ShardSplit, under next: Epoch) {
+        if slots == nil { initialSlotCount = UInt16(split.slots.count) }
         (slots, epoch) = (half, next)
         flags.subtract([.frozen, .locked])
     }

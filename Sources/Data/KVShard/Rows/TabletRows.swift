@@ -106,6 +106,16 @@ package enum TabletRows {
         TabletRows.firstExpiry(.init(start: key, count: keyCount), .init(start: row, count: rowCount))
     }
 
+    /// Tells the storage engine which half of a split keeps a row.
+    ///
+    /// The engine drops rows by this rule, so changing it changes the storage format.
+    package static let slots = RowSlots(orderedPrefixes: CollectionFormat.headPrefix..<CollectionFormat.end) {
+        let key = UnsafeRawBufferPointer(start: $0, count: $1)
+        if key[0] == TabletRows.userPrefix { return Int(Slot(key: .init(rebasing: key[1...])).rawValue) }
+        // The coordinator is the leader of the shard that has slot 0.
+        return key.elementsEqual(RoundRows.closedRound) || key.starts(with: RoundRows.decisionPrefix) ? 0 : -1
+    }
+
     /// The earliest expiry time of a row or any of its fields; 0 for never.
     ///
     /// A damaged row also yields 0, and the damage is reported when the row is read.

@@ -21,6 +21,8 @@ package struct TabletMark: Equatable, Sendable {
     package var history = HistoryMark()
     /// The shard's slots; nil if the shard still has the range that it got when the cluster was created.
     package var slots: Range<Int>?
+    /// The size of the initial range from which `slots` was cut, for estimating sizes; 0 if unknown or never split.
+    package var initialSlotCount: UInt16 = 0
 
     package struct Flags: OptionSet, Sendable {
         package let rawValue: UInt64
@@ -68,6 +70,7 @@ enum TabletMarkFormat {
     static let historyTrimmedBytes: UInt64 = 22
     static let historyOldestTime: UInt64 = 24
     static let slots: UInt64 = 26
+    static let initialSlotCount: UInt64 = 27
 }
 
 extension TabletMark {
@@ -88,6 +91,7 @@ extension TabletMark {
         append(TabletMarkFormat.historyAddedBytes, history.addedBytes)
         append(TabletMarkFormat.historyTrimmedBytes, history.trimmedBytes)
         append(TabletMarkFormat.historyOldestTime, history.oldestTime)
+        append(TabletMarkFormat.initialSlotCount, UInt64(initialSlotCount))
         guard let slots else { return }
         var field: [UInt8] = []
         field.append(slotRange: slots)
@@ -115,6 +119,7 @@ extension TabletMark {
             case TabletMarkFormat.historyTrimmedBytes: history.trimmedBytes = try field.readVarint()
             case TabletMarkFormat.historyOldestTime: history.oldestTime = try field.readVarint()
             case TabletMarkFormat.slots: slots = try field.readSlotRange()
+            case TabletMarkFormat.initialSlotCount: initialSlotCount = UInt16(clamping: try field.readVarint())
             default:
                 guard tag % 2 == 1 else { throw .invalid(offset: at, what: "mark tag \(tag)") }
             }

@@ -20,6 +20,10 @@ struct SSTableWriting {
     ///
     /// The other inputs are read only to find out which entries are obsolete.
     var lastRunOnly: RangeTombstoneSet?
+    /// For how many slots the outputs are written; nil for the shard's initial range.
+    var slotCount: Int?
+    /// The rows to leave out; nil if the inputs have none outside those slots.
+    var foreign: ForeignRows?
     /// An optional pool whose idle threads help to compress blocks.
     var helpers: (any WorkerPool)?
     /// Returns true if writing must stop early because the tablet is closing.
@@ -31,7 +35,8 @@ struct SSTableWriting {
     func run(_ merge: MergeCursor, _ rules: DropRules) throws(StorageError) -> [SSTableMetadata] {
         var made: [UInt64] = []
         do throws(StorageError) {
-            let tables = try write(merge, rules, &made)
+            var tables = try write(merge, rules, &made)
+            for index in tables.indices { tables[index].slotCount = slotCount }
             if !tables.isEmpty {
                 do throws(FileError) { try environment.fileSystem.synchronizeDirectory(environment.directory) } catch {
                     throw .file(error)
@@ -67,6 +72,7 @@ struct SSTableWriting {
             let key = merge.key
             var isNewKey = false
             var isKept = rules.keeps(key, merge.tag, isNewKey: &isNewKey)
+            if let foreign, isKept, foreign.contains(key) { isKept = false }
             if lastRunOnly != nil {
                 if !merge.isInLastRun { isKept = false }
                 // Recompute `isNewKey`, because earlier entries of this key may have been left out of the output.

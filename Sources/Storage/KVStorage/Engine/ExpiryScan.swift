@@ -1,9 +1,11 @@
+import KVBase
 import Synchronization
 
 /// Finds the rows of a tablet that expire within a time range, in small steps and in no particular order.
 ///
 /// It reads at most one data block per expiring row, regardless of the tablet's size. Replaced and deleted rows are
-/// skipped. The scan keeps its unread memtables and tables alive, so finish or drop it soon. Run it on a worker thread.
+/// skipped, and so are the rows that were foreign when the scan began. The scan keeps its unread memtables and tables
+/// alive, so finish or drop it soon. Run it on a worker thread.
 package struct ExpiryScan: Sendable {
     /// The highest sequence number that this scan covers; newer rows are left to the next scan.
     package let sequence: UInt64
@@ -17,6 +19,7 @@ package struct ExpiryScan: Sendable {
 
     private let tablet: Tablet
     private let query: ExpiryQuery
+    private let foreign: ForeignRows?
     private var memtables: [Memtable] = []
     private var tables: [SSTableFile] = []
     /// The matching nodes still to visit in `memtables.last`; nil until its expiry index has been searched.
@@ -27,6 +30,8 @@ package struct ExpiryScan: Sendable {
     package init(_ tablet: Tablet, _ query: ExpiryQuery) {
         self.tablet = tablet
         self.query = query
+        let slots = tablet.options.plantedBugs.contains(.sweepsForeignRow) ? nil : tablet.snapshots.slots
+        foreign = ForeignRows(tablet.options.slots, outside: slots)
         // Read the sequence number before taking the view, so that the view contains every row up to that number.
         sequence = tablet.lastSequence
         guard tablet.options.expiry != nil else { return }
@@ -115,6 +120,7 @@ package struct ExpiryScan: Sendable {
         guard moment > query.after(forSequence: written), moment <= query.through, written <= sequence else {
             return false
         }
+        if let foreign, foreign.contains(key) { return false }
         try tablet.get(key.buffer) { result in
             // Skip the key if it has since been deleted or given a different expiry. A new expiry has its own index
             // entry.

@@ -20,47 +20,75 @@ final class ReadView: Sendable {
 package final class Snapshot: Sendable {
     /// The highest sequence number that is visible to this snapshot.
     package let sequence: UInt64
+    /// The slots of the tablet's mark when the snapshot was taken; a later split hides nothing from the snapshot.
+    package let slots: Range<Int>?
     private let registry: SnapshotRegistry
 
-    init(sequence: UInt64, registry: SnapshotRegistry) {
+    init(sequence: UInt64, slots: Range<Int>?, registry: SnapshotRegistry) {
         self.sequence = sequence
+        self.slots = slots
         self.registry = registry
     }
 
-    deinit { registry.remove(sequence) }
+    deinit { registry.remove(sequence, slots: slots) }
 }
 
-/// A thread-safe record of the sequence numbers of all live snapshots.
+/// A thread-safe record of the sequence numbers and slots of all live snapshots.
 final class SnapshotRegistry: Sendable {
-    private let counts = Mutex<[UInt64: Int]>([:])
+    private struct State {
+        var counts: [UInt64: Int] = [:]
+        var slots: Range<Int>?
+        /// How many live snapshots are older than the last split, which takes no sequence number of its own.
+        var widerCount = 0
+        /// Includes the slots of all those snapshots.
+        var widerSlots: Range<Int>?
+    }
+
+    private let state: Mutex<State>
+
+    init(slots: Range<Int>?) { state = Mutex(State(slots: slots)) }
 
     /// Registers a snapshot at the sequence number that the closure `current` returns.
     ///
     /// The closure runs under the lock that also guards the `sequences` property. So if a compaction does not see this
     /// snapshot, the compaction must have started before the snapshot's sequence number was read.
     func make(_ current: () -> UInt64) -> Snapshot {
-        counts.withLock { counts in
+        state.withLock { state in
             let sequence = current()
-            counts[sequence, default: 0] += 1
-            return Snapshot(sequence: sequence, registry: self)
+            state.counts[sequence, default: 0] += 1
+            return Snapshot(sequence: sequence, slots: state.slots, registry: self)
         }
     }
 
-    func remove(_ sequence: UInt64) {
-        counts.withLock { counts in
-            guard let count = counts[sequence] else { return }
-            counts[sequence] = count > 1 ? count - 1 : nil
+    func remove(_ sequence: UInt64, slots: Range<Int>?) {
+        state.withLock { state in
+            guard let count = state.counts[sequence] else { return }
+            state.counts[sequence] = count > 1 ? count - 1 : nil
+            if slots != state.slots { state.widerCount -= 1 }
         }
     }
+
+    func narrow(to slots: Range<Int>?) {
+        state.withLock { state in
+            if state.widerCount == 0 { state.widerSlots = state.slots }
+            (state.slots, state.widerCount) = (slots, state.counts.values.reduce(0, +))
+        }
+    }
+
+    /// The slots that a new snapshot would see.
+    var slots: Range<Int>? { state.withLock { $0.slots } }
+
+    /// Includes the slots that any live or future snapshot sees; nil for all.
+    var widestSlots: Range<Int>? { state.withLock { $0.widerCount > 0 ? $0.widerSlots : $0.slots } }
 
     /// The sequence of the oldest live snapshot, if any.
-    var oldest: UInt64? { counts.withLock { $0.keys.min() } }
+    var oldest: UInt64? { state.withLock { $0.counts.keys.min() } }
 
     /// The sequence of the newest live snapshot, if any.
-    var newest: UInt64? { counts.withLock { $0.isEmpty ? nil : $0.keys.max() } }
+    var newest: UInt64? { state.withLock { $0.counts.isEmpty ? nil : $0.counts.keys.max() } }
 
     /// The sequence numbers in use, in ascending order and without duplicates.
-    var sequences: [UInt64] { counts.withLock { $0.keys.ordered() } }
+    var sequences: [UInt64] { state.withLock { $0.counts.keys.ordered() } }
 }
 
 /// The result of a lookup, whose bytes are valid only inside the closure that receives it.

@@ -1,13 +1,14 @@
 import Synchronization
 
 extension Tablet {
-    /// Flushes the active memtable if it is old, or if its deletions would free much space.
+    /// Flushes the active memtable if it is old, if it records a split, or if its deletions would free much space.
     ///
     /// Call it about once a second. Home scheduler only.
     package func flushIfDue() {
         let now = options.clock.monotonicNanoseconds
         let isAwaited = reviewGarbage(now: now)
         guard !active.isClean else { return }
+        if hasUnsealedSplit { return flush() }
         let age = now &- active.bornNanoseconds
         // If the disk is full, flush deletions early, because writes are waiting for the space they will free.
         if options.shared.isRoomWanted, age >= options.retryNanoseconds, hasDeletions { return flush() }

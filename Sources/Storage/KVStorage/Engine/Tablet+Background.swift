@@ -49,7 +49,7 @@ extension Tablet {
     private func wantsCompaction(_ state: borrowing BackgroundState) -> Bool {
         if mayDiscardTables(state) { return true }
         if case .damaged = state.state { return false }
-        if state.compactsAll { return true }
+        if state.compactsAll || state.cleaning.isDue { return true }
         guard options.compactsAutomatically else { return false }
         if plan(state) != nil { return true }
         if planUpkeep(state) != nil { return true }
@@ -68,7 +68,8 @@ extension Tablet {
 
     /// Plans the next compaction; if it does not fit on the disk, falls back to smaller steps that free space.
     func plan(_ state: borrowing BackgroundState) -> CompactionPlan? {
-        let usual = usualPlan(state) ?? (state.compactsAll ? picker.planForced(state.version) : nil)
+        let usual =
+            usualPlan(state) ?? (state.compactsAll ? picker.planForced(state.version) ?? planCleaning(state) : nil)
         guard let rules = options.shared.reserve?.rules else { return usual }
         if let usual, usual.bytesWrittenMax <= rules.bytesForCompaction { return usual }
         if rules.isOutOfInodes, let merge = picker.planFewerTables(state.version),
@@ -112,13 +113,14 @@ extension Tablet {
         if isBlocked { enter(.diskFull) }
     }
 
-    /// Retries failed jobs, removes obsolete files and returns freed memory to the system.
+    /// Retries failed jobs, continues cleaning, removes obsolete files and returns freed memory to the system.
     ///
     /// Call it about once a second, from any thread.
     package func maintain() {
         scheduleWork()
         options.shared.memory.trimArenas(options.clock.monotonicNanoseconds)
         noteBlockedCompaction()
+        reviewCleaning()
         if isDiskFull { options.workers.submit { self.retryInNewRoom() } }
         if let reserve = options.shared.reserve, isDiskFull || reserve.isDue(options.clock.monotonicNanoseconds) {
             options.workers.submit { self.lookAtDisk() }
@@ -150,6 +152,7 @@ extension Tablet {
     }
 
     private func finishClose() {
+        reviewCleaning()
         removeObsoleteFiles()
         manifest.close()
         log?.close()
@@ -179,11 +182,14 @@ extension Tablet {
     func removeObsoleteFiles() {
         let obsolete = environment.obsolete.takeAll()
         if obsolete.isEmpty { return }
+        // A table that another tablet still links holds no space for the reserve, and its blocks are still in use.
+        let unused = Set(obsolete.map(\.uid).filter { options.shared.tableCache.links.count(of: $0) == 0 })
         for file in obsolete {
             let path = environment.directory + "/" + SSTableFormat.name(file.number)
-            if options.shared.reserve?.keep(path) != true { environment.removeTable(file.number) }
+            let isKept = unused.contains(file.uid) && options.shared.reserve?.keep(path) == true
+            if !isKept { environment.removeTable(file.number) }
         }
-        options.shared.forgetBlocks(of: Set(obsolete.map(\.uid)))
+        options.shared.forgetBlocks(of: unused)
     }
 
     /// Changes the state and notifies the observer, unless the current state is more severe.

@@ -29,7 +29,8 @@ extension Tablet {
     /// once everything is durable.
     ///
     /// Call it in the same loop turn as `sealForCheckpoint`, or later flushes may be included. Pass `mark` if the new
-    /// tablet will follow a different log.
+    /// tablet will follow a different log, or have fewer slots. A group waits for such a checkpoint, so it does not
+    /// queue behind compactions.
     package func checkpoint(
         _ ticket: CheckpointTicket,
         into directory: String,
@@ -40,7 +41,8 @@ extension Tablet {
             switch result {
             case .failure(let error): completion(.failure(error))
             case .success(let flushed):
-                self.options.workers.submit { completion(self.writeCheckpoint(flushed, directory, mark)) }
+                let urgent = mark == nil ? nil : self.options.urgentWorkers
+                (urgent ?? self.options.workers).submit { completion(self.writeCheckpoint(flushed, directory, mark)) }
             }
         }
         scheduleWork()

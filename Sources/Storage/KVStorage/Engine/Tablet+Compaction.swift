@@ -3,7 +3,7 @@ import Synchronization
 extension Tablet {
     /// Runs one compaction on a worker; a tablet runs only one at a time.
     func runCompaction() {
-        if discardTables() { return }
+        if discardTables() || cleanTable() { return }
         var isInspecting = false
         let work = background.withLock { state -> (CompactionPlan, Version, UInt64)? in
             guard !state.isClosing, let plan = plan(state) ?? planUpkeep(state) else {
@@ -18,6 +18,10 @@ extension Tablet {
             if isInspecting { inspectTables() } else { endCompactAll() }
             return scheduleWork()
         }
+        carryOut(plan, version, job)
+    }
+
+    func carryOut(_ plan: CompactionPlan, _ version: Version, _ job: UInt64) {
         do throws(StorageError) {
             if plan.isTrivialMove {
                 move(plan)
@@ -53,6 +57,8 @@ extension Tablet {
     }
 
     /// Compacts all tables and sealed memtables into the deepest non-empty level, or the base level.
+    ///
+    /// It also cleans the tablet, without pauses.
     ///
     /// If the disk has no room for a full compaction, the tables are rewritten one at a time to drop deleted and
     /// replaced entries. If that fallback also lacks room, or frees nothing, `completion` gets an error. Other
@@ -124,7 +130,9 @@ extension Tablet {
     }
 
     private func makeWriting(_ plan: CompactionPlan, _ job: UInt64, isBottom: Bool) -> SSTableWriting {
-        SSTableWriting(
+        let slots = slotsToKeep(under: durableMark)
+        let isClean = (plan.inputs + plan.overlapped).allSatisfy { $0.metadata.slotCount == slots?.count }
+        return SSTableWriting(
             environment: environment,
             options: options.compaction,
             level: plan.outputLevel,
@@ -134,6 +142,8 @@ extension Tablet {
             tableBytesMax: options.tableBytes,
             grandparents: plan.grandparents,
             makeNumber: { self.makeFileNumber() },
+            slotCount: slots?.count,
+            foreign: isClean ? nil : ForeignRows(options.slots, outside: slots),
             isCancelled: { self.isClosing }
         )
     }

@@ -33,6 +33,7 @@ extension Tablet {
     private static let roomForManifest: UInt64 = 16 << 10
 
     private func writeLevelZero(_ memtable: Memtable, _ job: UInt64) throws(StorageError) -> [SSTableMetadata] {
+        let slots = slotsToKeep(under: memtable.mark)
         let writing = SSTableWriting(
             environment: environment,
             options: options.compaction,
@@ -43,6 +44,8 @@ extension Tablet {
             tableBytesMax: nil,
             grandparents: [],
             makeNumber: { self.makeFileNumber() },
+            slotCount: slots?.count,
+            foreign: slots == durableMark.slots ? nil : ForeignRows(options.slots, outside: slots),
             helpers: options.flushHelpers,
             isCancelled: { self.isClosing }
         )

@@ -108,6 +108,7 @@ extension Tablet {
             identity: contents.identity,
             logNumber: contents.logNumber
         )
+        state.cleaning.follow(contents.mark, after: 0)
         state.garbage.nextSurveyNanoseconds = options.clock.monotonicNanoseconds + options.reclaimAgeNanoseconds
         let manifest = ManifestStore(fileSystem: options.fileSystem, directory: options.directory)
         try manifest.start(number: manifestNumber, state: state.snapshotEdit(with: nil))

@@ -9,6 +9,8 @@ extension Tablet {
     /// Looks up a key, at `snapshot` or now, and passes the result to `body` without copying.
     ///
     /// Thread-safe. With `memoryOnly`, `body` gets `.needsDisk` instead of waiting for the disk.
+    ///
+    /// The key's slot is not checked. For a foreign row, the result depends on how far cleaning has got.
     /// - Throws: `file` or `corruption` if a required block cannot be read.
     package func get<R>(
         _ key: UnsafeRawBufferPointer,
@@ -121,7 +123,7 @@ extension Tablet {
     /// Creates an iterator over `lower ..< upper`, at `snapshot` or now; a nil bound is unlimited.
     ///
     /// It is invalid until the first seek, and may read the disk. Any thread may create it, but only one may use it at
-    /// a time.
+    /// a time. It skips the rows that were foreign when the snapshot was taken.
     /// - Throws: `file` or `corruption` if a table cannot be opened.
     package func makeIterator(
         _ snapshot: Snapshot? = nil,

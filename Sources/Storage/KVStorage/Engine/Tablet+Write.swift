@@ -114,6 +114,7 @@ extension Tablet {
         let before = memtable.used
         let wasClean = memtable.isClean
         let now = wasClean ? options.clock.monotonicNanoseconds : 0
+        if mark.slots != nil, mark.slots != memtable.mark.slots { narrow(to: mark, after: sequence - 1) }
         memtable.advance(to: mark, lastSequence: sequence - 1, nowNanoseconds: now)
         memtable.chargeGrowth()
         activeBytes.store(before, ordering: .relaxed)

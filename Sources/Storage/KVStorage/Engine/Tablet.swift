@@ -16,14 +16,14 @@ import Synchronization
 ///
 /// It never drops data by time, never sleeps, and never returns bytes that failed their checksum.
 ///
-/// Lock order: `background`, then `viewSlot`; `pinned`, then `snapshots`. None is held across I/O or a callback.
+/// Lock order: `pinned`, `background`, then `viewSlot` or `snapshots`. None is held across I/O or a callback.
 // SENDABLE: the writer's fields are used only on the home scheduler, and `manifest` only by the thread that set
 // `isInstalling`. All other state is atomic or in a mutex.
 package final class Tablet: @unchecked Sendable {
     package let options: TabletOptions
     let environment: SSTableEnvironment
     var picker: CompactionPicker { CompactionPicker(options: options.compaction) }
-    let snapshots = SnapshotRegistry()
+    let snapshots: SnapshotRegistry
     let visible: Atomic<UInt64>
     /// The highest sequence number at which an iterator was created without a snapshot.
     ///
@@ -82,6 +82,7 @@ package final class Tablet: @unchecked Sendable {
         self.environment = environment
         self.manifest = manifest
         self.active = active
+        snapshots = SnapshotRegistry(slots: active.mark.slots)
         cacheSpace = options.shared.blockCache.makeSpace()
         nextMemtableID = active.id + 1
         sealAt = min(options.firstMemtableBytes, options.memtableBytes)
@@ -235,6 +236,7 @@ struct BackgroundState: Sendable {
     /// Deletions up to that sequence number have already been checked against the table.
     var judgedThrough: [UInt64: UInt64] = [:]
     var garbage = GarbageLedger()
+    var cleaning = CleaningState()
     var compactAllWaiters: [@Sendable (Result<Void, StorageError>) -> Void] = []
 
     /// Whether no job is running.

@@ -40,6 +40,14 @@ package struct TabletStatistics: Sendable, Equatable {
     package var sealedMemtables: Int
     /// Bytes in the active memtable.
     package var activeMemtableBytes: Int
+    /// The estimated size of the rows that splits have left, and that cleaning has yet to remove.
+    package var foreignBytes: UInt64
+
+    /// The estimated size of the shard's own rows, in tables and in the active memtable.
+    package var ownBytes: UInt64 {
+        let all = bytesPerLevel.reduce(UInt64(activeMemtableBytes), +)
+        return all - min(all, foreignBytes)
+    }
 }
 
 extension Tablet {
@@ -47,7 +55,7 @@ extension Tablet {
     ///
     /// Any thread may read this property.
     package var statistics: TabletStatistics {
-        let (version, sealed) = background.withLock { ($0.version, $0.sealed.count) }
+        let (version, sealed, foreign) = background.withLock { ($0.version, $0.sealed.count, foreignBytes($0)) }
         return TabletStatistics(
             flushes: counters.flushes.load(ordering: .relaxed),
             flushedBytes: counters.flushedBytes.load(ordering: .relaxed),
@@ -60,7 +68,8 @@ extension Tablet {
             tablesPerLevel: version.levels.map(\.files.count),
             bytesPerLevel: version.levels.map(\.bytes),
             sealedMemtables: sealed,
-            activeMemtableBytes: activeBytes.load(ordering: .relaxed)
+            activeMemtableBytes: activeBytes.load(ordering: .relaxed),
+            foreignBytes: foreign
         )
     }
 }

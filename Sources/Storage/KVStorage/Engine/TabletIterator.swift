@@ -53,6 +53,7 @@ package final class TabletIterator: @unchecked Sendable {
             MergeCursor(memtables: memtables, runs: runs),
             sequence: sequence,
             ranges: relevant.isEmpty ? nil : RangeTombstoneSet(relevant),
+            foreign: ForeignRows(tablet.options.slots, outside: snapshot.map(\.slots) ?? tablet.snapshots.slots),
             lower: lower,
             upper: upper
         )

@@ -1,8 +1,9 @@
+package import KVBase
 package import KVEnvironment
 
 /// The options of a tablet.
 ///
-/// A tablet may be reopened with different sizes, limits and codecs, but not with a different `expiry` rule.
+/// A tablet may be reopened with different sizes, limits and codecs, but not with a different `expiry` or `slots` rule.
 package struct TabletOptions: Sendable {
     package var fileSystem: any FileSystem
     package var directory: String
@@ -10,6 +11,8 @@ package struct TabletOptions: Sendable {
     package var workers: any WorkerPool
     /// A separate pool for flushes, so that they do not queue behind long compactions; nil to use `workers`.
     package var flushWorkers: (any WorkerPool)?
+    /// A pool without long jobs, for the checkpoints that a group waits for; nil to use `workers`.
+    package var urgentWorkers: (any WorkerPool)?
     /// An optional pool whose idle threads compress blocks during flushes, to shorten write stalls.
     package var flushHelpers: (any WorkerPool)?
     /// The clock for memtable ages, retry delays and the tables' creation times.
@@ -35,6 +38,9 @@ package struct TabletOptions: Sendable {
     ///
     /// Tables store the index, so a tablet must never be opened with a different rule.
     package var expiry: RowExpiry?
+    /// The rule that tells which slot a row belongs to; without it, no row is foreign.
+    package var slots: RowSlots?
+    package var plantedBugs: PlantedBugs = []
     /// The number of sealed memtables at which `Tablet.pressure` reaches 1.
     package var sealedMax = 3
     /// How many sealed memtables there may be before writes fail with `memtablesFull`.

@@ -1,6 +1,6 @@
 /// Filters a merge down to the keys that are visible at one sequence and lie within two bounds.
 ///
-/// It yields each key's newest version at or below that sequence, unless the key is deleted.
+/// It yields each key's newest version at or below that sequence, unless the key is deleted or foreign.
 ///
 /// When moving forward, the merge is positioned at the result. When moving backward, versions arrive oldest first, so
 /// the merge must move past the result to identify it. The result is therefore copied into buffers.
@@ -8,6 +8,7 @@ final class VisibleCursor {
     private let merge: MergeCursor
     private let sequence: UInt64
     private let ranges: RangeTombstoneSet?
+    private let foreign: ForeignRows?
     private let lower: [UInt8]?
     private let upper: [UInt8]?
     private let savedKey = GrowBuffer(capacity: 0)
@@ -21,12 +22,14 @@ final class VisibleCursor {
         _ merge: MergeCursor,
         sequence: UInt64,
         ranges: RangeTombstoneSet?,
+        foreign: ForeignRows?,
         lower: [UInt8]?,
         upper: [UInt8]?
     ) {
         self.merge = merge
         self.sequence = sequence
         self.ranges = ranges
+        self.foreign = foreign
         self.lower = lower
         self.upper = upper
     }
@@ -116,6 +119,7 @@ final class VisibleCursor {
                 continue
             }
             if let upper, upper.withView({ compareBytes(key, $0) }) >= 0 { break }
+            if let foreign, try skip(foreign) { continue }
             let tag = merge.tag
             if EntryTag.sequence(tag) > sequence {
                 isSkipping = false
@@ -139,6 +143,7 @@ final class VisibleCursor {
     private func settleBackward() throws(StorageError) {
         while merge.isValid {
             if let lower, lower.withView({ compareBytes(merge.key, $0) }) < 0 { break }
+            if let foreign, try skip(foreign) { continue }
             savedKey.removeAll()
             savedKey.append(merge.key)
             var isVisible = false
@@ -160,6 +165,21 @@ final class VisibleCursor {
             skippedDeletions &+= 1
         }
         isValid = false
+    }
+
+    /// If the merge is at a foreign entry, moves it on in the current direction and returns true.
+    @inline(never)
+    private func skip(_ foreign: ForeignRows) throws(StorageError) -> Bool {
+        guard foreign.contains(merge.key) else { return false }
+        // A run can hold gigabytes of pages, which one step of the caller must not read.
+        switch (foreign.run(around: merge.key), isForward) {
+        case (nil, true): try merge.next()
+        case (nil, false): try merge.previous()
+        case (let run?, true): try run.end.withView { (end) throws(StorageError) in try merge.seek(end, .max) }
+        case (let run?, false):
+            try run.start.withView { (start) throws(StorageError) in try merge.seekBefore(start, .max) }
+        }
+        return true
     }
 
     private func isCovered(_ key: ByteView, _ tag: UInt64) -> Bool {

@@ -55,6 +55,7 @@ enum ManifestFormat {
         static let rangeCount: UInt64 = 5
         static let expirySteps: UInt64 = 7
         static let longValueBytes: UInt64 = 9
+        static let slotCount: UInt64 = 11
     }
 
     static func name(_ number: UInt64) -> String { "MANIFEST-" + paddedNumber(number) }
@@ -148,6 +149,7 @@ extension VersionEdit.Added {
         TagLength.append(Tag.tombstoneCount, table.tombstoneCount, to: &bytes)
         TagLength.append(Tag.rangeCount, table.rangeCount, to: &bytes)
         if table.longValueBytes > 0 { TagLength.append(Tag.longValueBytes, UInt64(table.longValueBytes), to: &bytes) }
+        if let count = table.slotCount { TagLength.append(Tag.slotCount, UInt64(count), to: &bytes) }
         if let steps = table.expirySteps {
             var field: [UInt8] = []
             field.append(expirySteps: steps)
@@ -192,6 +194,10 @@ extension VersionEdit.Added {
             case Tag.tombstoneCount: table.tombstoneCount = try field.readVarint()
             case Tag.rangeCount: table.rangeCount = try field.readVarint()
             case Tag.longValueBytes: table.longValueBytes = Int(clamping: try field.readVarint())
+            case Tag.slotCount:
+                let count = try field.readVarint()
+                guard count > 0, count <= Slot.count else { throw .invalid(offset: at, what: "\(count) slots") }
+                table.slotCount = Int(count)
             case Tag.expirySteps: table.expirySteps = try field.readExpirySteps()
             default:
                 guard tag % 2 == 1 else { throw .invalid(offset: at, what: "table tag \(tag)") }

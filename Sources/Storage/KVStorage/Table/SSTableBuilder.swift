@@ -21,8 +21,14 @@ struct SSTableMetadata: Equatable, Sendable {
     var expirySteps: Range<UInt64>?
     /// The size of the table's longest value; 0 if the size is unknown or below `longValueBytesMin`.
     var longValueBytes = 0
+    /// For how many slots the table was written; nil for the range that its shard had before any split.
+    var slotCount: Int?
 
     static let longValueBytesMin = 16 << 10
+
+    func mayHoldRows(outside slots: Range<Int>, _ rule: RowSlots) -> Bool {
+        slotCount ?? .max > slots.count && rule.applies(from: smallest)
+    }
 }
 
 /// Writes one table file.

@@ -17,12 +17,17 @@ final class SSTableFile: Sendable {
         self.metadata = metadata
         self.environment = environment
         path = environment.directory + "/" + SSTableFormat.name(metadata.number)
+        environment.tableCache.links.add(metadata.uid)
     }
 
     deinit {
         slot.abandon()
+        environment.tableCache.links.remove(metadata.uid)
         if obsolete.load(ordering: .acquiring) { environment.obsolete.add(metadata) }
     }
+
+    /// Whether another tablet of this node uses the same table.
+    var isShared: Bool { environment.tableCache.links.count(of: metadata.uid) > 1 }
 
     /// Lets the file be removed once nobody reads it.
     func markObsolete() { obsolete.store(true, ordering: .releasing) }

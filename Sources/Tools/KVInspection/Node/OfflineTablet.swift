@@ -66,6 +66,7 @@ package struct OfflineTablet {
         )
         options.memtableBytes = 8 << 20
         options.expiry = TabletRows.expiry
+        options.slots = TabletRows.slots
         // Keeps the existing tables unchanged. New data is flushed into additional tables.
         options.compactsAutomatically = false
         options.levelZeroStopAt = .max

@@ -21,6 +21,7 @@ struct SweepBench {
             shared: SharedResources(blockCacheBytes: 1 << 20)
         )
         options.expiry = TabletRows.expiry
+        options.slots = TabletRows.slots
         tablet = try Tablet.create(options)
         var batch = WriteBatch()
         for (key, row) in store.rows.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) { batch.put(key, row) }

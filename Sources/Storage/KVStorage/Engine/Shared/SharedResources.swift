@@ -17,6 +17,7 @@ package final class SharedResources: Sendable {
     private let isSavingSpace = Atomic<Bool>(false)
     private let levelZero = Atomic<UInt64>(0)
     let scratches = ReadScratchPool()
+    let cleaning = CleaningQueue()
     let memory: MemoryLedger
     private let tabletCount = Atomic<Int>(0)
 

@@ -5,6 +5,7 @@ import Synchronization
 /// Each `SSTableFile` keeps its reader in a slot. The cache closes readers by the CLOCK algorithm, so recording a use
 /// costs one relaxed store. Thread-safe.
 package final class SSTableCache: Sendable {
+    let links = TableLinks()
     /// How many tables may be open.
     package let openMax: Int
     /// The memory limit for the indexes and filters of open tables.

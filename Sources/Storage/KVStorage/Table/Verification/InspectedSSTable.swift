@@ -29,6 +29,11 @@ package struct InspectedSSTable: Equatable, Sendable {
         path = directory + "/" + SSTableFormat.name(metadata.number)
     }
 
+    /// Whether the table may hold foreign rows, in a tablet that has these slots.
+    package func mayHoldRows(outside slots: Range<Int>, _ rule: RowSlots) -> Bool {
+        metadata.mayHoldRows(outside: slots, rule)
+    }
+
     /// Whether `key` lies within the table's key range.
     package func mayHold(_ key: [UInt8]) -> Bool {
         compareKeys(metadata.smallest, key) <= 0 && !metadata.endsBefore(key)

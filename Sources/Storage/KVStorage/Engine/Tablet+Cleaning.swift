@@ -1,0 +1,147 @@
+import KVBase
+import Synchronization
+
+// A split only narrows the mark's range of slots. Iterators hide the foreign rows from then on, and compactions drop
+// them. *Cleaning* rewrites the tables that no compaction touches. See docs/design/core.md.
+
+/// What a tablet knows about its splits; part of `BackgroundState`.
+struct CleaningState: Sendable {
+    enum Turn {
+        case notHeld
+        /// The tablet may clean a table, after one ordinary compaction if any is due.
+        case granted
+        /// That compaction has started, so cleaning is next.
+        case next
+        case running
+    }
+
+    /// The fields of the newest mark, which may not be durable yet.
+    var slots: Range<Int>?
+    var initialSlotCount = 0
+    /// Rows after this sequence number were written for `slots`.
+    var narrowedSequence: UInt64 = 0
+    var turn = Turn.notHeld
+
+    var isDue: Bool { turn == .granted || turn == .next }
+
+    mutating func follow(_ mark: TabletMark, after sequence: UInt64) {
+        (slots, initialSlotCount, narrowedSequence) = (mark.slots, Int(mark.initialSlotCount), sequence)
+    }
+}
+
+extension Tablet {
+    /// The estimated size of the foreign rows that splits have left; 0 exactly if the tablet is clean.
+    ///
+    /// Thread-safe.
+    package var foreignBytes: UInt64 { background.withLock { foreignBytes($0) } }
+
+    /// Whether cleaning waits because the disk has no room for another table; thread-safe.
+    package var isCleaningPaused: Bool {
+        background.withLock { tablesToClean($0).map { $0.plan(fits: hasRoomToClean) == nil } ?? false }
+    }
+
+    func foreignBytes(_ state: borrowing BackgroundState) -> UInt64 {
+        guard let slots = state.cleaning.slots, let rule = options.slots else { return 0 }
+        let bytes = ForeignTables(state.version, rule, slots: slots)
+            .bytes(initialSlotCount: state.cleaning.initialSlotCount)
+        guard state.durableSequence < state.cleaning.narrowedSequence else { return bytes }
+        return bytes + UInt64(state.sealed.reduce(activeBytes.load(ordering: .relaxed)) { $0 + $1.used } / 2 + 1)
+    }
+
+    /// Hides the rows outside the mark's slots from all later snapshots and iterators.
+    @inline(never)
+    func narrow(to mark: TabletMark, after sequence: UInt64) {
+        snapshots.narrow(to: mark.slots)
+        background.withLock { $0.cleaning.follow(mark, after: sequence) }
+    }
+
+    /// Whether only the active memtable records the last split, so that cleaning waits for its flush.
+    var hasUnsealedSplit: Bool {
+        guard let slots = active.mark.slots else { return false }
+        return background.withLock { ($0.sealed.last?.mark ?? $0.durableMark).slots != slots }
+    }
+
+    /// The slots whose rows a new table must keep; nil for all.
+    ///
+    /// `mark` must be durable no later than the table. After a crash, the log would otherwise be replayed on a tablet
+    /// that lacks some of its rows.
+    func slotsToKeep(under mark: TabletMark) -> Range<Int>? {
+        guard let slots = mark.slots, options.slots != nil else { return nil }
+        if options.plantedBugs.contains(.cleansUnderSnapshot) { return slots }
+        return snapshots.widestSlots.map { $0.count > slots.count ? $0 : slots }
+    }
+
+    // MARK: Choosing a table
+
+    /// Nil if the tablet is clean, or must still keep its foreign rows.
+    private func tablesToClean(_ state: borrowing BackgroundState) -> ForeignTables? {
+        guard let slots = slotsToKeep(under: state.durableMark), slots == state.cleaning.slots,
+            let rule = options.slots, !state.isClosing, state.state.isPassing, !isDiscardable(state.durableMark)
+        else { return nil }
+        let tables = ForeignTables(state.version, rule, slots: slots)
+        return tables.isEmpty ? nil : tables
+    }
+
+    private func hasRoomToClean(_ file: SSTableFile) -> Bool {
+        guard let rules = options.shared.reserve?.rules else { return true }
+        let (bytes, isFull) = (file.metadata.size, options.shared.isRoomWanted)
+        // Rewriting a shared table takes space until the other half follows, so stay well clear of a full disk.
+        if file.isShared { return !isFull && bytes + rules.leastBytes <= rules.bytesForCompaction }
+        return bytes <= (isFull ? rules.bytesForReclaiming : rules.bytesForCompaction)
+    }
+
+    func planCleaning(_ state: borrowing BackgroundState) -> CompactionPlan? {
+        tablesToClean(state)?.plan(fits: hasRoomToClean)
+    }
+
+    // MARK: Taking turns
+
+    /// Asks for a turn if a table can be cleaned, and otherwise returns any unused turn.
+    func reviewCleaning() {
+        let (isWanted, isReturned) = background.withLock { state in
+            if options.compactsAutomatically, planCleaning(state) != nil { return (true, false) }
+            guard state.cleaning.isDue else { return (false, false) }
+            state.cleaning.turn = .notHeld
+            return (false, true)
+        }
+        if isWanted { options.shared.cleaning.join(self) }
+        if isReturned { options.shared.cleaning.endTurn() }
+        if isWanted || isReturned { passCleaningTurn() }
+    }
+
+    private func passCleaningTurn() {
+        while let tablet = options.shared.cleaning.beginTurn(now: options.clock.monotonicNanoseconds) {
+            let isTaken = tablet.background.withLock { state in
+                guard tablet.planCleaning(state) != nil else { return false }
+                state.cleaning.turn = .granted
+                return true
+            }
+            if isTaken { return tablet.scheduleWork() }
+            options.shared.cleaning.endTurn()
+        }
+    }
+
+    /// Uses the tablet's turn in place of a compaction; returns false if the compaction should run instead.
+    func cleanTable() -> Bool {
+        let work = background.withLock { state -> (CompactionPlan?, Version, UInt64)? in
+            guard state.cleaning.isDue else { return nil }
+            state.cleaning.turn = state.cleaning.turn == .granted && plan(state) != nil ? .next : .running
+            guard state.cleaning.turn == .running else { return nil }
+            defer { state.nextJob += 1 }
+            return (planCleaning(state), state.version, state.nextJob)
+        }
+        guard let (plan, version, job) = work else { return false }
+        let start = options.clock.monotonicNanoseconds
+        if let plan {
+            if options.shared.isRoomWanted { options.shared.reserve?.lend(plan.bytesWrittenMax) }
+            carryOut(plan, version, job)
+            // The next turn may begin immediately, and must know how much space this one took.
+            lookAtDisk()
+        }
+        background.withLock { $0.cleaning.turn = .notHeld }
+        options.shared.cleaning.endTurn(work: start..<max(start, options.clock.monotonicNanoseconds))
+        reviewCleaning()
+        passCleaningTurn()
+        return plan != nil
+    }
+}
