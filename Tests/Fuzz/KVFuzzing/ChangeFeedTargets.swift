@@ -28,6 +28,7 @@ enum ChangeFeedTargets {
         ]
         return [
             ChangeRead(starts: [.init(shard: shard, after: 4, reached: 6)], filter: filter, eventsMax: 9).encoded,
+            ChangeRead(starts: [.init(shard: shard)], shardCount: 301).encoded,
             [ShardChanges(shard: shard, floor: 1, newest: 7, through: 6, events: events)].encoded,
         ]
     }

@@ -151,7 +151,7 @@ extension FakeService.State {
             try query.check()
             guard changes.retention != nil else { throw .changesOff }
             if case .after(let start) = query.start {
-                try start.check(isOf: ClusterID(high: 1, low: 2), shardCount: 1)
+                try start.check(isOf: ClusterID(high: 1, low: 2), initialShardCount: 1)
                 after = start.revisions[0]
             }
             guard after <= revision else { throw .futurePosition }

@@ -32,11 +32,19 @@ import Testing
         }
     }
 
-    @Test func `a position of another cluster or shard count is refused`() throws {
+    @Test func `a position of another cluster or with too few shards is refused`() throws {
         let position = ChangePosition(cluster: Self.cluster, revisions: [5, 3])
-        try position.check(isOf: Self.cluster, shardCount: 2)
-        #expect(throws: ServiceError.self) { try position.check(isOf: Self.cluster, shardCount: 3) }
-        #expect(throws: ServiceError.self) { try position.check(isOf: ClusterID(high: 1, low: 4), shardCount: 2) }
+        try position.check(isOf: Self.cluster, initialShardCount: 2)
+        #expect(throws: ServiceError.self) { try position.check(isOf: Self.cluster, initialShardCount: 3) }
+        #expect(throws: ServiceError.self) {
+            try position.check(isOf: ClusterID(high: 1, low: 4), initialShardCount: 2)
+        }
+    }
+
+    @Test func `a shard that a position lacks starts at the revision of its ancestor`() throws {
+        var position = ChangePosition(cluster: Self.cluster, revisions: [5, 3, 9])
+        position.widen(to: try #require(ShardRanges(initialCount: 2, cuts: [4_096, 12_288, 6_000, 14_000, 100])))
+        #expect(position.revisions == [5, 3, 9, 3, 9, 3, 5])
     }
 
     @Test func `a filter never matches the cluster's own keys`() {

@@ -12,6 +12,8 @@ final class ChangeFeed {
         let shards: [ShardID]
     }
 
+    /// The ranges that the tails and the waiting queries go by.
+    var ranges: ShardRanges
     var queries: [UInt64: OpenChangeQuery] = [:]
     /// The queries that have caught up and wait for new changes.
     var waiting = WatchIndex()
@@ -20,6 +22,8 @@ final class ChangeFeed {
     /// The last time at which a long-polling query was open, in monotonic nanoseconds.
     var wantedAt: UInt64 = 0
     var counts = ChangeCounts()
+
+    init(_ ranges: ShardRanges) { self.ranges = ranges }
 
     /// The open queries in arrival order, which keeps simulations deterministic.
     var sortedQueries: [OpenChangeQuery] { queries.values.ordered { $0.id < $1.id } }

@@ -3,7 +3,8 @@ import KVRequests
 
 /// Runs a `ChangeRead` on replicas of its shards, wherever they are, until every shard has answered.
 ///
-/// Any replica can answer, because all have the same history. Each round asks one node for each group.
+/// Any replica can answer, because all have the same history. Each round asks one node for each group. If one of
+/// the shards is split before it has answered, the fetch fails with `shardsChanged`.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ChangeFetch: @unchecked Sendable {
@@ -31,7 +32,16 @@ final class ChangeFetch: @unchecked Sendable {
         (self.read, self.changeReader, self.completion) = (read, changeReader, completion)
     }
 
+    /// Whether this node's map now gives one of the remaining shards other slots than the read means.
+    private var isOutdated: Bool {
+        let ranges = changeReader.cluster.shardMap.ranges
+        return read.starts.contains {
+            $0.shard.rawValue >= ranges.count || read.predatesSplit(of: $0.shard, in: ranges)
+        }
+    }
+
     private func beginRound() {
+        guard !isOutdated else { return changeReader.home.execute { [self] in completion(.failure(.shardsChanged)) } }
         let groups = Dictionary(grouping: read.starts) { changeReader.cluster.shardMap.owner(of: $0.shard).group }
         openAnswers = groups.count
         for (group, starts) in groups.ordered(by: { $0.key < $1.key }) {
@@ -79,7 +89,7 @@ final class ChangeFetch: @unchecked Sendable {
         case .success(let parts): for part in parts { found[part.shard] = part }
         case .failure(let error): if failure?.code != .changesOff { failure = error }
         }
-        if let source, failure?.code != .changesOff {
+        if let source, failure?.code != .changesOff, !isOutdated {
             let hasFailed = shards.contains { found[$0] == nil }
             changeReader.noteSource(source, of: group, hasFailed: hasFailed)
         }
@@ -90,6 +100,7 @@ final class ChangeFetch: @unchecked Sendable {
     private func endRound() {
         read.starts.removeAll { found[$0.shard] != nil }
         guard let shard = read.starts.first?.shard else { return completion(.success(found)) }
+        guard !isOutdated else { return completion(.failure(.shardsChanged)) }
         let now = changeReader.clock.monotonicNanoseconds
         let deadline = deadline ?? now + changeReader.settings.shardWaitNanoseconds
         self.deadline = deadline

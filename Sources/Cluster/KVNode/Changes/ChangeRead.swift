@@ -15,6 +15,8 @@ struct ChangeRead: Sendable, Equatable {
     ///
     /// The shards are read in this order until the `bytesMax` budget is used up.
     var starts: [Start]
+    /// The number of shards in the caller's map, which says what slots each shard stands for; nil before any split.
+    var shardCount: Int?
     var filter = ChangeFilter.all
     /// The maximum number of events per shard; 0 asks only for the oldest and newest revisions.
     var eventsMax = 0
@@ -29,6 +31,26 @@ struct ChangeRead: Sendable, Equatable {
     static let holdMillisecondsMax: UInt64 = 1_000
 
     var shards: [ShardID] { starts.map(\.shard) }
+
+    /// Whether the shard has lost slots in a split that the caller did not know.
+    func predatesSplit(of shard: ShardID, in ranges: ShardRanges) -> Bool {
+        ranges.isSplit(shard, since: shardCount ?? ranges.initialCount)
+    }
+}
+
+extension ShardRanges {
+    /// The `shardCount` of a `ChangeRead` that goes by these ranges.
+    var countAfterSplits: Int? { splits.isEmpty ? nil : count }
+}
+
+extension ServiceError {
+    /// Tells the caller of a `ChangeFetch` to read again with the present shard map.
+    static let shardsChanged = ServiceError(.unavailable, "the shards changed while their changes were read; try again")
+
+    static let splitIsUnknown = ServiceError(
+        .unavailable,
+        "this node has not learnt of a shard's split yet; try again, or use another node"
+    )
 }
 
 /// One shard's part of the answer to a `ChangeRead`.

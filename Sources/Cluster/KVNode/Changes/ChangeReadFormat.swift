@@ -6,9 +6,14 @@ import KVRequests
 extension ChangeRead {
     private static let valuesFlag: UInt8 = 1
     private static let linearizableFlag: UInt8 = 2
+    private static let shardCountFlag: UInt8 = 4
 
     var encoded: [UInt8] {
         var bytes = [(wantsValues ? Self.valuesFlag : 0) | (isLinearizable ? Self.linearizableFlag : 0)]
+        if let shardCount {
+            bytes[0] |= Self.shardCountFlag
+            bytes.append(varint: UInt64(shardCount))
+        }
         for number in [UInt64(eventsMax), UInt64(bytesMax), holdMilliseconds] { bytes.append(varint: number) }
         bytes.append(littleEndian: filter.databases.rawValue)
         for names in [filter.keys, filter.prefixes] {
@@ -25,9 +30,12 @@ extension ChangeRead {
 
     private static func read(_ reader: inout ByteReader) throws(DecodingError) -> ChangeRead {
         let flags = try reader.readByte()
-        guard flags <= valuesFlag | linearizableFlag else { throw .invalid(offset: 0, what: "flags \(flags)") }
+        guard flags <= valuesFlag | linearizableFlag | shardCountFlag else {
+            throw .invalid(offset: 0, what: "flags \(flags)")
+        }
         var read = ChangeRead(starts: [])
         (read.wantsValues, read.isLinearizable) = (flags & valuesFlag != 0, flags & linearizableFlag != 0)
+        if flags & shardCountFlag != 0 { read.shardCount = Int(try reader.readVarint(as: UInt16.self)) }
         read.eventsMax = min(try reader.readVarint(as: Int.self), ChangeLimits.pageEventsMax)
         read.bytesMax = min(try reader.readVarint(as: Int.self), ChangeLimits.pageBytesMax)
         read.holdMilliseconds = min(try reader.readVarint(), holdMillisecondsMax)

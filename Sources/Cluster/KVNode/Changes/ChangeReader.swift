@@ -69,8 +69,11 @@ final class ChangeReader: @unchecked Sendable {
             cluster.mayRead
         )
         // A lagging replica could wrongly report that the position is invalid or the stream is off, so let it catch up
-        // first.
-        let isBehind = served(read, by: owners).contains { !$0.history.isOn || $0.history.revision < $0.start.reached }
+        // first. It may also lack a split that the caller knows.
+        let shards = served(read, by: owners)
+        let isBehind =
+            shards.contains { !$0.history.isOn || $0.history.revision < $0.start.reached }
+            || (read.shardCount != nil && shards.count < known.count)
         guard read.isLinearizable || isBehind else { return holdWhileQuiet(read, at: owners, reply) }
         ParallelBarriers.wait(for: owners, nanoseconds: settings.leaderWaitNanoseconds, on: home) {
             [self] passed, failure in
@@ -97,9 +100,34 @@ final class ChangeReader: @unchecked Sendable {
             guard start.shard.rawValue < cluster.shardMap.shardCount,
                 let group = replicas.first(where: { $0.id == cluster.shardMap.owner(of: start.shard).group }),
                 cluster.mayRead(group),
-                let history = group.history(of: start.shard), !history.isFrozen
+                let history = group.history(of: start.shard), !history.isFrozen, hasSlots(meantBy: read, history)
             else { return nil }
             return ServedShard(start: start, group: group, history: history)
+        }
+    }
+
+    /// Whether a tablet has exactly the slots that the caller's map gives its shard.
+    ///
+    /// A narrower tablet would move the caller's position past the upper half's changes. A wider one would repeat them.
+    private func hasSlots(meantBy read: ChangeRead, _ history: ShardHistory) -> Bool {
+        if settings.plantedBugs.contains(.readsHistoryByOldRange) { return true }
+        let ranges = cluster.shardMap.ranges
+        if let count = read.shardCount, count > ranges.count {
+            // The caller may have seen the planned split before group 0 has recorded it.
+            guard let planned = controller.state.plannedSplit, count == Int(planned.upper.rawValue) + 1,
+                planned.shard != history.shard
+            else { return false }
+        }
+        return ranges.matches(history.slots, of: history.shard) && !read.predatesSplit(of: history.shard, in: ranges)
+    }
+
+    /// Catches up with group 0, and reports how many shards a position can have; nil if group 0 does not answer.
+    func readShardCountMax(_ completion: @escaping @Sendable (Int?) -> Void) {
+        guard let control = groups[.controller] else { return completion(nil) }
+        ParallelBarriers.wait(for: [control], nanoseconds: settings.leaderWaitNanoseconds, on: home) {
+            [self] passed, _ in
+            guard !passed.isEmpty, let map = controller.state.shardMap else { return completion(nil) }
+            completion(map.shardCount + (controller.state.plannedSplit == nil ? 0 : 1))
         }
     }
 

@@ -29,7 +29,7 @@ final class ChangeServer: @unchecked Sendable {
     private let settings: NodeSettings
     private let lifecycle: Lifecycle
 
-    private let changeFeed = ChangeFeed()
+    private let changeFeed: ChangeFeed
 
     init(
         _ context: NodeContext,
@@ -46,6 +46,7 @@ final class ChangeServer: @unchecked Sendable {
         self.lifecycle = lifecycle
         self.cluster = cluster
         self.changeReader = changeReader
+        changeFeed = ChangeFeed(cluster.shardMap.ranges)
     }
 
     // MARK: Queries
@@ -55,6 +56,7 @@ final class ChangeServer: @unchecked Sendable {
         let open = OpenChangeQuery(query, at: self, feed: changeFeed, completion)
         // Never run the query inline, because this may be called from the completion handler of another query.
         home.execute { [self] in
+            followSplits()
             do throws(ServiceError) { try checkChangeQuery(query) } catch {
                 return completion(.failure(ChangeFailure(error)))
             }
@@ -69,7 +71,7 @@ final class ChangeServer: @unchecked Sendable {
         if let retirement = lifecycle.retirement { throw retirement }
         try query.check()
         if case .after(let position) = query.start {
-            try position.check(isOf: identity.cluster, shardCount: cluster.shardMap.shardCount)
+            try position.check(isOf: identity.cluster, initialShardCount: changeFeed.ranges.initialCount)
         }
         guard changeFeed.queries.count < ChangeLimits.queriesMax else {
             let text =
@@ -80,8 +82,8 @@ final class ChangeServer: @unchecked Sendable {
 
     /// The shards that may contain matching keys, in ascending order.
     func shards(matching filter: ChangeFilter) -> [ShardID] {
-        guard filter.prefixes.isEmpty, !filter.keys.isEmpty else { return cluster.allShards }
-        return Set(filter.keys.map { cluster.shardMap.shard(of: Slot(key: $0)) }).ordered()
+        guard filter.prefixes.isEmpty, !filter.keys.isEmpty else { return changeFeed.ranges.shards }
+        return Set(filter.keys.map { changeFeed.ranges.shard(of: Slot(key: $0)) }).ordered()
     }
 
     /// Fails all open queries, and resumes the reads that were waiting for changes.
@@ -97,8 +99,25 @@ final class ChangeServer: @unchecked Sendable {
 
     // MARK: Following the groups
 
+    /// Brings the tails and the waiting queries up to this node's shard map; other queries follow after their reads.
+    func followSplits() {
+        guard changeFeed.ranges.count != cluster.shardMap.shardCount else { return }
+        let (before, ranges) = (changeFeed.ranges, cluster.shardMap.ranges)
+        changeFeed.ranges = ranges
+        // The map is replaced when a joining node first hears from group 0, or when group 0 is recovered.
+        guard ranges.initialCount == before.initialCount, ranges.splits.starts(with: before.splits) else {
+            return endWatches(with: .shardsChanged)
+        }
+        // The other half's keys in a copied tail can cause a needless read, but hide nothing.
+        for split in ranges.splits.dropFirst(before.splits.count) {
+            changeFeed.tails[split.upper] = changeFeed.tails[split.shard]
+        }
+        for query in changeFeed.queries.values where query.isWaiting { query.widen() }
+    }
+
     /// Starts polling each group that is not being polled yet, or stops all polling if there were no recent queries.
     func followChanges() {
+        followSplits()
         let now = clock.monotonicNanoseconds
         if changeFeed.queries.values.contains(where: \.mayWait) { changeFeed.wantedAt = now }
         if let retirement = lifecycle.retirement { return endWatches(with: retirement) }
@@ -108,8 +127,9 @@ final class ChangeServer: @unchecked Sendable {
         for (group, shards) in owned.ordered(by: { $0.key < $1.key }) where changeFeed.rounds[group] == nil {
             let id = changeReader.makeID()
             changeFeed.rounds[group] = ChangeFeed.Round(id: id, shards: shards)
-            let read = nextRead(of: shards, round: id, now: now)
-            ChangeFetch.run(read, at: changeReader) { [self] result in
+            var read = nextRead(of: shards, round: id, now: now)
+            read.shardCount = changeFeed.ranges.countAfterSplits
+            ChangeFetch.run(read, at: changeReader) { [self, read] result in
                 guard changeFeed.rounds[group]?.id == id else { return }
                 endRound(read, begunAt: now, result)
                 _ = home.schedule(afterNanoseconds: Self.roundPauseNanoseconds) { [weak self] in
@@ -183,6 +203,7 @@ final class ChangeServer: @unchecked Sendable {
 
     /// Fails the queries that wait for these shards.
     private func failRound(of shards: [ShardID], _ error: ServiceError) {
+        guard error != .shardsChanged else { return }
         // This also stops polling the groups. The next query that waits restarts the polling.
         guard error.code != .changesOff else { return endWatches(with: error) }
         let lost = Set(shards)

@@ -71,7 +71,7 @@ extension HistoryReport.Shard {
             generation: history.extent.generation,
             oldest: history.oldest,
             revision: history.revision,
-            keptBytes: history.extent.keptBytes,
+            keptBytes: history.keptBytes,
             oldestTime: history.extent.oldestTime
         )
     }

@@ -19,6 +19,7 @@ final class OpenChangeQuery: @unchecked Sendable {
     private static let staleNanosecondsMax: UInt64 = 3_000_000_000
     /// The maximum number of additional reads to fill a page that already has some events.
     private static let fillingReadsMax = 3
+    private static let mapRetryNanoseconds: UInt64 = 20_000_000
 
     private(set) var id: UInt64 = 0
     /// The shards that may contain matching keys; the query advances its position only in these shards.
@@ -43,6 +44,7 @@ final class OpenChangeQuery: @unchecked Sendable {
 
     var filter: ChangeFilter { query.filter }
     var mayWait: Bool { query.waitMilliseconds > 0 }
+    var isWaiting: Bool { phase == .waiting }
 
     init(
         _ query: ChangeQuery,
@@ -61,7 +63,7 @@ final class OpenChangeQuery: @unchecked Sendable {
 
     /// Starts the query, which the node has checked and counted as open.
     func begin(id: UInt64) {
-        (self.id, phase, shards) = (id, .working, changeServer.shards(matching: filter))
+        (self.id, phase) = (id, .working)
         if mayWait {
             let wait = min(query.waitMilliseconds, ChangeLimits.waitMillisecondsMax)
             timer = changeServer.home.schedule(afterNanoseconds: wait * 1_000_000) { [weak self] in
@@ -73,11 +75,11 @@ final class OpenChangeQuery: @unchecked Sendable {
         }
         if case .after(let position) = query.start {
             draft.position = position
-            return proceed()
+            return position.revisions.count > feed.ranges.count ? catchUpWithPosition() : proceed()
         }
         readEnds { [self] oldest, now in
             draft.position = query.start == .now ? now : oldest
-            for shard in shards { newest[shard] = now[shard] }
+            for shard in changeServer.shards(matching: filter) { newest[shard] = now[shard] }
             if query.start == .now, isTimeUp { answer(hasMore: false) } else { proceed() }
         }
     }
@@ -103,7 +105,9 @@ final class OpenChangeQuery: @unchecked Sendable {
 
     /// Takes the query's next step: reads more changes, waits for new changes, or answers the client.
     func proceed() {
+        changeServer.followSplits()
         guard phase == .working else { return }
+        widen()
         let behind = skipQuietChanges()
         if !draft.events.isEmpty {
             fillingReads += 1
@@ -123,6 +127,34 @@ final class OpenChangeQuery: @unchecked Sendable {
     }
 
     func fail(_ failure: ChangeFailure) { finish(.failure(failure)) }
+
+    // MARK: Splits
+
+    /// Extends the position and `shards` to the feed's ranges; no read may be under way.
+    func widen() {
+        guard shards.isEmpty || draft.position.revisions.count < feed.ranges.count else { return }
+        draft.position.widen(to: feed.ranges)
+        shards = changeServer.shards(matching: filter)
+    }
+
+    /// Handles a position that has more shards than this node knows.
+    private func catchUpWithPosition() {
+        let reader = changeServer.changeReader
+        let deadline = reader.clock.monotonicNanoseconds + reader.settings.shardWaitNanoseconds
+        reader.readShardCountMax { [self] countMax in
+            if draft.position.revisions.count > countMax ?? .max { return stop(for: .futurePosition) }
+            awaitShardMap(until: deadline)
+        }
+    }
+
+    private func awaitShardMap(until deadline: UInt64) {
+        guard phase == .working else { return }
+        if draft.position.revisions.count <= changeServer.cluster.shardMap.shardCount { return proceed() }
+        guard changeServer.clock.monotonicNanoseconds < deadline else { return stop(for: .splitIsUnknown) }
+        _ = changeServer.home.schedule(afterNanoseconds: Self.mapRetryNanoseconds) { [self] in
+            awaitShardMap(until: deadline)
+        }
+    }
 
     // MARK: Deciding
 
@@ -163,8 +195,10 @@ final class OpenChangeQuery: @unchecked Sendable {
         let starts = wanted.map {
             ChangeRead.Start(shard: $0, after: draft.position[$0], reached: max(draft.position[$0], reached($0)))
         }
+        let count = draft.position.revisions.count
         let read = ChangeRead(
             starts: starts.rotated(by: draft.position.revisions.reduce(0, &+)),
+            shardCount: count > feed.ranges.initialCount ? count : nil,
             filter: filter,
             eventsMax: (draft.eventsLeft + wanted.count - 1) / wanted.count,
             bytesMax: draft.bytesLeft,
@@ -174,6 +208,8 @@ final class OpenChangeQuery: @unchecked Sendable {
         fetch(read) { [self] found in
             if isLinearizable { isConfirmed = true }
             take(read.shards.compactMap { found[$0] })
+        } afterSplit: { [self] in
+            proceed()
         }
     }
 
@@ -193,22 +229,32 @@ final class OpenChangeQuery: @unchecked Sendable {
     }
 
     private func readEnds(_ next: @escaping @Sendable (_ oldest: ChangePosition, _ now: ChangePosition) -> Void) {
-        let all = changeServer.cluster.allShards
-        fetch(ChangeRead(starts: all.map { .init(shard: $0) }, isLinearizable: true)) {
-            [cluster = changeServer.identity.cluster] found in
-            let parts = all.compactMap { found[$0] }
-            next(
-                ChangePosition(cluster: cluster, revisions: parts.map(\.floor)),
-                ChangePosition(cluster: cluster, revisions: parts.map(\.newest))
-            )
+        changeServer.followSplits()
+        let starts = feed.ranges.shards.map { ChangeRead.Start(shard: $0) }
+        let read = ChangeRead(starts: starts, shardCount: feed.ranges.countAfterSplits, isLinearizable: true)
+        fetch(read) { [self] found in
+            let (cluster, parts) = (changeServer.identity.cluster, starts.compactMap { found[$0.shard] })
+            var oldest = ChangePosition(cluster: cluster, revisions: parts.map(\.floor))
+            var now = ChangePosition(cluster: cluster, revisions: parts.map(\.newest))
+            oldest.widen(to: feed.ranges)
+            now.widen(to: feed.ranges)
+            next(oldest, now)
+        } afterSplit: { [self] in
+            readEnds(next)
         }
     }
 
-    private func fetch(_ read: ChangeRead, _ next: @escaping @Sendable ([ShardID: ShardChanges]) -> Void) {
+    private func fetch(
+        _ read: ChangeRead,
+        _ next: @escaping @Sendable ([ShardID: ShardChanges]) -> Void,
+        afterSplit: @escaping @Sendable () -> Void
+    ) {
         feed.counts.reads += 1
         ChangeFetch.run(read, at: changeServer.changeReader) { [self] result in
             guard phase == .working else { return }
-            do throws(ServiceError) { next(try result.get()) } catch { stop(for: error) }
+            do throws(ServiceError) { next(try result.get()) } catch {
+                if error == .shardsChanged { afterSplit() } else { stop(for: error) }
+            }
         }
     }
 

@@ -90,7 +90,7 @@ final class RetentionKeeper: @unchecked Sendable {
         let policy = HistoryPolicy(
             generation: generation,
             retention: retention,
-            shardCount: cluster.shardMap.shardCount
+            initialShardCount: cluster.shardMap.ranges.initialCount
         )
         for group in groups.data {
             group.follow(policy)
@@ -220,6 +220,7 @@ final class RetentionKeeper: @unchecked Sendable {
     private func changeStatus(from reports: [HistoryReport]) -> Result<ChangeStatus, ServiceError> {
         var status = ChangeStatus(retention: retention?.report)
         guard retention != nil else { return .success(status) }
+        guard !showsUnknownSplit(reports) else { return .failure(.splitIsUnknown) }
         let found = HistoryReport.furthest(of: reports, shardCount: cluster.shardMap.shardCount)
         if let lacking = found.firstIndex(of: nil) {
             let text = "no node that holds shard \(lacking) has reported its history; see 'kvctl status'"
@@ -234,8 +235,25 @@ final class RetentionKeeper: @unchecked Sendable {
         return .success(status)
     }
 
+    private func showsUnknownSplit(_ reports: [HistoryReport]) -> Bool {
+        reports.contains { $0.shards.contains { $0.shard.rawValue >= cluster.shardMap.shardCount } }
+    }
+
+    /// Collects reports, and repeats that for a while if a split makes them disagree with this node's map.
+    private func collectHistories(until end: UInt64? = nil, _ completion: @escaping @Sendable ([HistoryReport]) -> Void)
+    {
+        let deadline = end ?? clock.monotonicNanoseconds + settings.shardWaitNanoseconds
+        askForHistories { [self, count = cluster.shardMap.shardCount] reports in
+            let disagrees = count != cluster.shardMap.shardCount || showsUnknownSplit(reports)
+            guard disagrees, clock.monotonicNanoseconds < deadline, !lifecycle.isStopping else {
+                return completion(reports)
+            }
+            retryRetention { [self] in collectHistories(until: deadline, completion) }
+        }
+    }
+
     /// Collects reports from this node and its connected peers, omitting nodes that do not answer in time.
-    private func collectHistories(_ completion: @escaping @Sendable ([HistoryReport]) -> Void) {
+    private func askForHistories(_ completion: @escaping @Sendable ([HistoryReport]) -> Void) {
         let nodes =
             [settings.node] + cluster.connected.filter { $0.value.featureLevel >= FeatureLevel.changes }.keys.ordered()
         let answers = Mutex<[HistoryReport?]>([])

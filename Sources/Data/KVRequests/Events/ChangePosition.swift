@@ -8,7 +8,7 @@ package import KVBase
 
 /// A position in a cluster's history: for each shard, the revision up to which a consumer has received all changes.
 package struct ChangePosition: Sendable, Hashable {
-    package static let shardsMax = 4_096
+    package static let shardsMax = ShardRanges.countMax
     /// The maximum length of the text form.
     ///
     /// With 16 shards, it has about 50 to 110 characters.
@@ -64,10 +64,17 @@ package struct ChangePosition: Sendable, Hashable {
         set { revisions[Int(shard.rawValue)] = newValue }
     }
 
+    /// Adds the shards that splits have created since the position was made, each at its parent's revision.
+    ///
+    /// This skips nothing, because a position that lacks an upper half never passes the revision of that split.
+    package mutating func widen(to ranges: ShardRanges) {
+        while let split = ranges.origin(of: ShardID(UInt32(revisions.count))) { revisions.append(self[split.shard]) }
+    }
+
     /// Checks that the position was made by this cluster.
     /// - Throws: `badPosition`.
-    package func check(isOf cluster: ClusterID, shardCount: Int) throws(ServiceError) {
-        guard self.cluster == cluster.high ^ cluster.low, revisions.count == shardCount else {
+    package func check(isOf cluster: ClusterID, initialShardCount: Int) throws(ServiceError) {
+        guard self.cluster == cluster.high ^ cluster.low, revisions.count >= initialShardCount else {
             throw ServiceError(
                 .badPosition,
                 "the position belongs to another cluster, or to this one before a restore; "

@@ -99,6 +99,7 @@ extension TabletMark {
 
     fileprivate mutating func narrow(to half: Range<Int>, of split: ShardSplit, under next: Epoch) {
         if slots == nil { initialSlotCount = UInt16(split.slots.count) }
+        if flags.contains(.keepsHistory), history.countedSlots == 0 { history.countedSlots = UInt16(split.slots.count) }
         (slots, epoch) = (half, next)
         flags.subtract([.frozen, .locked])
     }

@@ -1,3 +1,4 @@
+import KVBase
 package import KVRequests
 package import KVStorage
 
@@ -10,13 +11,21 @@ package struct HistoryPolicy: Sendable, Equatable {
 
     /// The version number of the retention setting; 0 if retention was never configured.
     package let generation: UInt64
-    /// The retention limits for one shard, with its share of the cluster's bytes; nil if no history is kept.
+    /// The retention limits of the whole cluster; nil if no history is kept.
     package let retention: ChangeRetention?
+    private let initialShardCount: Int
 
-    package init(generation: UInt64, retention: ChangeRetention?, shardCount: Int) {
-        self.generation = generation
-        self.retention = retention.map {
-            ChangeRetention(milliseconds: $0.milliseconds, bytes: $0.bytes / UInt64(shardCount))
+    package init(generation: UInt64, retention: ChangeRetention?, initialShardCount: Int) {
+        (self.generation, self.retention, self.initialShardCount) = (generation, retention, initialShardCount)
+    }
+
+    /// One shard's limits, with a share of the bytes that follows its slots, in the units of its `HistoryMark`.
+    private func limits(of history: ShardHistory) -> ChangeRetention? {
+        let (number, counted) = (Int(history.shard.rawValue), Int(history.extent.countedSlots))
+        let initial = (number + 1) * Slot.count / initialShardCount - number * Slot.count / initialShardCount
+        let slots = counted > 0 ? counted : history.slots?.count ?? initial
+        return retention.map {
+            ChangeRetention(milliseconds: $0.milliseconds, bytes: $0.bytes.share(slots, of: Slot.count))
         }
     }
 
@@ -30,8 +39,11 @@ package struct HistoryPolicy: Sendable, Equatable {
     /// Whether the shard's history is too large or too old at the given time.
     ///
     /// Always false if the shard uses a different generation of the retention setting.
-    package func isTrimDue(_ extent: HistoryMark, at time: UInt64) -> Bool {
-        guard let retention, extent.generation == generation, extent.keptBytes > 0 else { return false }
+    package func isTrimDue(_ history: ShardHistory, at time: UInt64) -> Bool {
+        let extent = history.extent
+        guard let retention = limits(of: history), extent.generation == generation, extent.keptBytes > 0 else {
+            return false
+        }
         let age = time - min(time, extent.oldestTime)
         return extent.keptBytes > retention.bytes
             || age > retention.milliseconds + retention.milliseconds / Self.stepsOfLimit
@@ -45,7 +57,9 @@ package struct HistoryPolicy: Sendable, Equatable {
     package func trim<Store: RowStore>(_ shard: PinnedShard<Store>, at time: UInt64) throws(ApplyError) -> HistoryOrder?
     {
         let extent = shard.mark.history
-        guard let retention, extent.keptBytes > 0 else { return nil }
+        guard let retention = limits(of: ShardHistory(shard.shard, shard.mark)), extent.keptBytes > 0 else {
+            return nil
+        }
         let isOver = extent.keptBytes > retention.bytes
         let offsetMin = isOver ? extent.addedBytes - (retention.bytes - retention.bytes / Self.stepsOfLimit) : 0
         let timeMin = time - min(time, retention.milliseconds)

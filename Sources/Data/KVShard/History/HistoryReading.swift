@@ -51,6 +51,8 @@ package struct PinnedHistory<Store: RowStore>: Sendable {
     /// The kinds are `set` (for every type), `expire`, `persist`, `del`, `expired` and `flush`. A flush yields one
     /// event for each database, all with one revision.
     ///
+    /// Both halves of a split shard inherit its history. Each tells the changes of its own keys, and every flush.
+    ///
     /// - Parameters:
     ///   - position: The last revision that the caller has seen.
     ///   - filter: The keys to report.
@@ -89,7 +91,7 @@ package struct PinnedHistory<Store: RowStore>: Sendable {
                         events.append(event(change, in: database, [], row.time))
                         events[events.count - 1].slots = slots
                     }
-                } else if filter.matches(stored: change.key) {
+                } else if filter.matches(stored: change.key), isOwn(change.key) {
                     let name = Array(UnsafeRawBufferPointer(rebasing: Database.name(of: change.key)))
                     events.append(event(change, in: Database(of: change.key), name, row.time))
                     if wantsValues, change.kind.leavesKey { try addValue(of: change.key, to: &events[count]) }
@@ -101,6 +103,10 @@ package struct PinnedHistory<Store: RowStore>: Sendable {
             try walk.step()
         }
         return .events(events, through: end, hasMore: false)
+    }
+
+    private func isOwn(_ key: UnsafeRawBufferPointer) -> Bool {
+        pinned.mark.slots?.contains(Int(Slot(key: key).rawValue)) ?? true
     }
 
     private func event(_ change: RecordedChange, in database: Database, _ name: [UInt8], _ time: UInt64) -> ChangeEvent

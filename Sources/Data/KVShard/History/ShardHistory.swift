@@ -30,17 +30,32 @@ package struct ShardHistory: Sendable, Equatable {
     /// If so, the shard's later changes may be recorded by that group.
     package let isFrozen: Bool
     package let extent: HistoryMark
+    /// The slots whose changes the history tells; nil for a shard's initial range.
+    package let slots: Range<Int>?
 
     package init(_ shard: ShardID, _ mark: TabletMark) {
-        (self.shard, revision, extent) = (shard, mark.revision, mark.history)
+        (self.shard, revision, extent, slots) = (shard, mark.revision, mark.history, mark.slots)
         (isOn, isFrozen) = (mark.flags.contains(.keepsHistory), mark.flags.contains(.frozen))
     }
 
     /// The earliest revision after which reading can start.
     package var oldest: UInt64 { isOn ? extent.start : revision }
 
+    /// The size of the history; rows from before a split count in proportion to the slots that the shard has kept.
+    package var keptBytes: UInt64 {
+        guard extent.countedSlots > 0, let slots else { return extent.keptBytes }
+        return extent.keptBytes.share(slots.count, of: Int(extent.countedSlots))
+    }
+
     package func coverage(after position: UInt64, plantedBugs: PlantedBugs = []) -> Coverage {
         guard isOn, position <= revision else { return .notApplied }
         return position >= oldest || plantedBugs.contains(.trimOvertakesReader) ? .covered : .compacted(oldest: oldest)
+    }
+}
+
+extension UInt64 {
+    /// The fraction `part / whole` of this number, rounded down, and at most the number itself.
+    func share(_ part: Int, of whole: Int) -> UInt64 {
+        part < whole ? UInt64(whole).dividingFullWidth(multipliedFullWidth(by: UInt64(part))).quotient : self
     }
 }

@@ -39,7 +39,11 @@ extension ShardStateMachine {
         }
         hashLastRow(keyCount: HistoryFormat.keyBytes, valueCount: historyHeader.count + changes.count)
         if staged.history.keptBytes == 0 { staged.history.oldestTime = staged.loggedTime }
-        staged.history.addedBytes += UInt64(HistoryFormat.keyBytes + historyHeader.count + changes.count)
+        var bytes = HistoryFormat.keyBytes + historyHeader.count + changes.count
+        if staged.history.countedSlots > 0, let slots = staged.slots {
+            bytes = bytes * Int(staged.history.countedSlots) / slots.count
+        }
+        staged.history.addedBytes += UInt64(bytes)
     }
 
     /// Stages an order to start, trim or stop the history.

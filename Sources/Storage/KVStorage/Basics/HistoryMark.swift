@@ -12,6 +12,11 @@ package struct HistoryMark: Equatable, Sendable {
     package var trimmedBytes: UInt64 = 0
     /// A lower bound on the timestamps of the retained changes; 0 if there are none.
     package var oldestTime: UInt64 = 0
+    /// How many slots the shard had when the history began; 0 if the shard has not been split since.
+    ///
+    /// Inherited rows hold the changes of all those slots. Later rows are weighted to match, so the byte counts of this
+    /// mark always stand for a shard of this size.
+    package var countedSlots: UInt16 = 0
 
     package init(generation: UInt64 = 0, start: UInt64 = 0) { (self.generation, self.start) = (generation, start) }
 

@@ -71,6 +71,7 @@ enum TabletMarkFormat {
     static let historyOldestTime: UInt64 = 24
     static let slots: UInt64 = 26
     static let initialSlotCount: UInt64 = 27
+    static let historyCountedSlots: UInt64 = 28
 }
 
 extension TabletMark {
@@ -96,6 +97,7 @@ extension TabletMark {
         var field: [UInt8] = []
         field.append(slotRange: slots)
         TagLength.append(TabletMarkFormat.slots, field, to: &bytes)
+        append(TabletMarkFormat.historyCountedSlots, UInt64(history.countedSlots))
     }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(DecodingError) {
@@ -120,6 +122,7 @@ extension TabletMark {
             case TabletMarkFormat.historyOldestTime: history.oldestTime = try field.readVarint()
             case TabletMarkFormat.slots: slots = try field.readSlotRange()
             case TabletMarkFormat.initialSlotCount: initialSlotCount = UInt16(clamping: try field.readVarint())
+            case TabletMarkFormat.historyCountedSlots: history.countedSlots = UInt16(clamping: try field.readVarint())
             default:
                 guard tag % 2 == 1 else { throw .invalid(offset: at, what: "mark tag \(tag)") }
             }

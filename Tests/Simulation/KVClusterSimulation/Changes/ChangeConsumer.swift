@@ -24,11 +24,12 @@ final class ChangeConsumer: @unchecked Sendable {
 
     func list() {
         let earlier = workload.ledger.writes
-        workload.caller.ask { node, done in
-            node.listingPosition(.linearizable, completion: done)
+        workload.caller.ask { [workload] node, done in
+            node.listingPosition(.linearizable, completion: workload.learningRanges(from: node, done))
         } then: { [self] (result: Result<ChangePosition?, ServiceError>?) in
             guard let position = try? result?.get() else { return rest(then: list) }
-            if let write = earlier.first(where: { $0.version > position[$0.shard] }) {
+            let refined = workload.ledger.refined(position)
+            if let write = earlier.first(where: { $0.version > refined[workload.ledger.shard(of: $0.key)] }) {
                 workload.caller.report(
                     "now is after every acknowledged write",
                     "\(position.revisions) is before \(write)"
@@ -58,8 +59,8 @@ final class ChangeConsumer: @unchecked Sendable {
             waitMilliseconds: isLast ? 0 : [0, 30, 400, 3_000][random.below(4)]
         )
         let endsAfter = random.chance(0.1) ? UInt64(random.below(50_000_000)) : nil
-        workload.caller.ask { [world = workload.caller.cluster.world] node, done in
-            let wait = node.changes(query, completion: done)
+        workload.caller.ask { [workload, world = workload.caller.cluster.world] node, done in
+            let wait = node.changes(query, completion: workload.learningRanges(from: node, done))
             if let endsAfter, !isLast { world.after(endsAfter) { wait.end() } }
         } then: { [self] (result: Result<ChangePage, ChangeFailure>?) in
             switch result {
@@ -83,18 +84,22 @@ final class ChangeConsumer: @unchecked Sendable {
     }
 
     private func take(_ page: ChangePage, after position: ChangePosition) {
-        var passed = position
+        let start = workload.ledger.refined(position)
+        var passed = start
         for event in page.events {
-            let isInOrder =
-                event.revision > passed[event.shard] || (event.kind == .flush && event.revision > position[event.shard])
+            let shards = workload.ledger.shards(of: event)
+            let isInOrder = shards.allSatisfy {
+                event.revision > passed[$0] || (event.kind == .flush && event.revision > start[$0])
+            }
             if !isInOrder || !filter.matches(event) {
                 workload.caller.report("changes are told in order", "\(event) follows \(passed.revisions)")
             }
-            passed[event.shard] = event.revision
-            stretches[stretches.count - 1].events[event.shard, default: [:]][event.revision] = event
+            for shard in shards { passed[shard] = event.revision }
+            stretches[stretches.count - 1].events[event.database.stored(event.key), default: [:]][event.revision] =
+                event
             apply(event)
         }
-        if zip(page.position.revisions, passed.revisions).contains(where: { $0 < $1 }) {
+        if zip(workload.ledger.refined(page.position).revisions, passed.revisions).contains(where: { $0 < $1 }) {
             workload.caller.report(
                 "changes are told in order",
                 "\(page.position.revisions) follows \(passed.revisions)"

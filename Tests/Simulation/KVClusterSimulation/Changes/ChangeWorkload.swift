@@ -1,6 +1,5 @@
 import KVAdminModel
 import KVBase
-import KVController
 import KVNode
 import KVRequests
 import KVSimulation
@@ -12,7 +11,7 @@ final class ChangeWorkload: @unchecked Sendable {
     private static let ownDatabase = Database.selectable[9]
 
     let caller: Caller
-    private(set) var ledger = ChangeLedger()
+    private(set) var ledger: ChangeLedger
     private(set) var counts: [ChangeCount: Int] = [:]
     private var consumers: [ChangeConsumer] = []
 
@@ -22,6 +21,7 @@ final class ChangeWorkload: @unchecked Sendable {
     /// Starts the clients.
     init(_ cluster: SimulatedCluster, report: @escaping (String, String) -> Void) {
         caller = Caller(cluster, report: report)
+        ledger = ChangeLedger(shardCount: cluster.settings[NodeID(1)]?.shardCount ?? 1)
         let filters = [
             ChangeFilter.all,
             ChangeFilter(prefixes: [Array("watched/1".utf8)], databases: .all),
@@ -35,6 +35,17 @@ final class ChangeWorkload: @unchecked Sendable {
     }
 
     func count(_ event: ChangeCount) { counts[event, default: 0] += 1 }
+
+    /// Wraps a completion, so that the ledger knows all shards of a position that the node returns.
+    func learningRanges<Answer>(
+        from node: Node,
+        _ done: @escaping @Sendable (Answer) -> Void
+    ) -> @Sendable (Answer) -> Void {
+        { [weak self, weak node] answer in
+            if let node { self?.ledger.learnRanges(from: node) }
+            done(answer)
+        }
+    }
 
     /// Checks the results; call it when all other clients are stopped and the faults have ended.
     func audit(on hosts: @escaping () -> [SimulatedCluster.Host], wait: ApplicationWorkload.Wait) throws {
@@ -113,17 +124,11 @@ final class ChangeWorkload: @unchecked Sendable {
             }
             caller.send(batch) { [self] outcome in
                 if !isRemoval, let version = outcome.reply?.version {
-                    ledger.writes.append(.init(key: key, shard: shard(of: key), version: version, value: value))
+                    ledger.writes.append(.init(key: key, version: version, value: value))
                 }
                 write()
             }
         }
-    }
-
-    private func shard(of key: [UInt8]) -> ShardID {
-        // All hosts have the same, valid shard count.
-        let count = caller.cluster.settings[NodeID(1)]?.shardCount ?? 1
-        return (try? ShardMap(shardCount: count, group: GroupID(1)))?.shard(of: Slot(key: key)) ?? ShardID(0)
     }
 
     /// Repeatedly sets a random retention, usually a tiny one, and sometimes turns the stream off briefly.

@@ -173,6 +173,28 @@ import Testing
         #expect((675...700).contains(kept) && store.mark.history.keptBytes == kept)
     }
 
+    private func split(_ slots: Range<Int>, at cut: Int) throws {
+        var entry = EntryBuilder()
+        let split = try #require(ShardSplit(ShardID(0), slots, at: cut, upper: ShardID(1)))
+        bench.epoch = bench.epoch.next
+        entry.append(.split(split, isRepeat: false), shard: ShardID(0), epoch: bench.epoch)
+        try bench.apply(entry.take())
+    }
+
+    @Test func `a half keeps what the whole would have kept, and then gets the share of its slots`() throws {
+        try writeEverySecond(100)
+        let whole = store.mark.history.keptBytes
+        try split(0..<16_384, at: 8_192)
+        try split(0..<8_192, at: 4_096)
+        try bench.trim(bytes: whole)
+        #expect(store.mark.history.start == 0 && ShardHistory(ShardID(0), store.mark).keptBytes == whole / 4)
+        // The key "b" is in slot 3300.
+        for _ in 0..<100 { try bench.run { $0.call(.rpush, ["b", "x"]) } }
+        try bench.trim(bytes: 3_200)
+        let kept = store.historySizes.reduce(0, +)
+        #expect((675...700).contains(kept) && ShardHistory(ShardID(0), store.mark).keptBytes == kept)
+    }
+
     @Test func `with the planted bug, a reader behind the trim gets no error`() throws {
         try writeEverySecond(10)
         try bench.trim(milliseconds: 500)

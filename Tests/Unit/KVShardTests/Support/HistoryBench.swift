@@ -37,8 +37,9 @@ extension ApplyBench {
     /// Applies the trim that a leader would log now, if one is due.
     func trim(milliseconds: UInt64 = 1 << 40, bytes: UInt64 = 1 << 40) throws {
         let retention = ChangeRetention(milliseconds: milliseconds, bytes: bytes)
-        let policy = HistoryPolicy(generation: 1, retention: retention, shardCount: 1)
-        guard policy.isTrimDue(try pinned().mark.history, at: time), let trim = try policy.trim(pinned(), at: time)
+        let policy = HistoryPolicy(generation: 1, retention: retention, initialShardCount: 1)
+        guard policy.isTrimDue(PinnedHistory(try pinned()).history, at: time),
+            let trim = try policy.trim(pinned(), at: time)
         else { return }
         try order(trim.action)
     }

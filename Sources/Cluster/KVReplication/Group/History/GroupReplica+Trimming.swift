@@ -26,11 +26,11 @@ package struct HistoryNumbers: Sendable {
 extension GroupReplica {
     /// The metrics of the change history; nil if no shard of this replica keeps a history.
     package var historyNumbers: HistoryNumbers? {
-        let extents = histories.filter(\.isOn).map(\.extent)
-        guard !extents.isEmpty else { return nil }
+        let kept = histories.filter(\.isOn)
+        guard !kept.isEmpty else { return nil }
         return HistoryNumbers(
-            bytes: extents.reduce(0) { $0 + $1.keptBytes },
-            oldestTime: extents.map(\.oldestTime).filter { $0 > 0 }.min(),
+            bytes: kept.reduce(0) { $0 + $1.keptBytes },
+            oldestTime: kept.map(\.extent.oldestTime).filter { $0 > 0 }.min(),
             trims: historyUpkeep.trims
         )
     }
@@ -52,7 +52,7 @@ extension GroupReplica {
     package func trimHistory(_ policy: HistoryPolicy, on workers: any WorkerPool) {
         guard mayOrderHistory, !historyUpkeep.isSearching, let shards = machine as? ShardGroupMachine else { return }
         let time = logTime
-        let due = shards.histories.filter { !$0.isFrozen && policy.isTrimDue($0.extent, at: time) }
+        let due = shards.histories.filter { !$0.isFrozen && policy.isTrimDue($0, at: time) }
             .compactMap { shards.pin($0.shard) }
         guard !due.isEmpty else { return }
         historyUpkeep.isSearching = true
