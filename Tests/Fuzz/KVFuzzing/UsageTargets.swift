@@ -37,6 +37,7 @@ enum UsageTargets {
             key.withUnsafeBytes { log.append(.init(at: 1, from: ClientLabel(.http, address: "host:1")), key: $0) }
         }
         var piece = SpacePiece()
+        piece.slots = 512..<1_024
         piece.next = SpaceCursor(key: key, page: [3, 0], pageBytes: 700)
         piece.tally.keys = [SpaceTally.Key(key: key, type: .hash, bytes: 900, elements: 30)]
         piece.tally.prefixes = [Array(key.prefix(5)): SpaceTally.Size(keyCount: 1, bytes: 900)]

@@ -91,16 +91,29 @@ private let second: UInt64 = 1_000_000_000
         plan.assign(at: now) { _ in ScanPlan.Replicas(nodes: [NodeID(1), NodeID(2), NodeID(3)], leader: NodeID(1)) }
     }
 
-    @Test func `each follower reads one shard at a time`() {
-        var plan = ScanPlan(shards: (0..<3).map { ShardID($0) })
+    @Test func `each follower reads one shard at a time`() throws {
+        var plan = ScanPlan(try #require(ShardRanges(initialCount: 3)))
         #expect(assign(&plan).map(\.node.rawValue) == [2, 3] && assign(&plan).isEmpty)
         plan.stepped(ShardID(1), to: nil)
         #expect(assign(&plan) == [.init(shard: ShardID(2), node: NodeID(3), cursor: SpaceCursor())])
         #expect(plan.finishedCount == 1 && !plan.isFinished)
     }
 
-    @Test func `other replicas continue at the cursor, and a shard that none can read is named`() {
-        var (plan, tried) = (ScanPlan(shards: [ShardID(0)]), [UInt64]())
+    @Test func `both halves of a split continue where their shard was`() throws {
+        var plan = ScanPlan(try #require(ShardRanges(initialCount: 2)))
+        let newer = try #require(ShardRanges(initialCount: 2, cuts: [100, 9_000]))
+        _ = assign(&plan)
+        plan.stepped(ShardID(0), to: nil)
+        plan.follow(newer)
+        #expect(plan.shardCount == 3 && plan.finishedCount == 2 && assign(&plan).isEmpty)
+        plan.stepped(ShardID(1), to: SpaceCursor(key: [9]))
+        plan.follow(newer)
+        let steps = assign(&plan)
+        #expect(steps.map(\.shard.rawValue) == [1, 3] && steps.allSatisfy { $0.cursor.key == [9] })
+    }
+
+    @Test func `other replicas continue at the cursor, and a shard that none can read is named`() throws {
+        var (plan, tried) = (ScanPlan(try #require(ShardRanges(initialCount: 1))), [UInt64]())
         _ = assign(&plan)
         plan.stepped(ShardID(0), to: SpaceCursor(key: [9]))
         for tenth in 0..<UInt64(70) {

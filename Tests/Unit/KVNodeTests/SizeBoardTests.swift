@@ -15,6 +15,15 @@ import Testing
         #expect(board.note(report(1, [1: 25]), from: NodeID(2), current: 1, at: 1).sizes[.general]?.bytes == 35)
     }
 
+    @Test func `a late report from before a split does not count the upper half twice`() throws {
+        var board = SizeBoard()
+        let splits = try #require(ShardRanges(initialCount: 1, cuts: [8_192, 12_288])).splits
+        for sizes: [UInt32: UInt64] in [[0: 40], [0: 20, 1: 10, 2: 10], [0: 40], [0: 20, 1: 20]] {
+            let totals = board.note(report(1, sizes), from: NodeID(1), current: 1, splits: splits, at: 0)
+            #expect(totals.sizes[.general]?.bytes == 40)
+        }
+    }
+
     @Test func `sizes count neither after five seconds nor under other rules`() {
         var board = SizeBoard()
         _ = board.note(report(1, [0: 10]), from: NodeID(1), current: 1, at: 0)

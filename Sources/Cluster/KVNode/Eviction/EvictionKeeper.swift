@@ -75,7 +75,9 @@ final class EvictionKeeper: @unchecked Sendable {
         storage.savesSpace = setting.rules.all.contains { $0.rule.policy.evicts && $0.rule.bytesMax > 0 }
         accesses.advance(toNanoseconds: clock.monotonicNanoseconds)
         accesses.watchReads(setting.rules.all.contains(where: \.rule.policy.watchesReads))
-        for group in groups.data { group.enforce(setting.rules, accesses, shardCount: cluster.shardMap.shardCount) }
+        for group in groups.data {
+            group.enforce(setting.rules, accesses, shardCount: cluster.shardMap.ranges.initialCount)
+        }
         publish()
         if !setting.rules.measured.isEmpty || totals.generation != setting.generation { report() }
     }
@@ -118,6 +120,13 @@ final class EvictionKeeper: @unchecked Sendable {
         }
     }
 
+    /// The splits whose halves are in one group, oldest first, including the one that may just have happened.
+    private var splitsWithinGroups: [ShardSplit] {
+        guard let map = controller.state.shardMap else { return [] }
+        let made = map.ranges.splits.filter { map.owner(of: $0.shard).group == map.owner(of: $0.upper).group }
+        return made + (controller.state.plannedSplit.map { [$0] } ?? [])
+    }
+
     /// Answers a node's report, once a majority has confirmed that this node still leads group 0.
     func answer(_ report: SizeReport, from node: NodeID, reply: @escaping CallCompletion) {
         guard let group = groups[.controller], group.isLeader else {
@@ -126,7 +135,13 @@ final class EvictionKeeper: @unchecked Sendable {
         group.barrier { [weak self] error in
             guard let self else { return }
             if let error { return reply(.failure(error)) }
-            let totals = board.note(report, from: node, current: setting.generation, at: clock.monotonicNanoseconds)
+            let totals = board.note(
+                report,
+                from: node,
+                current: setting.generation,
+                splits: splitsWithinGroups,
+                at: clock.monotonicNanoseconds
+            )
             reply(.success(totals.encoded))
         }
     }

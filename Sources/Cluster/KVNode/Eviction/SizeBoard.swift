@@ -15,22 +15,49 @@ struct SizeBoard {
     private static let lifeNanoseconds: UInt64 = 5_000_000_000
 
     private var generation: UInt64 = 0
-    private var sizes: [Place: (size: ScopeSize, at: UInt64)] = [:]
+    private var sizes: [Place: (size: ScopeSize, at: UInt64, report: UInt64)] = [:]
+    private var reportCount: UInt64 = 0
     /// The generation of the rules that each node last reported.
     private var followed: [NodeID: UInt64] = [:]
 
     /// Records a report, and returns the totals under the rules of the `current` generation.
-    mutating func note(_ report: SizeReport, from node: NodeID, current: UInt64, at now: UInt64) -> SizeTotals {
+    ///
+    /// `splits` lists the splits whose halves have the same leader, oldest first.
+    mutating func note(
+        _ report: SizeReport,
+        from node: NodeID,
+        current: UInt64,
+        splits: [ShardSplit] = [],
+        at now: UInt64
+    ) -> SizeTotals {
         if exchange(&generation, with: current) != current { sizes = [:] }
         followed[node] = report.generation
+        reportCount += 1
         for item in report.sizes where report.generation == current {
-            sizes[Place(shard: item.shard, scope: item.scope)] = (item.size, now)
+            sizes[Place(shard: item.shard, scope: item.scope)] = (item.size, now, reportCount)
         }
         var totals = SizeTotals(generation: current)
-        for (place, item) in sizes where now < item.at + Self.lifeNanoseconds {
+        sizes = sizes.filter { now < $0.value.at + Self.lifeNanoseconds }
+        let covered = covered(by: splits)
+        for (place, item) in sizes where !covered.contains(place) {
             totals.sizes[place.scope] = (totals.sizes[place.scope] ?? ScopeSize()) + item.size
         }
         return totals
+    }
+
+    /// The upper halves that another size may include.
+    ///
+    /// A report that names only the lower half may come from a leader that has not applied the split.
+    private func covered(by splits: [ShardSplit]) -> Set<Place> {
+        var covered: Set<Place> = []
+        for scope in splits.isEmpty ? [] : Set(sizes.keys.map(\.scope)) {
+            for split in splits {
+                let (lower, upper) = (Place(shard: split.shard, scope: scope), Place(shard: split.upper, scope: scope))
+                let isApart = sizes[lower].map { $0.report != sizes[upper]?.report } ?? false
+                if isApart || covered.contains(lower) { covered.insert(upper) }
+            }
+        }
+        return covered
     }
 
     /// Whether all these nodes have reported that they follow the rules of `generation`, or later ones.

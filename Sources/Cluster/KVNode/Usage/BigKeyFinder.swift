@@ -67,7 +67,7 @@ final class BigKeyFinder: @unchecked Sendable {
         }
         startedCount += 1
         let id = "\(context.settings.node)-\(context.clock.wallMilliseconds)-\(startedCount)"
-        scans.append(Scan(id: id, query, ScanPlan(shards: cluster.allShards)))
+        scans.append(Scan(id: id, query, ScanPlan(cluster.shardMap.ranges)))
         resume(id, completion: completion)
     }
 
@@ -99,6 +99,8 @@ final class BigKeyFinder: @unchecked Sendable {
     private func advance(_ scan: Scan) {
         guard !scan.waiters.isEmpty else { return }
         var known: [GroupID: ScanPlan.Replicas] = [:]
+        scan.plan.follow(cluster.shardMap.ranges)
+        let ranges = scan.plan.ranges
         let steps = scan.plan.assign(at: context.clock.monotonicNanoseconds) { shard in
             let group = cluster.shardMap.owner(of: shard).group
             let replicas =
@@ -109,15 +111,26 @@ final class BigKeyFinder: @unchecked Sendable {
         for step in steps {
             let question = SpaceStep(step.shard, scan.query, from: step.cursor).encoded
             services.call(UsageFormat.bigService, on: step.node, question) { [self] answer in
-                context.environment.scanners.submit { [self] in take(answer, to: step, of: scan) }
+                context.environment.scanners.submit { [self] in take(answer, to: step, in: ranges, of: scan) }
             }
         }
         if scan.plan.isFinished { endTurn(of: scan) }
     }
 
     /// Adds a step's answer to its scan; call it on a worker.
-    private func take(_ answer: Result<[UInt8], ServiceError>, to step: ScanPlan.Assignment, of scan: Scan) {
-        let piece = Result { try SpacePiece(decoding: answer.get()) }
+    private func take(
+        _ answer: Result<[UInt8], ServiceError>,
+        to step: ScanPlan.Assignment,
+        in ranges: ShardRanges,
+        of scan: Scan
+    ) {
+        let piece = Result {
+            let piece = try SpacePiece(decoding: answer.get())
+            guard ranges.matches(piece.slots, of: step.shard) else {
+                throw ServiceError(.moving, "the shard is being split; try again")
+            }
+            return piece
+        }
         if case .success(let piece) = piece {
             scan.tally.withLock { $0.add(piece.tally, keysMax: scan.query.topCount, prefixesMax: Self.prefixesMax) }
         }

@@ -30,18 +30,33 @@ struct ScanPlan {
     private static let roundsMax = 5
     private static let pauseNanoseconds: UInt64 = 1_000_000_000
 
-    let shardCount: Int
+    /// A step counts only if it covered exactly the slots that its shard has here.
+    private(set) var ranges: ShardRanges
     /// The shards that were given up, with the reasons.
     private(set) var missing: [ShardID: String] = [:]
     private var unfinished: [ShardID: Unfinished]
 
-    init(shards: [ShardID]) {
-        shardCount = shards.count
-        unfinished = Dictionary(uniqueKeysWithValues: shards.map { ($0, Unfinished()) })
+    init(_ ranges: ShardRanges) {
+        self.ranges = ranges
+        unfinished = Dictionary(uniqueKeysWithValues: ranges.shards.map { ($0, Unfinished()) })
     }
 
+    var shardCount: Int { ranges.count }
     var isFinished: Bool { unfinished.isEmpty }
     var finishedCount: Int { shardCount - unfinished.count - missing.count }
+
+    /// Takes over the splits of a newer map; both halves continue where their shard was.
+    ///
+    /// If a shard has a step under way, its split waits for a later call, because that step may cover both halves.
+    mutating func follow(_ newer: ShardRanges) {
+        for split in newer.splits.dropFirst(ranges.splits.count) {
+            guard unfinished[split.shard]?.reader == nil else { return }
+            ranges.split(at: split.cut)
+            let rest = unfinished[split.shard].map { Unfinished(cursor: $0.cursor) }
+            (unfinished[split.shard], unfinished[split.upper]) = (rest, rest)
+            missing[split.upper] = missing[split.shard]
+        }
+    }
 
     /// Returns the steps to start now; each must be reported as `stepped` or `failed`.
     mutating func assign(at now: UInt64, replicas: (ShardID) -> Replicas) -> [Assignment] {

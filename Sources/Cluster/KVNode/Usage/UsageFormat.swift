@@ -135,6 +135,7 @@ extension SpacePiece {
             bytes.append(lengthPrefixed: prefix)
             bytes.append(numbers: size.keyCount, size.bytes)
         }
+        if let slots { bytes.append(slotRange: slots) }
         return bytes
     }
 
@@ -157,6 +158,7 @@ extension SpacePiece {
                 let prefix = try reader.readArray()
                 piece.tally.prefixes[prefix] = try reader.readSize()
             }
+            if !reader.isAtEnd { piece.slots = try reader.readSlotRange() }
             return piece
         }
     }

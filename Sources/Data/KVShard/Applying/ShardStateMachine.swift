@@ -337,9 +337,21 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             || (plantedBugs.contains(.writesFrozenShard) && !isReleased)
     }
 
+    /// Whether a request could remove rows that a split gave to another shard.
+    ///
+    /// Its effect would depend on how far each replica has cleaned. Expired fields go with a `collectionWrite`.
+    @inline(__always)
+    func removesForeignRow(_ request: Request) -> Bool {
+        guard let slots = mark.slots, !slots.contains(Int(request.slot.rawValue)) else { return false }
+        return switch request.operation {
+        case .sweep, .evict, .collect, .collectionWrite: !plantedBugs.contains(.sweepsForeignRow)
+        default: false
+        }
+    }
+
     private func prepare(_ request: Request, _ command: EntryCommand, wantsReply: Bool) throws(ApplyError) {
         if case .shardOrder(let order) = request.body { return try obey(order, command, wantsReply: wantsReply) }
-        guard isServed(command), try !meetsLock(request) else {
+        guard isServed(command), !removesForeignRow(request), try !meetsLock(request) else {
             if wantsReply { refuse(request, command) }
             return
         }
@@ -519,7 +531,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
 
     /// Answers a command that had no effect, so that the leader routes it again.
     private func refuse(_ request: Request, _ command: EntryCommand) {
-        let state = isServed(command) ? "is locked by a transaction" : "is moving or has moved"
+        let state =
+            isServed(command) && !removesForeignRow(request) ? "is locked by a transaction" : "is moving or has moved"
         var answer = failed(ServiceError(.moving, "shard \(shard) \(state); retry"))
         if plantedBugs.contains(.answersFromReleasedShard), case .round(let fields) = request.body,
             case .resolve = try? RoundCommand(fields).step

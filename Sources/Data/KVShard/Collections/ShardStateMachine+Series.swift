@@ -16,8 +16,8 @@ extension ShardStateMachine {
         // requires each command's changes separately.
         guard start + 1 < requests.count, BorrowedKey(requests[start + 1].key) == key, !demand.contains(.changes),
             case .collection(let first) = requests[start].body, let type = CommandSeries.type(for: first.command),
-            isServed(commands[start]), try !meetsLock(requests[start]), let row = try present(key.bytes),
-            missing.isEmpty, isLive(row),
+            isServed(commands[start]), !removesForeignRow(requests[start]), try !meetsLock(requests[start]),
+            let row = try present(key.bytes), missing.isEmpty, isLive(row),
             row.kind.type == type, CommandSeries.canStart(on: row.kind)
         else { return [] }
         var series: [CollectionRequest] = []

@@ -75,8 +75,8 @@ package struct TypeCensus: Sendable {
         var budget = budget
         let paused = exchange(&current, with: nil)
         for shard in shards where shard.shard >= paused?.shard ?? ShardID(0) {
-            var count = ShardCount(shard: shard.shard, index: shard.mark.appliedIndex)
-            if let paused, paused.shard == shard.shard { count = paused }
+            var count = ShardCount(shard: shard.shard, at: shard.mark)
+            if let paused, paused.shard == shard.shard, paused.slots == count.slots { count = paused }
             if finished[shard.shard]?.index == count.index { continue }
             guard try count.advance(shard, &budget) else {
                 current = count
@@ -84,6 +84,8 @@ package struct TypeCensus: Sendable {
             }
             finished[shard.shard] = count
         }
+        // A count from before a split includes the other half.
+        for shard in shards where finished[shard.shard]?.slots != shard.mark.slots { finished[shard.shard] = nil }
         let own = Set(shards.map(\.shard))
         finished = finished.filter { own.contains($0.key) }
         // Publish the totals only if every shard was counted; a shard that arrived during the pass may have been
@@ -102,10 +104,11 @@ private struct ShardCount: Sendable {
     let shard: ShardID
     /// The shard's applied index when the count began.
     let index: LogIndex
+    let slots: Range<Int>?
     private(set) var counts = KeyCounts()
     private var position = [TabletRows.userPrefix]
 
-    init(shard: ShardID, index: LogIndex) { (self.shard, self.index) = (shard, index) }
+    init(shard: ShardID, at mark: TabletMark) { (self.shard, index, slots) = (shard, mark.appliedIndex, mark.slots) }
 
     /// Counts more of the shard's rows within the budget, and returns true once all rows have been counted.
     mutating func advance<Store: RowStore>(

@@ -43,15 +43,15 @@ package final class Evictor: @unchecked Sendable {
     private static let sampledRows = 65_536
 
     private let accesses: AccessTable
-    private let rowsPerShard: Int
+    private let initialShardCount: Int
     private let plantedBugs: PlantedBugs
     private var scopes: [EvictionScope: Scope] = [:]
-    private var shards: [ShardID: (epoch: Epoch, writes: WriteTimeline)] = [:]
+    private var shards: [ShardID: (epoch: Epoch, slots: Range<Int>?, writes: WriteTimeline)] = [:]
 
-    /// `shardCount` is the number of shards in the whole cluster.
+    /// `shardCount` is the number of shards with which the cluster was created.
     package init(_ accesses: AccessTable, shardCount: Int, plantedBugs: PlantedBugs = []) {
         (self.accesses, self.plantedBugs) = (accesses, plantedBugs)
-        rowsPerShard = min(max(Self.sampledRows / shardCount, 512), 8_192)
+        initialShardCount = shardCount
     }
 
     package func run(_ round: Round) -> Outcome {
@@ -70,13 +70,22 @@ package final class Evictor: @unchecked Sendable {
         return outcome
     }
 
-    /// Forgets the shards that have left, and starts afresh with those that have arrived.
+    /// Forgets the shards that have left, and starts afresh with those that have arrived or were split.
     private func follow(_ pinned: [PinnedShard<Tablet>]) {
         var known = exchange(&shards, with: [:])
+        // Both halves continue from the same revision, so they keep the times of the earlier writes.
+        var inherited: [ShardID: WriteTimeline] = [:]
+        for lower in pinned {
+            guard let old = known[lower.shard], let slots = lower.mark.slots, slots != old.slots else { continue }
+            for half in pinned where half.shard == lower.shard || half.mark.slots?.lowerBound == slots.upperBound {
+                inherited[half.shard] = old.writes
+            }
+        }
         for shard in pinned {
             var state = known.removeValue(forKey: shard.shard)
             if state?.epoch != shard.mark.epoch {
-                state = (shard.mark.epoch, WriteTimeline(revision: shard.mark.revision, at: accesses.now))
+                let writes = inherited[shard.shard] ?? WriteTimeline(revision: shard.mark.revision, at: accesses.now)
+                state = (shard.mark.epoch, shard.mark.slots, writes)
                 for id in Array(scopes.keys) { scopes[id]?.meters[shard.shard] = nil }
             }
             state?.writes.note(revision: shard.mark.revision, at: accesses.now)
@@ -94,8 +103,9 @@ package final class Evictor: @unchecked Sendable {
             let walked = plantedBugs.contains(.evictsProtectedDatabase) ? .all : databases
             var scope = kept ?? Scope(rule: rule, databases: databases, hand: EvictionHand(walked))
             if exchange(&scope.rule, with: rule) != rule { scope.hand.ruleChanged() }
-            for shard in shards.keys where scope.meters[shard] == nil {
-                scope.meters[shard] = ShardMeter(databases, rowsMax: rowsPerShard)
+            for (shard, state) in shards where scope.meters[shard] == nil {
+                let rows = Self.sampledRows * (state.slots?.count ?? Slot.count / initialShardCount) / Slot.count
+                scope.meters[shard] = ShardMeter(databases, rowsMax: min(max(rows, 512), 8_192))
             }
             scopes[id] = scope
         }

@@ -20,7 +20,7 @@ package struct ExpirySweep {
         package mutating func run(workMax: Int = Self.workMax) {
             var (forward, backward) = (workMax, workMax)
             for index in sweepers.indices {
-                for hash in purged where hash.shard == sweepers[index].shard {
+                for hash in purged where hash.shard == sweepers[index].shard && hash.epoch == sweepers[index].epoch {
                     sweepers[index].recheck(hash, at: time, into: &removals)
                 }
                 if !sweepers[index].advance(to: time, work: &forward, into: &removals) { isComplete = false }

@@ -8,6 +8,8 @@ package struct Removals: Sendable {
     /// A hash whose expired fields are purged.
     package struct Hash: Sendable {
         package let shard: ShardID
+        /// After a split, the hash may belong to the other half; the new searches find it again.
+        let epoch: Epoch
         let rowKey: [UInt8]
         let version: UInt64
         /// Whether the previous purge of this hash changed nothing.

@@ -141,7 +141,13 @@ struct Sweeper: Sendable {
         } else if stored.kind.hasExpiredFields(at: time), purging.insert(Array(rowKey)).inserted {
             let isStuck = purgedVersion == stored.version
             let count = stored.kind.isSpread && purgedVersion != nil && !isStuck ? Removals.purgesMax : 1
-            let hash = Removals.Hash(shard: shard, rowKey: Array(rowKey), version: stored.version, isStuck: isStuck)
+            let hash = Removals.Hash(
+                shard: shard,
+                epoch: epoch,
+                rowKey: Array(rowKey),
+                version: stored.version,
+                isStuck: isStuck
+            )
             removals.add(hash, extraCost: count * Removals.purgeCost) { entry in
                 for _ in 0..<count { entry.appendPurge(key, shard: shard, epoch: epoch) }
             }

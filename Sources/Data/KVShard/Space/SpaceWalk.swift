@@ -22,6 +22,8 @@ package struct SpacePiece: Sendable, Equatable {
     package var tally = SpaceTally()
     /// Nil at the end of the shard.
     package var next: SpaceCursor?
+    /// The slots that the step covered; nil if the shard was never split.
+    package var slots: Range<Int>?
 
     package init() {}
 }
@@ -53,7 +55,7 @@ package struct SpaceWalk<Store: RowStore> {
             piece.next = try walk.measure(range)
         }
         walk.endRun()
-        piece.tally = walk.tally
+        (piece.tally, piece.slots) = (walk.tally, shard.mark.slots)
         for (index, key) in piece.tally.keys.enumerated() {
             piece.tally.keys[index].elements = try walk.countElements(of: key)
         }

@@ -134,6 +134,8 @@ package final class GroupEviction: @unchecked Sendable {
 
 extension GroupReplica {
     /// Starts, continues or ends the leader's eviction; call it several times a second, and when the rules change.
+    ///
+    /// `shardCount` is the number of shards with which the cluster was created.
     package func enforce(_ rules: EvictionRules, _ accesses: AccessTable, shardCount: Int) {
         if eviction?.isCurrent == false { endEviction() }
         // A leader that has not applied its predecessors' entries would judge keys by an outdated state.
