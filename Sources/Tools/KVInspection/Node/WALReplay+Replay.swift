@@ -347,6 +347,7 @@ private struct ReplaySource {
         let tablet = Paths(fileSystem: fileSystem).tablet(directory)
         var merge = SSTableMerge(tablet.inspectors)
         while let key = merge.next() {
+            if tablet.isForeign(key.key) { continue }
             if case .user = StoredKey(key.key), let entry = key.visible, !tablet.hasExpired(entry) { keys += 1 }
         }
         return keys

@@ -17,7 +17,7 @@ extension SSTDump {
         package var limit: UInt64?
         /// Whether values are shown, not only their lengths.
         package var showsValues = false
-        /// Shows only each key's newest entry, and omits deleted and expired keys.
+        /// Shows only each key's newest entry, and omits deleted, expired and foreign keys.
         package var onlyVisible = false
 
         package init() {}
@@ -42,7 +42,9 @@ extension SSTDump {
         var left = selection.limit ?? .max
         var merge = TargetMerge(targets, from: from, to: to)
         while left > 0, let (target, key) = merge.next() {
+            let isForeign = target.isForeign(key.key)
             if selection.onlyVisible {
+                if isForeign { continue }
                 guard let entry = key.visible, !target.hasExpired(entry, isRaw: output.showsRawKeys) else { continue }
                 show(entry, "entry", nil, selection.showsValues)
                 left -= 1
@@ -52,7 +54,7 @@ extension SSTDump {
                 // Table names are unique only within a tablet, so include the directory if there are several targets.
                 let path = target.inspectors[table].path
                 let name = targets.count == 1 ? fileName(of: path) : lastTwo(path)
-                show(entry, "entry", (path, name), selection.showsValues)
+                show(entry, "entry", (path, name), selection.showsValues, isForeign: isForeign)
                 left -= 1
             }
         }
@@ -74,7 +76,8 @@ extension SSTDump {
         _ entry: InspectedEntry,
         _ type: String,
         _ table: (path: String, name: String)?,
-        _ showsValues: Bool
+        _ showsValues: Bool,
+        isForeign: Bool = false
     ) {
         let row = StoredRow(key: entry.key, value: entry.value, isRaw: output.showsRawKeys)
         var fields = output.keyFields(entry.key)
@@ -89,6 +92,10 @@ extension SSTDump {
                 fields += content.fields
                 text += content.text
             }
+        }
+        if isForeign {
+            fields.append(("foreign", .flag(true)))
+            text += "  (foreign)"
         }
         if let table {
             fields.append(("table", .text(table.path)))
@@ -129,7 +136,7 @@ extension SSTDump {
         let key = try storedKey(text)
         var best: (entry: InspectedEntry, target: SSTableTarget)?
         var rangeSequence: UInt64 = 0
-        for target in targets {
+        for target in targets where !target.isForeign(key) {
             var merge = SSTableMerge(target.inspectors, from: key, to: key + [0])
             if let found = merge.next() {
                 rangeSequence = max(rangeSequence, found.rangeSequence)
@@ -174,6 +181,9 @@ extension SSTDump {
             output.note("the elements of this collection are in rows of their own; list them with sstdump export")
         }
         if best == nil, output.format == .json { output.row("absent", output.keyFields(key), "") }
+        if targets.allSatisfy({ $0.isForeign(key) }) {
+            output.note("the key's slot belongs to another shard; specify that shard's tablet, or the data directory")
+        }
         if newer > 0 {
             output.note("use sstdump find to show the commands, or walreplay replay to apply the committed ones")
         }

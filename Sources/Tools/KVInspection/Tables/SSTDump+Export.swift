@@ -25,7 +25,7 @@ extension SSTDump {
         var lookups: [String: TableLookup] = [:]
         var (count, incompleteCount, incomplete) = (0, 0, [String]())
         while let (target, key) = merge.next() {
-            guard let entry = key.visible else { continue }
+            guard let entry = key.visible, !target.isForeign(key.key) else { continue }
             let time = max(now, target.manifest?.mark.loggedTime ?? 0)
             let stored = StoredRow(key: entry.key, value: entry.value, isRaw: false)
             if stored.keyRow?.isExpired(at: time) == true { continue }

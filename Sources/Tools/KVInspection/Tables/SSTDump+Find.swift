@@ -17,7 +17,7 @@ extension SSTDump {
         var traces: [(target: SSTableTarget, lines: [Trace])] = []
         for target in targets {
             let lines = history(target, key) + live(target, key) + ownLog(target, key)
-            traces.append((target, lines))
+            traces.append((target, target.isForeign(key) ? lines.map(\.asForeign) : lines))
         }
         let logs = nodeLogs(names, targets, logDirectory).map { read($0, for: key) }
         let fromLogs = logs.flatMap { log in log.commands.map { trace($0, log.directory) } }
@@ -45,6 +45,10 @@ extension SSTDump {
         var text: String
         /// Whether the key itself was found, and not just a table that may hold it.
         var isHit: Bool
+
+        fileprivate var asForeign: Trace {
+            isHit ? Trace(fields: fields + [("foreign", .flag(true))], text: text + "  (foreign)", isHit: true) : self
+        }
     }
 
     private func show(_ trace: Trace) { output.row("trace", trace.fields, "  " + trace.text) }

@@ -36,7 +36,7 @@ extension SSTDump {
             mark.restartHistory(in: &batch)
             var bytes = 0
             while let key = merge.next() {
-                guard let entry = key.visible else { continue }
+                guard let entry = key.visible, !targets.contains(where: { $0.isForeign(key.key) }) else { continue }
                 let stored = StoredKey(entry.key, isRaw: output.showsRawKeys)
                 if case .history = stored { continue }
                 batch.put(entry.key, entry.value)

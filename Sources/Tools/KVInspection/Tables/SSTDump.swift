@@ -1,6 +1,7 @@
 import KVBase
 package import KVEnvironment
 import KVReplication
+import KVShard
 import KVStorage
 
 /// The commands of `sstdump`, which read tables or tablets and print their verdict first.
@@ -100,6 +101,17 @@ package struct SSTDump {
                 + (manifest.isClosed ? ", closed" : ", not closed cleanly")
         )
         if mark.flags.contains(.locked) { output.heading("locked: a transaction across groups has not finished here") }
+        if let slots = mark.slots {
+            let unclean = manifest.tables.count { $0.mayHoldRows(outside: slots, TabletRows.slots) }
+            output.row(
+                "slots",
+                [
+                    ("first", .count(slots.lowerBound)), ("last", .count(slots.upperBound - 1)),
+                    ("tablesToClean", .count(unclean)),
+                ],
+                "slots: \(slots.lowerBound) to \(slots.upperBound - 1); \(Self.count(unclean, "table")) may hold foreign rows"
+            )
+        }
         guard mark.flags.contains(.keepsHistory) else { return }
         output.row(
             "history",
@@ -215,6 +227,7 @@ package struct SSTDump {
         parts += edit.removed.map { "-\($0)" }
         parts += edit.added.map { "+\($0.number) (level \($0.level), \($0.size) bytes)" }
         if let mark = edit.mark { parts.append("applied \(mark.appliedIndex) (term \(mark.appliedTerm))") }
+        if let slots = edit.mark?.slots { parts.append("slots \(slots.lowerBound) to \(slots.upperBound - 1)") }
         if let sequence = edit.lastSequence { parts.append("sequence \(sequence)") }
         if let log = edit.logNumber, log > 0 { parts.append("own log from \(log)") }
         output.row(

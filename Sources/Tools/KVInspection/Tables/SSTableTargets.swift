@@ -1,7 +1,9 @@
+import KVBase
 import KVCollections
 import KVEnvironment
 import KVLog
 import KVReplication
+import KVShard
 import KVStorage
 
 struct SSTableLook {
@@ -36,10 +38,33 @@ struct SSTableTarget {
     /// The tablet's manifest; nil if the target is a single table.
     let manifest: ManifestReport?
     let tables: [SSTableLook]
+    /// The slots of the upper halves next to this tablet, if the node stopped before it flushed their splits here.
+    var cededSlots: [Range<Int>] = []
 
     var findings: [InspectionFinding] { (manifest?.findings ?? []) + tables.flatMap(\.findings) }
     var tornTails: [String] { manifest?.tornTail.map { ["\($0)"] } ?? [] }
     var inspectors: [SSTableInspector] { tables.compactMap(\.inspector) }
+
+    /// Whether a split gave the row to another shard; always false for a single table.
+    func isForeign(_ key: [UInt8]) -> Bool {
+        key.withUnsafeBytes { key in
+            guard let slot = TabletRows.slots.slot(of: key) else { return false }
+            return manifest?.mark.slots?.contains(slot) == false || cededSlots.contains { $0.contains(slot) }
+        }
+    }
+
+    /// Takes `cededSlots` from the tablets of the same group that have a later epoch.
+    fileprivate func ceding(to others: [SSTableTarget]) -> SSTableTarget {
+        guard let directory, let mark = manifest?.mark else { return self }
+        var target = self
+        target.cededSlots = others.compactMap { other in
+            guard let later = other.manifest?.mark, later.slots != mark.slots, later.epoch > mark.epoch,
+                other.directory.map(parentDirectory) == parentDirectory(of: directory)
+            else { return nil }
+            return later.slots
+        }
+        return target
+    }
 
     /// Whether the entry had expired by the tablet's logged time.
     ///
@@ -85,7 +110,7 @@ struct Paths {
                 targets.append(table(path))
             }
         }
-        return targets
+        return targets.map { $0.ceding(to: targets) }
     }
 
     /// If `path` is a CURRENT or MANIFEST-* file, returns its tablet's directory; otherwise nil.
