@@ -83,6 +83,7 @@ extension NodeMetrics {
         registry.counter(.expiredKeysTotal).set(storage.expiredKeys)
         registry.counter(.evictedKeysTotal).set(storage.evictedKeys)
         registry.gauge(.expiryDelaySeconds).set(Double(storage.expiryDelayMilliseconds) / 1_000)
+        registry.gauge(.foreignBytes).set(Double(storage.foreignBytes))
         registry.gauge(.unindexedTables).set(Double(storage.unindexedTables))
         registry.gauge(.tableIndexBytes).set(Double(storage.indexBytes))
         registry.gauge(.blockCacheBytes).set(Double(storage.cacheBytes))

@@ -63,6 +63,8 @@ final class NodeMetrics: Sendable {
         }
         for metric in Self.transient { registry.removeAll(metric) }
         registry.gauge(.featureLevel).set(Double(node.featureLevel))
+        registry.gauge(.shards).set(Double(node.ranges?.count ?? 0))
+        registry.counter(.shardSplitsTotal).set(UInt64(node.ranges?.splits.count ?? 0))
         registry.gauge(.shardsMoving).set(Double(node.moves.underWay))
         registry.counter(.shardMovesTotal, "moved").set(node.moves.finished)
         registry.counter(.shardMovesTotal, "given_up").set(node.moves.givenUp)

@@ -30,6 +30,7 @@ extension Metric {
         .loopBusySecondsTotal,
         .loopJobsTotal, .groupLoop,
         .bloomNegativesTotal, .bloomFalsePositivesTotal, .shardBytes, .shardMemtableBytes, .shardMovesTotal,
+        .shards, .shardSplitsTotal, .foreignBytes,
         .shardsMoving, .alarm, .certificateExpiry, .logLinesDroppedTotal, .featureLevel,
         .placementStepsTotal, .placementStepsUnderWay, .placementMovedBytesTotal, .placementUnmetSeconds,
         .placementUnderReplicatedGroups, .multiSlotRequestsTotal,

@@ -271,6 +271,17 @@ extension Metric {
         labels: [.outcome],
         help: "Shard moves that this node completed or aborted as leader of group 0."
     )
+    package static let foreignBytes = Metric(
+        "kv_foreign_bytes",
+        .gauge,
+        help: "Estimated bytes of other shards' rows that splits have left on this node, and that cleaning will remove."
+    )
+    package static let shardSplitsTotal = Metric(
+        "kv_shard_splits_total",
+        .counter,
+        help: "Splits of shards since the cluster was created; every node reports the same number."
+    )
+    package static let shards = Metric("kv_shards", .gauge, help: "Shards in the cluster.")
     package static let shardsMoving = Metric(
         "kv_shards_moving",
         .gauge,

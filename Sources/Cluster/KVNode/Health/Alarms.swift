@@ -145,6 +145,12 @@ final class Alarms: @unchecked Sendable {
                 guard let problem = hosted.tablet.problem else { continue }
                 found.append((.tabletFailing, "group \(group.id) shard \(hosted.shard): \(problem)"))
             }
+            for hosted in group.tablets where hosted.tablet.isCleaningPaused {
+                let text =
+                    "group \(group.id) shard \(hosted.shard): the disk has no room to remove the rows that a split has left;"
+                    + " free up space, and cleaning resumes automatically"
+                found.append((.cleaningPaused, text))
+            }
             if let problem = group.adoptionProblem {
                 let text = "group \(group.id) cannot take over a shard and will retry: \(problem)"
                 found.append((.tabletFailing, text))

@@ -80,6 +80,7 @@ final class MetricsCollector: @unchecked Sendable {
         found.snapshotBytes = (snapshots.sentBytes, snapshots.receivedBytes, snapshots.reusedBytes, snapshots.keptBytes)
         found.featureLevel = controller.state.featureLevel
         found.moves = (controller.state.moves.count, shardMover.moving.finishedCount, shardMover.moving.givenUpCount)
+        found.ranges = controller.state.shardMap?.ranges
         found.placement = placementRunner.placing.numbers
         found.changes = changeServer.changeCounts
         found.eviction = evictionKeeper.status
@@ -137,6 +138,7 @@ final class MetricsCollector: @unchecked Sendable {
         )
         found.storage.addCounters(statistics)
         found.storage.compactionBacklogBytes += hosted.tablet.compactionBacklogBytes
+        found.storage.foreignBytes += statistics.foreignBytes
         found.storage.sealedMemtables += UInt64(statistics.sealedMemtables)
         found.storage.pressure = max(found.storage.pressure, hosted.tablet.pressure)
         found.storage.tablesPerLevel.add(statistics.tablesPerLevel.map { UInt64($0) })

@@ -28,6 +28,8 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case logDiskFull = "log_disk_full"
     /// A tablet cannot flush, or its bytes are damaged.
     case tabletFailing = "tablet_failing"
+    /// The disk has no room to remove the foreign rows that a split has left.
+    case cleaningPaused = "cleaning_paused"
     /// The disk is nearly full.
     case diskLow = "disk_low"
     case memoryHigh = "memory_high"

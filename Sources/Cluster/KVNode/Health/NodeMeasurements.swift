@@ -80,6 +80,8 @@ package struct NodeMeasurements: Sendable {
         package var expiryDelayMilliseconds: UInt64 = 0
         /// The number of SSTables whose expiry index has not been written to disk yet.
         package var unindexedTables = 0
+        /// The estimated size of the rows that cleaning has yet to remove after splits.
+        package var foreignBytes: UInt64 = 0
         /// The total size of the indexes and filters of all open SSTables, in bytes.
         package var indexBytes: UInt64 = 0
         /// Blocks not found in the block cache.
@@ -133,6 +135,8 @@ package struct NodeMeasurements: Sendable {
     package var featureLevel: UInt32 = 0
     /// Counts of shard moves: those in progress, those that this node finished, and those that it aborted.
     package var moves: (underWay: Int, finished: UInt64, givenUp: UInt64) = (0, 0, 0)
+    /// The cluster's shards and splits; nil until this node knows them.
+    package var ranges: ShardRanges?
     package var placement = Placement()
     /// The atomic requests over several slots that this node served as a leader.
     package var multiSlotRequests: UInt64 = 0
