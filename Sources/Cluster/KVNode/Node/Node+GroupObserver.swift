@@ -45,6 +45,10 @@ extension Node: GroupObserver {
         log.notice("replica rebuilt", metadata: ["group": "\(group.id)", "index": "\(group.appliedIndex)"])
     }
 
+    package func groupResumed(_ group: GroupReplica) {
+        log.notice("replica resumes with its own data", metadata: ["group": "\(group.id)"])
+    }
+
     package func groupStepsAway(_ group: GroupReplica, to node: NodeID) {
         log.warning(
             "transferring leadership: this node has a full or slow disk, a wrong clock, or an unhealthy replica",

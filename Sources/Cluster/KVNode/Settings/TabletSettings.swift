@@ -77,7 +77,7 @@ extension TabletState {
         case .diskFull: "the disk is full: this node refuses all writes except deletes until space is freed"
         case .retrying(let error): "a background job failed and will be retried: \(error)"
         case .damaged(let error): "the tablet is damaged and must be fetched again from a peer: \(error)"
-        case .readOnly(let error): "the manifest cannot be written, restart the node: \(error)"
+        case .readOnly(let error): "the manifest cannot be written, and will be retried: \(error)"
         }
     }
 }

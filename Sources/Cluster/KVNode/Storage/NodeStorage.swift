@@ -63,6 +63,7 @@ final class NodeStorage: @unchecked Sendable {
         for group in groups.sorted {
             group.noteFlushes()
             for hosted in group.tablets {
+                hosted.tablet.resumeIfReadOnly()
                 hosted.tablet.flushIfDue()
                 hosted.tablet.maintain()
             }

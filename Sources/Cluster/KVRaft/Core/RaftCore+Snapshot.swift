@@ -72,6 +72,12 @@ extension RaftCore {
         isRebuilding = true
     }
 
+    /// Ends a rebuild because the applied state is usable after all; returns false if a snapshot is being installed.
+    package mutating func cancelRebuild() -> Bool {
+        if installing == nil { isRebuilding = false }
+        return installing == nil
+    }
+
     /// Asks the leader for a snapshot; the host repeats this call until the snapshot arrives.
     package mutating func askForRebuild() {
         guard isRebuilding, installing == nil, role == .follower, let leader else { return }

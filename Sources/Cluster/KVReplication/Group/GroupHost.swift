@@ -126,6 +126,8 @@ package protocol GroupObserver: AnyObject {
     func groupQuarantined(_ group: GroupReplica, reason: String)
     /// A snapshot replaced the quarantined state.
     func groupRebuilt(_ group: GroupReplica)
+    /// The replica left a quarantine for disk errors, and uses its own tablets again.
+    func groupResumed(_ group: GroupReplica)
     /// The leader is transferring leadership because it is unfit, for example because its disk is slow.
     func groupStepsAway(_ group: GroupReplica, to node: NodeID)
     /// The first log index to retain for the receivers of snapshots; nil if none must be retained.

@@ -67,10 +67,10 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     package var givenUp: [Target: String] { retries.filter(\.value.isAlarming).mapValues(\.reason) }
     /// For each group, the SSTables left over from snapshots that this node received but did not install.
     private var leftTables: [GroupID: LeftSSTables] = [:]
-    /// For each group, a damaged table found while sending a snapshot to `receiver`.
+    /// For each group, a damaged table found while sending a snapshot.
     ///
     /// It is recorded only if no other replica can take over as leader.
-    private var damages: [GroupID: (text: String, receiver: NodeID)] = [:]
+    private var damages: [GroupID: String] = [:]
     /// Called when a follower is added to `givenUp`, or its reason changes.
     package var onGivenUp: ((Target, String) -> Void)?
 
@@ -265,7 +265,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     /// retries the transfer later.
     private func judge(_ damage: String, _ group: GroupReplica, _ target: Target) {
         guard group.isLeader, !group.hasHeir(besides: target.node) else { return group.quarantine(damage) }
-        damages[group.id] = (damage, target.node)
+        damages[group.id] = damage
         note(.damaged(damage), target)
     }
 
@@ -493,8 +493,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         if !lingering.isEmpty { lingering = lingering.filter { $0.value.until > now } }
         if !retries.isEmpty { retries = retries.filter { isOwed($0.key) && !isOver($0, now) } }
         for group in damages.keys.ordered() {
-            guard let (damage, receiver) = damages[group], let replica = groups[group] else { continue }
-            if replica.isLeader, !replica.hasHeir(besides: receiver) { continue }
+            guard let damage = damages[group], let replica = groups[group] else { continue }
+            if replica.isLeader, !replica.hasHeir() { continue }
             damages[group] = nil
             replica.quarantine(damage)
         }

@@ -134,8 +134,8 @@ extension Tablet {
     /// A repeated call completes inline, without waiting. Unflushed writes remain only in the log. Home scheduler only;
     /// no write may follow.
     package func close(_ completion: (@Sendable () -> Void)? = nil) {
-        refusesWrites.store(true, ordering: .releasing)
         let waiters = background.withLock { state -> [FlushWaiter]? in
+            refusesWrites.store(true, ordering: .releasing)
             guard !state.isClosing else { return nil }
             state.isClosing = true
             state.closeCompletion = completion
@@ -213,7 +213,7 @@ extension TabletState {
     var isDamaged: Bool { if case .damaged = self { true } else { false } }
 
     /// Whether the state is transient, and clears once background work succeeds.
-    var isPassing: Bool {
+    package var isPassing: Bool {
         switch self {
         case .healthy, .diskFull, .retrying: true
         case .damaged, .readOnly: false

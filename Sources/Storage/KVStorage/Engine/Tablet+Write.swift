@@ -71,7 +71,7 @@ extension Tablet {
     /// - Throws: `memtablesFull`, `readOnly`, `closed`, or the log's error.
     @discardableResult
     package func prepare(memtableBytes: Int) throws(StorageError) -> LogIndex {
-        if refusesWrites.load(ordering: .acquiring) { throw refusal() }
+        if refusesWrites.load(ordering: .acquiring), let refusal = refusal() { throw refusal }
         if !active.fits(bytes: memtableBytes) { try seal(room: memtableBytes) }
         return active.mark.appliedIndex
     }
@@ -230,11 +230,12 @@ extension Tablet {
         if let now { completion(now) }
     }
 
-    private func refusal() -> StorageError {
+    /// Nil if a worker has just resumed the tablet.
+    private func refusal() -> StorageError? {
         background.withLock { state in
             if state.isClosing { return .closed }
             if case .readOnly(let error) = state.state { return .readOnly("\(error)") }
-            return .closed
+            return nil
         }
     }
 }

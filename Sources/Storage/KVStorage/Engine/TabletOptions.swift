@@ -147,6 +147,6 @@ package enum TabletState: Equatable, Sendable {
     ///
     /// Reads that avoid the corrupt bytes still succeed.
     case damaged(StorageError)
-    /// The manifest cannot be written, so flushes cannot be recorded until the tablet is reopened.
+    /// The manifest cannot be written, so flushes cannot be recorded until the tablet is resumed or reopened.
     case readOnly(StorageError)
 }

@@ -34,10 +34,11 @@ package final class PlacedCluster: @unchecked Sendable {
         waitsForRest: Bool = true,
         logsEvents: Bool = false,
         usesApplications: Bool = false,
+        expectsDiskErrors: Bool = false,
         configure: (inout NodeSettings) -> Void = { _ in }
     ) throws {
         var options = SimulationOptions()
-        options.faults = .placement
+        options.faults = expectsDiskErrors ? [.placement, .diskError] : .placement
         options.nodes = nodes
         options.spareNodes = spares
         options.logsEvents = logsEvents

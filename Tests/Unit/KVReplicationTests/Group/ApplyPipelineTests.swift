@@ -17,6 +17,14 @@ struct ApplyPipelineTests {
         #expect(!pipeline.isPaused)
     }
 
+    @Test func `quarantines for disk errors grow longer up to a limit`() {
+        var pipeline = ApplyPipeline()
+        for seconds: UInt64 in [5, 10, 20, 40, 80, 160, 320, 320] {
+            let recovery = pipeline.failed(with: ApplyError.storage(ShardID(1), .readOnly("input/output error")))
+            #expect(recovery == .quarantineAndRetry(afterNanoseconds: seconds * 1_000_000_000))
+        }
+    }
+
     @Test func `a damaged row quarantines the replica, and an unreadable entry stops it`() {
         let cause = DecodingError.invalid(offset: 0, what: "flags")
         var pipeline = ApplyPipeline()

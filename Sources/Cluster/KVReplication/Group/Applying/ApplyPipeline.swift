@@ -11,17 +11,21 @@ import KVStorage
 /// disk or on another group.
 struct ApplyPipeline {
     /// The replica's next step after it has failed to apply an entry.
-    enum Recovery {
+    enum Recovery: Equatable {
         /// The failure may be transient: try again after `retryNanoseconds`.
         case retry
         /// This replica's data is wrong, and must be replaced with a copy from the leader.
         case quarantine
+        /// The data is intact, but the disk fails: ask for a copy, and try again if none has arrived after the delay.
+        case quarantineAndRetry(afterNanoseconds: UInt64)
         /// This node cannot decode the entry, so a snapshot from the leader would not help.
         case stop
     }
 
     static let retryNanoseconds: UInt64 = 1_000_000_000
     private static let retriesMax = 30
+    private static let quarantineNanosecondsMin: UInt64 = 5_000_000_000
+    private static let quarantineNanosecondsMax: UInt64 = 320_000_000_000
 
     private var queue: Deque<Entry> = []
     private var isBlocked = false
@@ -30,6 +34,10 @@ struct ApplyPipeline {
     /// Installing a snapshot increments it, so that callbacks of earlier waits are ignored.
     private var wait: UInt64 = 0
     private var retries = 0
+    /// How long the next quarantine for a disk error lasts.
+    ///
+    /// It doubles each time, so that a disk which keeps failing leaves a snapshot the time to arrive.
+    private var quarantineNanoseconds = quarantineNanosecondsMin
     /// Whether a snapshot is being installed.
     private(set) var isInstalling = false
     /// The callers that wait for the oldest entry; nil until applying that entry has begun.
@@ -90,14 +98,21 @@ struct ApplyPipeline {
         switch error {
         // The system was out of file descriptors or memory, or the disk did not respond.
         case StorageError.file, ApplyError.storage(_, .file):
-            guard retries < Self.retriesMax else { return .quarantine }
+            guard retries < Self.retriesMax else { return quarantineForDiskError() }
             retries += 1
             return .retry
+        case StorageError.readOnly, ApplyError.storage(_, .readOnly):
+            return quarantineForDiskError()
         case ApplyError.unreadableEntry, ApplyError.unreadableCommand, ApplyError.newerFeatureLevel, is DecodingError:
             return .stop
         default:
             return .quarantine
         }
+    }
+
+    private mutating func quarantineForDiskError() -> Recovery {
+        defer { quarantineNanoseconds = min(2 * quarantineNanoseconds, Self.quarantineNanosecondsMax) }
+        return .quarantineAndRetry(afterNanoseconds: quarantineNanoseconds)
     }
 
     // MARK: Snapshots
@@ -112,5 +127,6 @@ struct ApplyPipeline {
         isBlocked = false
         wait += 1
         retries = 0
+        quarantineNanoseconds = Self.quarantineNanosecondsMin
     }
 }

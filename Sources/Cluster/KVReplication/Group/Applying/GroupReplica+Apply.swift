@@ -198,6 +198,9 @@ extension GroupReplica {
         failApplying("this node cannot apply it: \(error)")
         let reason = "entry \(entry.index) cannot be applied: \(error)"
         if recovery == .stop { stop(reason) } else { quarantine(reason) }
+        if case .quarantineAndRetry(let delay) = recovery, activeQuarantine?.reason == reason {
+            activeQuarantine?.retryAt = host.clock.monotonicNanoseconds + delay
+        }
     }
 
     /// Abandons the entry that is being applied, and fails its callers with "outcome unknown".

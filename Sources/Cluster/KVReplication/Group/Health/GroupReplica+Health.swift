@@ -69,6 +69,8 @@ extension GroupReplica {
             } else {
                 health.verify(against: sample)
             }
+        case .appendRefused(let refusal) where refusal.wantsRebuild && core.role == .leader:
+            health.rebuildAskedAt[message.from] = host.clock.monotonicNanoseconds
         case .heartbeatResponse(let response) where core.role == .leader:
             if message.term == core.term { standings.heard(from: message.from, at: host.clock.monotonicNanoseconds) }
             pressure.followerReported(message.from, isDiskFull: response.isDiskFull)

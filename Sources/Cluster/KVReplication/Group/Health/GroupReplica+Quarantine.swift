@@ -1,11 +1,14 @@
 import KVBase
 import KVRaft
 package import KVRequests
+import KVStorage
 
 // A replica whose state is damaged or differs from the majority's goes into quarantine. It keeps its log, votes and
 // acknowledges entries. It does not apply, lead or serve until the leader's snapshot has replaced its tablets.
 //
 //     healthy ── differs · damaged ──▶ quarantined: asks the leader ──▶ snapshot installed ──▶ healthy
+//
+// A replica that only has disk errors also tries its own tablets again, because they may be the last intact copy.
 
 extension GroupReplica {
     /// Why this replica is quarantined; nil while it is healthy.
@@ -43,15 +46,21 @@ extension GroupReplica {
 
     /// Whether another replica can lead while this replica is rebuilt.
     ///
-    /// On a leader, this is true if another voter is active and replicating; a voter on the given node does not count.
-    /// On a follower, it is true if the leader is known.
+    /// On a leader, this is true if another voter is active, replicating and not quarantined; a voter on the given node
+    /// does not count. On a follower, it is true if the leader is known.
     func hasHeir(besides node: NodeID? = nil) -> Bool {
         guard core.role == .leader else { return core.leader != nil }
         let voters = core.configuration.voters
         return core.progress.contains {
             $0.replica != replica && voters.contains($0.replica) && $0.isRecentlyActive && $0.state == .replicate
-                && (node == nil || membership.node(of: $0.replica) != node)
+                && (node == nil || membership.node(of: $0.replica) != node) && !asksForRebuild($0.replica)
         }
+    }
+
+    /// As leader: whether a follower is quarantined, judged by its repeated requests for a snapshot.
+    private func asksForRebuild(_ follower: ReplicaID) -> Bool {
+        let patience = 3 * UInt64(Quarantine.ticksBetweenRequests) * settings.tickNanoseconds
+        return health.rebuildAskedAt[follower].map { host.clock.monotonicNanoseconds < $0 + patience } ?? false
     }
 
     /// Stops applying entries and asks the leader for a snapshot.
@@ -62,6 +71,8 @@ extension GroupReplica {
     /// the majority's. A local failure need not be recorded: either it happens again after the restart, or it was
     /// transient, like running out of file descriptors.
     package func quarantine(_ reason: String, isKept: Bool = false) {
+        // A second reason for a quarantine means that the tablets must not be tried again.
+        activeQuarantine?.retryAt = nil
         guard stopReason == nil, !isQuarantined else { return }
         guard core.configuration.replicas.contains(where: { $0 != replica }) else { return stop(reason) }
         activeQuarantine = Quarantine(reason: reason)
@@ -82,13 +93,27 @@ extension GroupReplica {
 
     /// Periodically asks for a snapshot; a leader transfers its leadership first.
     func tickQuarantine() {
-        guard !pipeline.isInstalling, activeQuarantine?.tick() == true else { return }
+        guard !pipeline.isInstalling, activeQuarantine?.tick() == true, !resumeOwnTablets() else { return }
         if core.role == .leader {
             // If no voter can take over, a later tick tries again.
-            if let node = successor(where: { _ in true }) { try? transferLeadership(to: node) }
+            let quarantined = core.configuration.voters.filter(asksForRebuild).compactMap(membership.node)
+            if let node = successor(where: { !quarantined.contains($0) }) { try? transferLeadership(to: node) }
         } else {
             core.askForRebuild()
         }
+    }
+
+    /// Ends a quarantine for disk errors if no snapshot has arrived in time; returns whether it did.
+    ///
+    /// Applying continues with the entry that failed, and starts another quarantine if that entry fails again.
+    private func resumeOwnTablets() -> Bool {
+        guard let retryAt = activeQuarantine?.retryAt, host.clock.monotonicNanoseconds >= retryAt,
+            machine.activeTablets.allSatisfy(\.tablet.state.isPassing), core.cancelRebuild()
+        else { return false }
+        activeQuarantine = nil
+        observer?.groupResumed(self)
+        applyCommitted(bytesMax: settings.applyBytesMax)
+        return true
     }
 
     /// Ends the quarantine, if any, after a snapshot has replaced the tablets.

@@ -1,8 +1,10 @@
-/// A period in which a replica's applied state is not trusted and it waits for the leader's snapshot.
+/// A period in which a replica cannot use its applied state, and waits for the leader's snapshot.
 struct Quarantine {
-    private static let ticksBetweenRequests = 20
+    static let ticksBetweenRequests = 20
 
     let reason: String
+    /// When the replica may try its own tablets again, in monotonic nanoseconds; nil if their data is not trusted.
+    var retryAt: UInt64?
     private var ticks = 0
 
     init(reason: String) {

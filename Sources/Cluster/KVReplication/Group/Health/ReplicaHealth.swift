@@ -39,6 +39,8 @@ package struct ReplicaHealth: Sendable {
     package private(set) var differing: [ReplicaID: LogIndex] = [:]
     /// The highest index at which a majority is known to have the same state as this replica.
     private(set) var verifiedIndex: LogIndex = 0
+    /// As leader: when each follower last asked to be rebuilt, in monotonic nanoseconds.
+    var rebuildAskedAt: [ReplicaID: UInt64] = [:]
 
     package init() {}
 
@@ -61,6 +63,7 @@ package struct ReplicaHealth: Sendable {
     /// Discards the other replicas' reports, and keeps this replica's samples.
     package mutating func forgetReports() {
         reports = [:]
+        rebuildAskedAt = [:]
         agreed = nil
         differing = [:]
         judged = 0

@@ -8,7 +8,7 @@ struct StoragePressure {
         var isDiskFull = false
         /// Whether flushes have fallen behind; if so, the leader proposes no writes.
         var isBehind = false
-        /// Whether any tablet is read-only; such a tablet cannot add SSTables until the node restarts.
+        /// Whether any tablet is read-only; such a tablet cannot add SSTables until its disk works again.
         var isReadOnly = false
     }
 
