@@ -13,6 +13,7 @@ from benchmark.sections import (
     overview,
     protocols,
     scale,
+    splits,
     transactions,
 )
 
@@ -23,6 +24,7 @@ SECTIONS = {
     "changes": changes.MEASUREMENTS,
     "eviction": eviction.MEASUREMENTS,
     "scale": scale.MEASUREMENTS,
+    "splits": splits.MEASUREMENTS,
     "transactions": transactions.MEASUREMENTS,
     "protocols": protocols.MEASUREMENTS,
     "engine": engine.MEASUREMENTS,
