@@ -12,7 +12,7 @@ import Synchronization
 
 /// Publishes the measurements of the node and the process as metrics.
 ///
-/// A scrape never waits for the node. It gets the latest measurements, which are up to about a second old.
+/// A scrape never waits for the node. It gets the latest measurements, which are usually up to a second old.
 final class NodeMetrics: Sendable {
     private struct Last {
         var node: NodeMeasurements

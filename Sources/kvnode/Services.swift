@@ -66,10 +66,10 @@ struct ConsensusService: Service {
         }
         // Collect the metrics periodically, so that a scrape never has to wait for them. This runs on the home
         // scheduler, which owns both the node and the transport.
-        let refresh = { @Sendable [node, metrics, transport] in
+        home.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { [node, metrics, transport] _ in
+            guard node.takeIsMeasurementDue() else { return }
             node.measure { metrics.update($0, transport.statistics) }
         }
-        home.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { _ in refresh() }
         home.scheduleRepeatedTask(initialDelay: .zero, delay: HostWatch.interval) { [watch] _ in watch.look() }
     }
 

@@ -104,10 +104,12 @@ package final class RESPServer: Sendable {
         }
     }
 
-    /// Refreshes the node's status and the cluster map every second, until the server or the event loop stops.
+    /// Refreshes the node's status and the cluster map periodically, until the server or the event loop stops.
     package func followStatus(on eventLoop: any EventLoop) {
+        let seconds = Atomic(0)
         eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { [shared] task in
-            if shared.isStopping { task.cancel() } else { shared.refreshClusterMap() }
+            guard !shared.isStopping else { return task.cancel() }
+            if seconds.add(1, ordering: .relaxed).oldValue % shared.refreshSeconds == 0 { shared.refreshClusterMap() }
         }
     }
 

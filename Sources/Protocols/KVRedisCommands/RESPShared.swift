@@ -230,6 +230,11 @@ package final class RESPShared: Sendable {
     /// Cancels the script that is running on the long-script thread, if any, and waits for it to end.
     package func stopScripts() async { await oversight.busy.stop() }
 
+    /// The interval for `refreshClusterMap`.
+    ///
+    /// A status costs time for each replica. Without redirections, only INFO in scripts needs it, so it may be older.
+    package var refreshSeconds: Int { settings.isRedirecting ? 1 : min(5, 1 + (latestStatus?.groups.count ?? 0) / 50) }
+
     package func refreshClusterMap() { service.status { [self] in note($0) } }
 
     private func loop(of eventLoop: any EventLoop) -> LoopContext {
@@ -314,7 +319,7 @@ package final class RESPShared: Sendable {
         return map
     }
 
-    /// The node's status as of the last second, for callers that cannot wait; nil before the first refresh.
+    /// The node's status as of the last refresh, for callers that cannot wait; nil before the first refresh.
     var latestStatus: NodeStatus? { state.withLock { $0.status } }
 
     /// Where Cluster clients reach a node.

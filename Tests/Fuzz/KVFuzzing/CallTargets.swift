@@ -29,6 +29,7 @@ enum CallTargets {
         roundTrip(payload, ChangeRead.init(decoding:), \.encoded)
         roundTrip(payload, [ShardChanges].init(decoding:), \.encoded)
         consume(try? LeadershipRequest(decoding: payload))
+        consume(try? SilenceNotice(decoding: payload))
         consume(try? Introduction(decoding: payload))
         receiveMessages(payload)
     }

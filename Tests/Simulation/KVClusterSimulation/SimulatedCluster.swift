@@ -128,6 +128,7 @@ final class SimulatedCluster: @unchecked Sendable {
         if let bytes = options.tableBytes { settings.tablet.tableBytes = bytes }
         settings.blockCacheBytes = options.usesLoops ? 0 : 256 * 1024
         settings.loopWorkMin = 1
+        if options.usesLoops { (settings.sleepingGroupsMin, settings.group.ticksBeforeSleep) = (1, 5) }
         settings.group.asksQuickestForReads = options.usesLoops
         if options.faults.contains(.moves), !options.collections, !options.changes, !options.eviction {
             settings.featureLevel = 2

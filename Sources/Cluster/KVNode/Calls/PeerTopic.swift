@@ -14,6 +14,8 @@ enum PeerTopic: UInt32 {
     case leadership = 11
     /// Tells a peer which nodes are the voters of group 0.
     case introduction = 12
+    /// A `SilenceNotice` from the leader of group 0.
+    case silence = 13
     /// Asks a node to report on its disk and on the groups that it leads.
     case report = 20
     /// Asks the leader of group 0 for the placement status.

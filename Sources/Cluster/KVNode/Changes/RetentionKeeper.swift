@@ -84,7 +84,7 @@ final class RetentionKeeper: @unchecked Sendable {
     }
 
     /// Applies the retention setting to the groups that this node leads, and trims their histories if `trims` is set.
-    func pursueRetention(trims: Bool) {
+    func pursueRetention(trims: Bool, in visited: [GroupReplica]? = nil) {
         let generation = controller.state.retention.generation
         guard generation > 0 else { return }
         let policy = HistoryPolicy(
@@ -92,7 +92,7 @@ final class RetentionKeeper: @unchecked Sendable {
             retention: retention,
             initialShardCount: cluster.shardMap.ranges.initialCount
         )
-        for group in groups.data {
+        for group in visited ?? groups.sorted where group.id != .controller {
             group.follow(policy)
             if trims { group.trimHistory(policy, on: environment.scanners) }
         }

@@ -17,7 +17,11 @@ final class ClusterView: @unchecked Sendable {
     private let peers: Peers
 
     /// The shard map stored in group 0, or the configured map until group 0 is initialized.
-    private(set) var shardMap: ShardMap
+    private(set) var shardMap: ShardMap {
+        didSet { servingGroups = Set(shardMap.owners.map(\.group)) }
+    }
+    /// The groups that own shards.
+    private(set) var servingGroups: Set<GroupID> = []
     /// Whether routing must allow for groups that have no replica on this node.
     ///
     /// Unlike `isPlaced`, this is already true on a node that joined without group 1 and has not received group 0's
@@ -41,6 +45,7 @@ final class ClusterView: @unchecked Sendable {
         self.groups = groups
         self.peers = peers
         shardMap = controller.state.shardMap ?? initialShardMap
+        servingGroups = Set(shardMap.owners.map(\.group))
     }
 
     // MARK: Nodes
@@ -123,7 +128,7 @@ final class ClusterView: @unchecked Sendable {
     }
 
     /// Whether the group is needed to serve requests, because it is group 0 or owns a shard.
-    func isServing(_ group: GroupID) -> Bool { group == .controller || !shardMap.shards(of: group).isEmpty }
+    func isServing(_ group: GroupID) -> Bool { group == .controller || servingGroups.contains(group) }
 
     var allShards: [ShardID] { (0..<shardMap.shardCount).map { ShardID(UInt32($0)) } }
 

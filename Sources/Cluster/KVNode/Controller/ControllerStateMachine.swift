@@ -20,6 +20,8 @@ final class ControllerStateMachine: GroupStateMachine {
     private static let recordsRow = TabletRows.internalKey(ControllerState.Row.records.rawValue)
     private static let splitsRow = TabletRows.internalKey(ControllerState.Row.splits.rawValue)
     private static let accessRow = TabletRows.internalKey(AccessFormat.rowName)
+    private static let manyGroups = 32
+    private static let entriesPerFlush: LogIndex = 64
 
     private var hosted: HostedTablet
     private let supportedLevel: UInt32
@@ -123,6 +125,8 @@ final class ControllerStateMachine: GroupStateMachine {
         // Flush the new feature level to disk. An older version of kv will then reject the data directory at startup,
         // instead of failing while it replays the log.
         if level != nil, outcome == .applied { hosted.tablet.flush() }
+        // Replaying an entry takes time for each group, so a large cluster keeps the replay after a restart short.
+        if state.groups.count >= Self.manyGroups, entry.index % Self.entriesPerFlush == 0 { hosted.tablet.flush() }
         if case .refused(let reason) = outcome {
             reply(0, .failed(ServiceError(.conflict, reason)))
         } else {

@@ -69,13 +69,13 @@ final class EvictionKeeper: @unchecked Sendable {
     }
 
     /// Enforces the rules and reports the sizes; call it several times a second, and when group 0's state changes.
-    func pursueRules() {
+    func pursueRules(in visited: [GroupReplica]? = nil) {
         guard setting.generation > 0 else { return }
         let accesses = storage.accesses
         storage.savesSpace = setting.rules.all.contains { $0.rule.policy.evicts && $0.rule.bytesMax > 0 }
         accesses.advance(toNanoseconds: clock.monotonicNanoseconds)
         accesses.watchReads(setting.rules.all.contains(where: \.rule.policy.watchesReads))
-        for group in groups.data {
+        for group in visited ?? groups.sorted where group.id != .controller {
             group.enforce(setting.rules, accesses, shardCount: cluster.shardMap.ranges.initialCount)
         }
         publish()

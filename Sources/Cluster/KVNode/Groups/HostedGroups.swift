@@ -13,6 +13,7 @@ final class HostedGroups: @unchecked Sendable {
     private var opening: Set<GroupID> = []
     /// The replicas, sorted by group id so that simulations are deterministic.
     private(set) var sorted: [GroupReplica] = []
+    let roster = GroupRoster()
     /// Describes how the shared log lost acknowledged entries; nil if none were lost.
     ///
     /// Once this is set, any group that opens later must also stop.
@@ -58,10 +59,12 @@ final class HostedGroups: @unchecked Sendable {
         let position = position(of: replica.id)
         ids.insert(replica.id, at: position)
         sorted.insert(replica, at: position)
+        roster.add(replica)
     }
 
     func remove(_ id: GroupID) {
         shardMachines[id] = nil
+        roster.remove(id)
         ids.removeAll { $0 == id }
         sorted.removeAll { $0.id == id }
     }

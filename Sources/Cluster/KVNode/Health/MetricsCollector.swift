@@ -68,6 +68,17 @@ final class MetricsCollector: @unchecked Sendable {
         home.perform { [self] in completion(measurements) }
     }
 
+    /// Collecting visits every replica, so one collection is skipped for each this many sleeping replicas.
+    private static let sleepersPerSkip = 64
+    private static let skipsMax = 3
+    private var skips = 0
+
+    func takeIsDue() -> Bool {
+        let isDue = skips >= min(groups.sorted.count(where: \.isIdle) / Self.sleepersPerSkip, Self.skipsMax)
+        skips = isDue ? 0 : skips + 1
+        return isDue
+    }
+
     var measurements: NodeMeasurements {
         var found = NodeMeasurements(
             status: statusReporter.currentStatus,

@@ -77,7 +77,7 @@ final class ReadinessWatch: @unchecked Sendable {
 
     /// Checks whether this node has fallen behind its groups' leaders, or has caught up again.
     func followReadiness(_ now: UInt64) {
-        let isCutOff = readiness.note(isLeaderless: groups.sorted.contains(where: cluster.isLeaderless), at: now)
+        let isCutOff = readiness.note(isLeaderless: groups.roster.awake.contains(where: cluster.isLeaderless), at: now)
         if readiness.hasCaughtUp {
             if isCutOff, lacksLeader {
                 loseTouch("a group had no leader for a while")
@@ -101,12 +101,15 @@ final class ReadinessWatch: @unchecked Sendable {
         let served = completeGroups.filter { cluster.isServing($0.id) }
         guard !lifecycle.isStopping, served.allSatisfy({ $0.isLeader || $0.leaderNode != nil }) else { return }
         let question = readiness.ask()
-        groups.barrier(served) { [self] error in readiness.answer(question, isLevel: error == nil) }
+        ParallelBarriers.wait(for: served, nanoseconds: settings.group.requestTimeoutNanoseconds, on: host.home) {
+            [self] _, error in readiness.answer(question, isLevel: error == nil)
+        }
     }
 
     /// The local replicas that their leaders report as lagging.
     private var ownShortfalls: [(group: GroupReplica, shortfall: ReplicaStandings.Shortfall)] {
-        groups.sorted.compactMap { group in group.ownShortfall.flatMap { countsForReadiness(group) ? (group, $0) : nil }
+        groups.roster.awake.compactMap { group in
+            group.ownShortfall.flatMap { countsForReadiness(group) ? (group, $0) : nil }
         }
     }
 

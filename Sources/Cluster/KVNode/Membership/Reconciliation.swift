@@ -61,8 +61,8 @@ final class Reconciliation: @unchecked Sendable {
         self.leadership = leadership
     }
 
-    /// Takes the next step in each group that this node leads; called periodically.
-    func pursueMembership() {
+    /// Takes the next step in each group that this node leads, or only in those among `visited`.
+    func pursueMembership(in visited: [GroupReplica]? = nil) {
         guard controller.state.cluster != nil, lifecycle.isFormed, !lifecycle.isStopping else { return }
         // Without a working replica of group 0, this node does not know the desired state.
         if let control = groups[.controller], control.stopReason != nil || control.quarantine != nil { return }
@@ -73,7 +73,7 @@ final class Reconciliation: @unchecked Sendable {
                 reportDepartures()
             }
         }
-        for group in groups.sorted where group.mayChangeConfiguration { reconcile(group) }
+        for group in visited ?? groups.sorted where group.mayChangeConfiguration { reconcile(group) }
         seals.keep { groups[$0]?.isLeader == true }
         if cluster.isPlaced { relieveStaleLeaders() }
     }

@@ -62,6 +62,7 @@ extension Node: PeerReceiver {
         case .fact: try controllerClient.proposeFact(payload)
         case .leadership: leadership.handOverIfFit(try LeadershipRequest(decoding: payload))
         case .introduction: membership.meet(try Introduction(decoding: payload))
+        case .silence: sleepWatch.suspect(try SilenceNotice(decoding: payload).node)
         case .summary: reply(.success(overview.makeSummary(version: payload.first ?? 0).encoded))
         case .sentinel: sentinel.receive(try SentinelNotice(decoding: payload), from: node)
         case .report: reply(.success(reports.makeReport().encoded))

@@ -4,10 +4,17 @@ extension Node {
     /// How often the node woke up for ticks; for tests.
     package var tickWakes: UInt64 { ticks.wakeCount }
 
+    /// Whether the metrics should be collected now; call it once a second, on the home scheduler.
+    package func takeIsMeasurementDue() -> Bool { metrics.takeIsDue() }
+
     func scheduleTick() {
         let now = clock.monotonicNanoseconds
         let isIdle = ticks.takeIsIdle()
-        host.pace.plan(isIdle ? ticksUntilDue : 1, of: settings.group.tickNanoseconds, from: now)
+        host.pace.plan(
+            isIdle ? ticksUntilDue(of: groups.roster.awake) : 1,
+            of: settings.group.tickNanoseconds,
+            from: now
+        )
         scheduleTick(from: now)
     }
 
@@ -25,31 +32,42 @@ extension Node {
     private func tickSoonerIfDue() {
         guard host.pace.planned > 1, lifecycle.shutdown.phase != .closing else { return }
         let now = clock.monotonicNanoseconds
-        guard host.pace.draw(to: ticksUntilDue, at: now) else { return }
+        guard host.pace.draw(to: ticksUntilDue(of: groups.roster.listed), at: now) else { return }
         ticks.timer?.cancel()
         scheduleTick(from: now)
     }
 
     /// The number of ticks that the node may sleep, counted from the last tick.
-    private var ticksUntilDue: Int {
+    private func ticksUntilDue(of replicas: [GroupReplica]) -> Int {
         guard lifecycle.isFormed, readinessWatch.hasCaughtUp, router.isIdle, coordinator.isIdle, lockResolver.isIdle,
             snapshots.transferCount == 0,
             !groups.mayHaveMovingShards
         else { return 1 }
-        return groups.sorted.reduce(Int.max) { min($0, $1.ticksUntilDue) }
+        return replicas.reduce(sleepWatch.ticksUntilDue) { min($0, $1.ticksUntilDue) }
     }
+
+    /// The interval at which periodic upkeep also visits the sleeping replicas, in ticks.
+    private static let fullUpkeepTicks: UInt64 = 200
 
     private func tick(_ count: Int) {
         let now = clock.monotonicNanoseconds
         let span = ticks.wake(ticks: count)
         leaders.rotateStaleSources()
+        updateRoster()
+        assert(groups.roster.overlooked(among: groups.sorted) == [], "a replica got work without a call of wake()")
+        groups.roster.beginTick(at: now)
+        let awake = groups.roster.awake
+        let isFullUpkeep = awake.count < groups.count && span.isDue(every: Self.fullUpkeepTicks)
+        let visited = isFullUpkeep ? groups.sorted : awake
+        // Some checks cover all groups, but only confirm what events have reported. They are rarer while groups sleep.
+        let stretch: UInt64 = awake.count < groups.count ? 5 : 1
         if lifecycle.isFormed {
-            if groups.sorted.contains(where: { $0.isHeartbeatDue(with: count) }) {
-                for group in groups.sorted { group.joinHeartbeat(with: count) }
+            if awake.contains(where: { $0.isHeartbeatDue(with: count) }) {
+                for group in awake { group.joinHeartbeat(with: count) }
             }
-            for group in groups.sorted { group.tick(count) }
+            for group in awake { group.tick(count) }
             health.writeStall.observe(
-                isStalled: groups.sorted.contains { $0.isStorageBehind && $0.stopReason == nil },
+                isStalled: awake.contains { $0.isStorageBehind && $0.stopReason == nil },
                 at: now
             )
             coordinator.tick(now: now)
@@ -57,7 +75,7 @@ extension Node {
             takeovers.tickRecoveries(now: now)
             readinessWatch.followReadiness(now)
         }
-        if span.isDue(every: contactWatch.isCutOff ? 5 : 20) { contactWatch.followContact(now) }
+        if span.isDue(every: contactWatch.isCutOff ? 5 : 20 * stretch) { contactWatch.followContact(now) }
         router.expireRequests(at: now)
         snapshots.tick(now: now)
         if span.isDue(every: 20) {
@@ -67,25 +85,29 @@ extension Node {
             backups.expireBackups()
             replicaKeeper.continueDeletions()
             host.logBytesInMemoryPerGroup = settings.logBytesInMemory / max(1, groups.count - 1)
-            if host.isPlacementOn { storage.reclaim(groups) }
-            storage.maintain(groups, now: clock.monotonicNanoseconds)
+            if host.isPlacementOn, visited.count > 1 { storage.reclaim(groups) }
+            storage.maintain(groups, visiting: visited, now: clock.monotonicNanoseconds)
             let isGoingOn = !span.isDue(every: 100)
-            for group in groups.sorted { group.collectOrphans(on: environment.background, isGoingOn: isGoingOn) }
-            retentionKeeper.pursueRetention(trims: !isGoingOn)
+            for group in visited { group.collectOrphans(on: environment.background, isGoingOn: isGoingOn) }
+            retentionKeeper.pursueRetention(trims: !isGoingOn, in: visited)
         }
-        if span.isDue(every: .init(max(1, GroupReplica.sweepIntervalNanoseconds / settings.group.tickNanoseconds))) {
-            for group in groups.sorted { group.sweepExpired() }
+        let sweepTicks = max(1, GroupReplica.sweepIntervalNanoseconds / settings.group.tickNanoseconds)
+        if isFullUpkeep || span.isDue(every: sweepTicks) {
+            for group in visited { group.sweepExpired() }
         }
-        if span.isDue(every: 20) || (span.isDue(every: 5) && evictionKeeper.isEvicting) { evictionKeeper.pursueRules() }
+        if span.isDue(every: 20) || (span.isDue(every: 5) && evictionKeeper.isEvicting) {
+            evictionKeeper.pursueRules(in: visited)
+        }
         founder.initializeController()
-        shardMover.pursueMoves(isTimeToLook: span.isDue(every: 100))
+        shardMover.pursueMoves(isTimeToLook: span.isDue(every: 100 * stretch))
         users.makeFirstAdministrator()
         // An idle node can check less often, because a node is never idle during a membership change.
-        if span.isDue(every: count > 1 ? 20 : 5) { reconciliation.pursueMembership() }
+        if span.isDue(every: count > 1 ? 20 : 5) { reconciliation.pursueMembership(in: visited) }
         if span.isDue(every: 100) { leaders.announceLeaders(isRepeat: true) }
         if span.isDue(every: 100) { groupLoops?.rebalance(groups.sorted) }
         if span.isDue(every: 100) { keyUsage.tick(now: now) }
         if span.isDue(every: 5) { placementRunner.drivePlacement(now: now) }
+        if lifecycle.isFormed { sleepWatch.tick(count, now: now) }
         router.retryWaiting()
         router.retryHeld()
         router.retryGate()
@@ -107,18 +129,27 @@ extension Node {
         storage.shared.blockCache.allowInlineReads(Self.inlineReadsPerLoop * (groupLoops?.counters.count ?? 1))
         if lifecycle.isFormed {
             coordinator.advance()
-            for group in groups.sorted { group.endTurn() }
+            updateRoster()
+            for group in groups.roster.listed { group.endTurn() }
         }
         router.sendForwarded()
         dispatch()
         if lifecycle.isFormed {
-            groupLoops?.work(for: groups.sorted)
-            for group in groups.sorted { group.apply() }
+            if groups.count > 2 { groupLoops?.work(for: groups.roster.listed) }
+            for group in groups.roster.listed { group.apply() }
         }
         messageRelay.sendMessages()
         proxyServer.sendReadyReplies()
         dispatch()
         tickSoonerIfDue()
+        groups.roster.endTurn()
+    }
+
+    /// Adds the replicas that have woken or got work to the roster.
+    private func updateRoster() {
+        guard !host.newlyListed.isEmpty else { return }
+        for id in host.newlyListed { groups[id].map(groups.roster.add) }
+        host.newlyListed.removeAll(keepingCapacity: true)
     }
 
     /// Submits the queued log writes and messages.

@@ -95,6 +95,7 @@ package final class Node: @unchecked Sendable {
     let groupRecoverer: GroupRecoverer
     let takeovers: Takeovers
     let readinessWatch: ReadinessWatch
+    let sleepWatch: SleepWatch
     let alarms: Alarms
     let keyUsage: KeyUsage
     let statusReporter: StatusReporter
@@ -301,6 +302,7 @@ package final class Node: @unchecked Sendable {
         groupRecoverer = GroupRecoverer(context, controller, groups, cluster, calls, controllerClient, shardMover)
         takeovers = Takeovers(context, host, controller, groups, lifecycle)
         readinessWatch = ReadinessWatch(context, host, groups, peers, lifecycle, cluster)
+        sleepWatch = SleepWatch(context, host, groups, lifecycle, cluster, calls)
         alarms = Alarms(
             context,
             host,

@@ -51,6 +51,8 @@ package struct NodeSettings: Sendable {
     package var logBytesInMemory = Int.max
     /// A group's event loop is woken only if at least this many bytes of entries are waiting.
     package var loopWorkMin = GroupLoops.usualWorkMin
+    /// Idle groups sleep only if at least this many groups own shards; the heartbeats of fewer groups cost little.
+    package var sleepingGroupsMin = 16
     /// The size limits that the protocol servers enforce.
     package var limits: RequestLimits
     /// How long a request waits for a leader before it fails.

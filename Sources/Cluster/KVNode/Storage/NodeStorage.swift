@@ -54,13 +54,13 @@ final class NodeStorage: @unchecked Sendable {
     ///
     /// This deletes old log segments, flushes the tablets that still need the oldest segments, retries failed jobs, and
     /// verifies the next SSTable's checksums.
-    func maintain(_ groups: HostedGroups, now: UInt64) {
-        let isDiskFull = groups.sorted.contains(where: \.isOwnDiskFull)
+    func maintain(_ groups: HostedGroups, visiting visited: [GroupReplica], now: UInt64) {
+        let isDiskFull = visited.contains(where: \.isOwnDiskFull)
         shared.noteLogFull(log.isDiskFull)
         log.noteFullDisk(isDiskFull ? shared.roomForMemtables : nil)
         log.dropExpired()
         for pinned in log.oldestPinned { groups[pinned.group]?.flush(through: pinned.throughIndex) }
-        for group in groups.sorted {
+        for group in visited {
             group.noteFlushes()
             for hosted in group.tablets {
                 hosted.tablet.resumeIfReadOnly()

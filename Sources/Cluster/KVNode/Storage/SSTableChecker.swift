@@ -31,10 +31,11 @@ final class SSTableChecker: @unchecked Sendable {
     }
 
     /// Starts to check the next table if one is due; the order of `tablets` must be stable.
-    func tick(_ tablets: [Tablet], now: UInt64) {
+    func tick(_ tablets: @autoclosure () -> [Tablet], now: UInt64) {
         guard bytesPerSecond > 0, !isBusy, now >= pause.time,
             Double(now - pause.time) / 1_000_000_000 >= Double(pause.bytes) / Double(bytesPerSecond)
         else { return }
+        let tablets = tablets()
         guard position.tablet < tablets.count else {
             position = (0, 0)
             pause = (now + Self.restNanoseconds, 0)

@@ -37,7 +37,7 @@ final class LockResolver {
 
     func tick(now: UInt64) {
         var former = exchange(&watches, with: [:])
-        for group in groups.sorted where group.isLeader {
+        for group in groups.roster.awake where group.isLeader {
             for (shard, round) in group.heldLocks {
                 let known = former[shard]?.round == round ? former.removeValue(forKey: shard) : nil
                 watches[shard] = known ?? Watch(round: round, since: now)

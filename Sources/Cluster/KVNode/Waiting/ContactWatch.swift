@@ -42,19 +42,12 @@ final class ContactWatch: @unchecked Sendable {
 
     func followContact(_ now: UInt64) {
         guard !lifecycle.isStopping else { return }
-        var leaderless: Set<GroupID> = []
-        var previous: GroupID?
-        func look(at group: GroupID) {
-            if group != previous, lifecycle.isRetired || leaders.reachableLeader(of: group) == nil {
-                leaderless.insert(group)
-            }
-            previous = group
-        }
-        look(at: .controller)
-        for owner in cluster.shardMap.owners { look(at: owner.group) }
+        func isLeaderless(_ group: GroupID) -> Bool { lifecycle.isRetired || leaders.reachableLeader(of: group) == nil }
+        var leaderless = cluster.servingGroups.filter(isLeaderless)
+        if isLeaderless(.controller) { leaderless.insert(.controller) }
         contact.note(
             leaderless: leaderless,
-            dataGroupCount: Set(cluster.shardMap.owners.map(\.group)).count,
+            dataGroupCount: cluster.servingGroups.count,
             reachesMajority: cluster.members.keys.count(where: cluster.isReachable) * 2 > cluster.members.count,
             now: now,
             patienceNanoseconds: 3 * settings.group.silenceNanoseconds

@@ -200,7 +200,7 @@ extension RaftCore {
     }
 
     /// Whether this leader has nothing to send and awaits no response.
-    private var isAtRest: Bool {
+    var isAtRest: Bool {
         log.commit == log.lastIndex && leaderReads.count == 0 && transferTarget == nil && !hasUntoldCommit
             && tracker.haveAll(but: replica, reached: log.lastIndex)
     }

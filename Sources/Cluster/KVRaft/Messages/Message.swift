@@ -130,6 +130,8 @@ extension Message {
         ///
         /// Writes that remove data are still accepted.
         package var refusesWrites = false
+        /// Whether the leader offers to let the idle group sleep.
+        package var offersSleep = false
         /// The encoded list of replicas that cannot take over leadership, because they lag or do not respond.
         package var standings: [UInt8] = []
     }
@@ -145,5 +147,7 @@ extension Message {
 
         package var state = StateDigest()
         package var isDiskFull = false
+        /// Whether the follower suspends its election timer, as the leader has offered.
+        package var acceptsSleep = false
     }
 }

@@ -111,6 +111,7 @@ extension Message.Payload {
             return MessageFields(
                 index: heartbeat.agreedState.index,
                 commit: heartbeat.commit,
+                isRejected: heartbeat.offersSleep,
                 isForced: heartbeat.refusesWrites,
                 rejectHint: heartbeat.agreedState.digest,
                 context: heartbeat.readRound
@@ -119,6 +120,7 @@ extension Message.Payload {
             return MessageFields(
                 index: response.state.index,
                 commit: response.leaseNanoseconds,
+                isRejected: response.acceptsSleep,
                 isForced: response.isDiskFull,
                 rejectHint: response.state.digest,
                 context: response.readRound
@@ -187,10 +189,23 @@ extension MessageFields {
     }
 
     fileprivate func heartbeat(standings: [UInt8]) -> Message.Heartbeat {
-        .init(commit: commit, readRound: context, agreedState: state, refusesWrites: isForced, standings: standings)
+        .init(
+            commit: commit,
+            readRound: context,
+            agreedState: state,
+            refusesWrites: isForced,
+            offersSleep: isRejected,
+            standings: standings
+        )
     }
 
     fileprivate var heartbeatResponse: Message.HeartbeatResponse {
-        .init(readRound: context, leaseNanoseconds: commit, state: state, isDiskFull: isForced)
+        .init(
+            readRound: context,
+            leaseNanoseconds: commit,
+            state: state,
+            isDiskFull: isForced,
+            acceptsSleep: isRejected
+        )
     }
 }

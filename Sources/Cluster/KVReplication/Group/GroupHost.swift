@@ -45,6 +45,10 @@ package final class GroupHost: @unchecked Sendable {
 
     /// The schedule of the node's ticks.
     package var pace = TickPace()
+    /// Whether idle replicas may sleep, because the node would learn of a failed peer without their heartbeats.
+    package var allowsSleep = false
+    /// The groups that have woken or got work since the node last emptied this list.
+    package var newlyListed: [GroupID] = []
 
     /// Each group's share of the memory for recent log entries, in bytes.
     package var logBytesInMemoryPerGroup = Int.max
@@ -70,6 +74,11 @@ package final class GroupHost: @unchecked Sendable {
     /// Whether replicas call `historyChanged`; true if the change history has ever been enabled in the cluster.
     package var reportsHistory = false
     private var work: [NodeLogWork] = []
+
+    func list(_ group: GroupID) {
+        newlyListed.append(group)
+        turnEnd.ask()
+    }
 
     /// Queues a log write, so that the writes of all groups are submitted together at the end of the turn.
     func queue(_ work: NodeLogWork) {

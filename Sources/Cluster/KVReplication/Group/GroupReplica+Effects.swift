@@ -65,7 +65,7 @@ extension GroupReplica {
         while let messages = durability.takeReleased() {
             for message in messages { send(message) }
         }
-        host.turnEnd.ask()
+        askForTurn()
     }
 
     /// Reads evicted entries back from disk, either to send them to a lagging follower or to apply them.
@@ -85,7 +85,7 @@ extension GroupReplica {
     private func supply(_ entries: [Entry], for need: EntryRequest) {
         // If the log was overwritten during the read, the Raft core rejects these entries and requests them again.
         try? core.supplyEntries(entries, for: need)
-        host.turnEnd.ask()
+        askForTurn()
     }
 
     private var leadershipLost: ServiceError {

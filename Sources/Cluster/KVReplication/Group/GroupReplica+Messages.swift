@@ -37,7 +37,8 @@ extension GroupReplica {
             guard admits(append.entries) else { return }
             hasEntries = !append.entries.isEmpty
         }
-        catchUp()
+        wake(for: message)
+        if !isAsleep { deliverPassedTicks() }
         // A refused message is dropped; the sender's timeouts make it try again.
         do {
             try core.step(message)
@@ -87,9 +88,9 @@ extension GroupReplica {
             guard let self, self.stopReason == nil else { return }
             self.catchUp()
             self.core.campaignSoon()
-            self.host.turnEnd.ask()
+            self.askForTurn()
         }
-        host.turnEnd.ask()
+        askForTurn()
     }
 
     /// Reports a lost connection, so that the leader probes the node before sending it more entries.

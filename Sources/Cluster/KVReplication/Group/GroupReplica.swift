@@ -64,6 +64,9 @@ package final class GroupReplica: @unchecked Sendable {
 
     // Time.
     var ticks = ReplicaTicks()
+    var sleep = ReplicaSleep()
+    /// Whether the node's turns visit this replica, or `GroupHost.newlyListed` asks them to.
+    package var isListed = false
     var logClock = LogClock()
     /// How far the log's time is ahead of real time; zero if the difference is negligible.
     package internal(set) var millisecondsAhead: UInt64 = 0
@@ -130,7 +133,10 @@ package final class GroupReplica: @unchecked Sendable {
         if locks.isActive, core.role == .leader { lockKeeper?.tick() }
         longReplies.expire(at: now)
         failLateExpiryReads(at: now)
-        barriers.expire(at: now, ServiceError(.timeout, "group \(id) did not confirm the read in time; try again"))
+        if barriers.count > 0 {
+            barriers.expire(at: now, ServiceError(.timeout, "group \(id) did not confirm the read in time; try again"))
+        }
+        considerSleep(after: count)
         host.turnEnd.ask()
     }
 
@@ -158,7 +164,7 @@ package final class GroupReplica: @unchecked Sendable {
 
     /// Proposes writes, starts reads and carries out the core's effects.
     ///
-    /// Called at the end of each turn in which something happened. `apply` follows once the turn's log writes and
+    /// Called at the end of each turn for which the replica is listed. `apply` follows once the turn's log writes and
     /// messages are on their way.
     package func endTurn() {
         guard stopReason == nil else { return }
@@ -184,6 +190,7 @@ package final class GroupReplica: @unchecked Sendable {
     /// Permanently stops the group on this node, for example because its data or its log is damaged.
     package func stop(_ reason: String) {
         guard stopReason == nil else { return }
+        wakeGroup()
         stopReason = reason
         quickElection?.cancel()
         failApplying("the group stopped on this node: \(reason)")

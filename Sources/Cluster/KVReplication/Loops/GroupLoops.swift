@@ -47,7 +47,7 @@ package final class GroupLoops {
     ///
     /// The caller must then call `GroupReplica.apply` on each group to finish the remaining work.
     package func work(for groups: [GroupReplica]) {
-        guard groups.count > 2 else { return }
+        guard groups.count > 1 else { return }
         while runRound(groups, work: \.entryWork, begin: { $0.beginEntryJob() }) {}
         _ = runRound(groups, work: \.readWork, begin: { $0.beginReadJob() })
     }

@@ -30,6 +30,9 @@ package struct Collector: Sendable {
 
     package init() {}
 
+    /// Whether the next round begins a pass over the shard.
+    package var isAtStart: Bool { position.count == 1 }
+
     /// Checks the shard's next head rows for orphans.
     ///
     /// Runs on a worker thread.

@@ -41,6 +41,8 @@ package struct TypeCensus: Sendable {
 
     /// The result of the last complete pass.
     package private(set) var counts: KeyCounts?
+    /// The number of complete passes, including those that had no collections to count.
+    package private(set) var passCount = 0
     private var finished: [ShardID: ShardCount] = [:]
     /// The shard in which the last round stopped.
     private var current: ShardCount?
@@ -65,7 +67,8 @@ package struct TypeCensus: Sendable {
     private mutating func advance<Store: RowStore>(_ shards: [PinnedShard<Store>], _ budget: Budget) throws(ApplyError)
     {
         guard shards.contains(where: { $0.mark.flags.contains(.holdsCollections) }) else {
-            self = TypeCensus()
+            (counts, finished, current, roundsToRest) = (nil, [:], nil, 0)
+            passCount += 1
             return
         }
         guard roundsToRest == 0 else {
@@ -93,6 +96,7 @@ package struct TypeCensus: Sendable {
         guard finished.count == own.count else { return }
         counts = finished.values.reduce(into: KeyCounts()) { $0.add($1.counts) }
         roundsToRest = Self.restingRounds
+        passCount += 1
     }
 }
 

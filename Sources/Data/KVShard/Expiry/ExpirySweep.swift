@@ -16,6 +16,8 @@ package struct ExpirySweep {
         var purged: [Removals.Hash] = []
         var removals = Removals()
         var isComplete = true
+        /// Before the run, whether to look for rows that expire soon; afterwards, whether there are none.
+        var isClearAhead = false
 
         package mutating func run(workMax: Int = Self.workMax) {
             var (forward, backward) = (workMax, workMax)
@@ -26,6 +28,8 @@ package struct ExpirySweep {
                 if !sweepers[index].advance(to: time, work: &forward, into: &removals) { isComplete = false }
                 if !sweepers[index].catchUp(at: time, work: &backward, into: &removals) { isComplete = false }
             }
+            let end = time + ExpirySweep.lookAheadMilliseconds
+            isClearAhead = isClearAhead && isComplete && sweepers.allSatisfy { $0.findsNothing(through: end) }
         }
     }
 
@@ -37,6 +41,11 @@ package struct ExpirySweep {
     /// A search that is stalled for this long is restarted, because its open scans pin memtables and files.
     private static let stallMillisecondsMax: UInt64 = 5_000
 
+    /// How far an idle leader looks ahead; this exceeds the interval between a sleeping leader's rounds.
+    static let lookAheadMilliseconds: UInt64 = 5_000
+
+    /// Whether the last round found that no row expires soon, and nothing was written since.
+    package private(set) var isClearAhead = false
     /// The term in which this replica leads; nil if it does not.
     package private(set) var term: Term?
     /// The cutoff time of the search, which looks for rows that have expired by this time.
@@ -84,18 +93,19 @@ package struct ExpirySweep {
     ///
     /// A higher write volume allows more removals to be in flight. This keeps clients from creating expiring keys
     /// faster than the sweep can remove them.
-    package mutating func noteWrites(bytes: Int) { clientBytes = max(clientBytes, bytes) }
+    package mutating func noteWrites(bytes: Int) { (clientBytes, isClearAhead) = (max(clientBytes, bytes), false) }
 
     package var wantsRound: Bool {
         isRoundDue && !isRunning && queue.cost < min(Self.windowMin + 2 * clientBytes, Self.windowMax)
     }
 
     /// Starts a sweep of the shards that contain expiring data; returns nil if there are no such shards.
-    package mutating func beginRound(over shards: [ShardStateMachine<Tablet>.Seed]) -> Round? {
+    package mutating func beginRound(over shards: [ShardStateMachine<Tablet>.Seed], looksAhead: Bool = false) -> Round?
+    {
         let (known, purged) = (exchange(&sweepers, with: [:]), exchange(&self.purged, with: []))
         (isRoundDue, lastRoundTime) = (false, time)
         guard !shards.isEmpty else {
-            sweptThrough = nil
+            (sweptThrough, isClearAhead) = (nil, true)
             return nil
         }
         isRunning = true
@@ -106,12 +116,13 @@ package struct ExpirySweep {
             if let old = known[seed.shard], old.tablet === seed.store, old.epoch == seed.mark.epoch { return old }
             return Sweeper(seed.store, shard: seed.shard, epoch: seed.mark.epoch, time: time)
         }
-        return Round(sweepers: sweepers, time: time, purged: purged)
+        return Round(sweepers: sweepers, time: time, purged: purged, isClearAhead: looksAhead)
     }
 
     package mutating func endRound(_ round: Round, number: Int) {
         guard number == roundNumber else { return }
         (isRunning, lastRoundTime) = (false, time)
+        isClearAhead = round.isClearAhead
         if !round.isComplete { isRoundDue = true }
         for sweeper in round.sweepers { sweepers[sweeper.shard] = sweeper }
         sweptThrough = round.sweepers.map(\.sweptThrough).min()

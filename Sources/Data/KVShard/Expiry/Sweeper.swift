@@ -13,6 +13,7 @@ struct Sweeper: Sendable {
     /// The length of the backward search's first time window; each later window is four times as long.
     private static let firstPeriodMilliseconds: UInt64 = 500
     private static let retryMilliseconds: UInt64 = 10_000
+    private static let lookAheadWorkMax = 256
 
     private enum Past {
         /// The backward search is in progress.
@@ -89,6 +90,14 @@ struct Sweeper: Sendable {
             }
         }
         return false
+    }
+
+    /// Whether a short search proves that no further row expires up to `time`.
+    func findsNothing(through time: UInt64) -> Bool {
+        var scan = ExpiryScan(tablet, ExpiryQuery(after: sweptThrough, through: time, seenSequence: seenSequence))
+        var (work, isFound) = (Self.lookAheadWorkMax, false)
+        while work > 0, !isFound, !scan.isAtEnd { work -= scan.step { _, _ in isFound = true } }
+        return scan.isAtEnd && !isFound && !scan.hasGaps
     }
 
     /// Checks whether a hash still has expired fields after a purge.

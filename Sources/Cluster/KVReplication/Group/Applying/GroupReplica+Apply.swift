@@ -18,7 +18,7 @@ extension GroupReplica {
         if expirySweep.hasWork { continueSweep() }
         eviction?.advance()
         // The core may now hand over the next page of entries, or leave a joint configuration.
-        if core.peek({ $0.hasEffects }) { host.turnEnd.ask() }
+        if core.peek({ $0.hasEffects }) { askForTurn() }
     }
 
     /// Applies entries in order.
@@ -33,7 +33,7 @@ extension GroupReplica {
         }
         while !pipeline.isPaused, stopReason == nil, !isQuarantined, let entry = pipeline.first {
             guard bytes < bytesMax else {
-                host.turnEnd.ask()
+                askForTurn()
                 return
             }
             guard entry.holdsChecksum(group: id) else {
@@ -188,7 +188,7 @@ extension GroupReplica {
             applyFailed(entry, error)
         } else {
             applyCommitted(bytesMax: settings.applyBytesMax)
-            host.turnEnd.ask()
+            askForTurn()
         }
     }
 

@@ -28,13 +28,17 @@ extension GroupReplica {
             let shards = machine as? ShardGroupMachine
         else { return expirySweep.reset() }
         expirySweep.applied(through: core.log.applied)
+        defer {
+            if isAsleep, !expirySweep.isClearAhead { wake() }
+            if expirySweep.hasWork { listForTurns() }
+        }
         // The leader executor waits until the whole log is applied, so removals must wait, like other writes.
         if !executor.holdsWrites { proposeRemovals() }
         guard expirySweep.wantsRound else { return }
         let seeds = shards.seeds.values.filter { TabletRows.expiry.applies(to: $0.mark) }.ordered {
             $0.shard < $1.shard
         }
-        guard let round = expirySweep.beginRound(over: seeds) else { return }
+        guard let round = expirySweep.beginRound(over: seeds, looksAhead: isDrowsy) else { return }
         host.sweepers.submit { [weak self, home = host.home, number = expirySweep.roundNumber] in
             var round = round
             round.run()
@@ -63,7 +67,7 @@ extension GroupReplica {
         guard takesWrites, !mayBeReplaced else { return nil }
         if locks.isActive, lockKeeper?.holds(.removals, payload: payload) == true { return nil }
         guard let proposed = try? propose(.commands, payload, time: time) else { return nil }
-        host.turnEnd.ask()
+        askForTurn()
         return proposed.index
     }
 
@@ -80,9 +84,11 @@ extension GroupReplica {
         else {
             return
         }
+        // A sleeping group does not change, so searching it once is enough.
+        guard !isAsleep || !orphanSearch.isFinished(at: core.log.applied) else { return }
         let pinned = shards.pin().filter { !host.isPlacementOn || !$0.mark.flags.contains(.released) }
         guard !pinned.isEmpty else { return }
-        let shard = pinned[orphanSearch.beginRound(shardCount: pinned.count)]
+        let shard = pinned[orphanSearch.beginRound(shardCount: pinned.count, applied: core.log.applied)]
         let before = orphanSearch.collector(of: shard.shard)
         let counted = isGoingOn ? nil : pinned.filter { !$0.mark.flags.contains(.released) }
         workers.submit { [weak self, home = host.home, census = orphanSearch.census] in
@@ -93,7 +99,11 @@ extension GroupReplica {
             let census = try? counted.map { try census.afterRound(over: $0) }
             home.execute { [weak self, collector] in
                 if let census { self?.orphanSearch.census = census }
-                self?.orphanSearch.endRound(in: shard.shard, orphans == nil ? nil : collector)
+                self?.orphanSearch.endRound(
+                    in: shard.shard,
+                    orphans == nil ? nil : collector,
+                    isClean: orphans?.isEmpty == true
+                )
                 self?.remove(orphans ?? [], shard.shard, shard.mark.epoch)
             }
         }
@@ -114,6 +124,6 @@ extension GroupReplica {
         guard !executor.isRunning else { return executor.postpone(payload) }
         if locks.isActive, lockKeeper?.holds(.collection(payload), payload: payload) == true { return }
         _ = try? propose(.commands, payload)
-        host.turnEnd.ask()
+        askForTurn()
     }
 }

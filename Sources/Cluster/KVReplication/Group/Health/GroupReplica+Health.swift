@@ -39,16 +39,19 @@ extension GroupReplica {
         health.note(ReplicaHealth.Sample(index: index, digest: digest.value))
     }
 
-    /// Adds disk and health information to a heartbeat or its response; the Raft core leaves these fields empty.
+    /// Adds the state of disk, health and sleep to a heartbeat or its response; the Raft core leaves these fields empty.
     func addHealth(to message: inout Message) {
         switch message.payload {
         case .heartbeat(var heartbeat):
             heartbeat.refusesWrites = pressure.isFull
+            heartbeat.offersSleep = sleep.state == .willing
+            if heartbeat.offersSleep { sleep.note(message.to, accepts: false) }
             heartbeat.standings = standings.note
             if let agreed = health.agreed { heartbeat.agreedState = .init(index: agreed.index, digest: agreed.digest) }
             message.payload = .heartbeat(heartbeat)
         case .heartbeatResponse(var response):
             response.isDiskFull = isOwnDiskFull
+            response.acceptsSleep = sleep.state == .willing
             if !isQuarantined, let own = health.newest {
                 response.state = .init(index: own.index, digest: own.digest)
             }
@@ -68,6 +71,7 @@ extension GroupReplica {
                 quarantine(difference(sample), isKept: true)
             } else {
                 health.verify(against: sample)
+                if heartbeat.offersSleep, maySleep { sleep.becomeWilling(awaiting: []) }
             }
         case .appendRefused(let refusal) where refusal.wantsRebuild && core.role == .leader:
             health.rebuildAskedAt[message.from] = host.clock.monotonicNanoseconds

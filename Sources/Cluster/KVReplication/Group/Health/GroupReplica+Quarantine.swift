@@ -88,7 +88,7 @@ extension GroupReplica {
         if let quarantineError { barriers.failAll(quarantineError) }
         for batch in reads.takeAll() { returnToRouter(batch) }
         observer?.groupQuarantined(self, reason: reason)
-        host.turnEnd.ask()
+        askForTurn()
     }
 
     /// Periodically asks for a snapshot; a leader transfers its leadership first.

@@ -27,7 +27,7 @@ extension GroupReplica {
         // If the proposal is refused, the node proposes the command again later.
         guard let proposed = try? propose(.commands, command) else { return }
         leadership.controlProposed(at: proposed.index, term: proposed.term)
-        host.turnEnd.ask()
+        askForTurn()
     }
 
     /// Proposes a command to the controller for a caller who waits for its outcome.
@@ -46,7 +46,7 @@ extension GroupReplica {
         } catch {
             origin.fail(ServiceError(.overloaded, "group \(id) cannot accept a command now (\(error)); try again"))
         }
-        host.turnEnd.ask()
+        askForTurn()
     }
 
     // MARK: Membership
@@ -69,7 +69,7 @@ extension GroupReplica {
     package func change(_ items: [ConfigurationChange.Item], _ context: GroupMembership.Context) -> Bool {
         let change = ConfigurationChange(items: items, context: context.encoded)
         guard stopReason == nil, (try? propose(.configuration, change.encoded)) != nil else { return false }
-        host.turnEnd.ask()
+        askForTurn()
         return true
     }
 

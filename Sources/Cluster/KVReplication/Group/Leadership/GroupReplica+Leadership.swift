@@ -122,6 +122,6 @@ extension GroupReplica {
         } catch {
             throw ServiceError(.conflict, "leadership of group \(id) cannot be transferred to node \(node): \(error)")
         }
-        host.turnEnd.ask()
+        askForTurn()
     }
 }

@@ -7,7 +7,7 @@ extension GroupReplica {
     /// The replicas that the leader considers unready to take over leadership; nil if unknown.
     package var shortfalls: [ReplicaStandings.Shortfall]? {
         guard stopReason == nil else { return nil }
-        if core.role == .leader { judgeStandings() }
+        if core.role == .leader, !isAsleep { judgeStandings() }
         return standings.shortfalls
     }
 

@@ -42,7 +42,7 @@ package struct ReplicaStandings: Sendable {
     /// The initial sample holds the log's last index at the time of the election instead.
     private var samples: [(at: UInt64, commit: LogIndex)] = []
     private var close: Set<ReplicaID> = []
-    private var heardAt: [ReplicaID: UInt64] = [:]
+    private(set) var heardAt: [ReplicaID: UInt64] = [:]
     /// The time without a response after which a replica counts as silent.
     private let silenceNanoseconds: UInt64
 
@@ -61,6 +61,11 @@ package struct ReplicaStandings: Sendable {
 
     /// Records that `replica` responded at the time `now`.
     package mutating func heard(from replica: ReplicaID, at now: UInt64) { heardAt[replica] = now }
+
+    /// Leaves a time in which the group slept out of each replica's silence.
+    mutating func excuseSilence(of nanoseconds: UInt64) {
+        for position in heardAt.values.indices { heardAt.values[position] += nanoseconds }
+    }
 
     func isSilent(_ replica: ReplicaID, at now: UInt64) -> Bool {
         heardAt[replica].map { now > $0 + silenceNanoseconds } ?? true

@@ -129,7 +129,7 @@ struct LockKeeper {
     }
 
     private func release(_ waiter: LockQueue.Waiter) {
-        group.host.turnEnd.ask()
+        group.askForTurn()
         switch waiter.kind {
         case .read: break
         case .write: for write in waiter.requests { write.withRequest { group.enqueue($0, origin: write.origin) } }

@@ -45,7 +45,7 @@ struct RoundServer {
                 group.locks.uncertainThrough = group.core.lastIndex
             }
             group?.locks.noteChange()
-            group?.host.turnEnd.ask()
+            group?.askForTurn()
             // If the router has taken the lock to another leader, the reply is that leader's grant without any rows.
             guard reply.outcome == .done, reply.value == nil else { return fetch.origin.complete(reply) }
             group?.locks.fetches.append(fetch)

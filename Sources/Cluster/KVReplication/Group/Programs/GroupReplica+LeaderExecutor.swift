@@ -28,7 +28,7 @@ extension GroupReplica {
         }
         guard !programs.isEmpty, let locate = observer?.shardLocator else {
             for program in programs { program.origin.fail(ServiceError(.unavailable, "the leader is still starting")) }
-            return host.turnEnd.ask()
+            return askForTurn()
         }
         executor.beginRound()
         let stamp = EntryStamp(index: core.lastIndex + 1, term: core.term, time: logTime)
@@ -79,7 +79,7 @@ extension GroupReplica {
 
     private func renewLogging(of round: ExecutorRound<Tablet>) {
         executor.logging = (round, host.clock.monotonicNanoseconds + settings.requestTimeoutNanoseconds)
-        host.turnEnd.ask()
+        askForTurn()
     }
 
     /// Proposes as many parts of a large write as may be in flight.
@@ -111,7 +111,7 @@ extension GroupReplica {
     }
 
     private func end(_ round: ExecutorRound<Tablet>, isValid: Bool, unfinished: ArraySlice<HeldRequest>) {
-        defer { host.turnEnd.ask() }
+        defer { askForTurn() }
         let postponed = executor.endRound(unfinished: unfinished)
         guard isLeader, !isQuarantined else { return giveBack() }
         if isValid { proposeEntry(of: round) }

@@ -81,6 +81,7 @@ extension GroupReplica {
             if skipsTerms { (state.peerReplicaMin, state.recoveryTerm) = (peerReplicaMin, term) }
         } completion: { [self] error in
             if let error { return completion(error) }
+            wake()
             membership = alone
             core.becomeOnlyVoter(from: term)
             // Remove the lost-log marker last: the replica must not vote before the new membership is durable.

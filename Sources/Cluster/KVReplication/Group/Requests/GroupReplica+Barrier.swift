@@ -86,6 +86,6 @@ extension GroupReplica {
         } catch {
             completion(ServiceError(.noLeader, "group \(id) has no leader known to this node; try again"))
         }
-        host.turnEnd.ask()
+        askForTurn()
     }
 }

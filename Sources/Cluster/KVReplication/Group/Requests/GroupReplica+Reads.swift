@@ -40,7 +40,7 @@ extension GroupReplica {
             clockReads(batch)
             if let rest { reads.putBack(rest) }
         }
-        if bytes >= settings.readBytesMax { host.turnEnd.ask() }
+        if bytes >= settings.readBytesMax { askForTurn() }
         barriers.pass(applied: core.log.applied)
         if !expiryReads.isEmpty { retryExpiryReads() }
     }
@@ -134,7 +134,7 @@ extension GroupReplica {
                     self?.expiryReads.append(held)
                 }
             }
-            self?.host.turnEnd.ask()
+            self?.askForTurn()
         }
     }
 
@@ -166,7 +166,7 @@ extension GroupReplica {
                 keepRest(of: &answer, rest.reader, loggedTime: rest.loggedTime)
                 _ = answer.deliver(to: origin, momentShift, isOfTransaction: false)
             }
-            host.turnEnd.ask()
+            askForTurn()
         }
     }
 
@@ -179,12 +179,12 @@ extension GroupReplica {
             rerouteExpiryReads()
         } else if expiryReads.isTimeLogged(applied: core.log.applied) {
             for read in expiryReads.takeCovered() { read.judged.withRequest { submit($0, origin: read.origin) } }
-            host.turnEnd.ask()
+            askForTurn()
         } else if !executor.isRunning, let payload = expiryReads.entryToPropose {
             // If the proposal fails because the group is overloaded, the next turn tries again.
             guard let proposed = try? propose(.commands, payload) else { return }
             expiryReads.timeProposed(at: proposed.index)
-            host.turnEnd.ask()
+            askForTurn()
         }
     }
 

@@ -8,6 +8,7 @@ import KVShard
 extension GroupReplica {
     /// Accepts a request for a shard of this group, or fails it immediately if it cannot be served.
     package func submit(_ request: RoutedRequest, origin: Origin) {
+        wake()
         if let stopReason {
             origin.fail(stoppedError(stopReason))
         } else if let quarantineError {

@@ -62,7 +62,7 @@ extension GroupReplica {
             return (answer: part, bytes: (try? part.get())?.replies.count ?? 0)
         } deliver: { [weak self] (part: Result<GroupView.Part?, any Error>) in
             guard let self, let shards = machine as? ShardGroupMachine else { return origin.fail(Self.viewIsGone) }
-            defer { host.turnEnd.ask() }
+            defer { askForTurn() }
             guard view.isServed(by: shards) else {
                 guard id == nil else { return origin.fail(Self.viewIsGone) }
                 return request.withRequest { self.observer?.shardMoves($0.bytes, item: $0.item, origin: origin) }

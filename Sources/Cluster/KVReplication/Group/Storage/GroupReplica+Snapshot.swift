@@ -104,21 +104,21 @@ extension GroupReplica {
             term: manifest.term,
             configuration: membership.configuration
         )
-        host.turnEnd.ask()
+        askForTurn()
     }
 
     /// Tells the Raft core that a snapshot did not reach the follower `peer`.
     func snapshotFailed(to peer: ReplicaID) {
         guard stopReason == nil else { return }
         core.reportSnapshotFailed(peer)
-        host.turnEnd.ask()
+        askForTurn()
     }
 
     /// Tells the core that the offered snapshot is missing or cannot be installed.
     func snapshotRefused() {
         guard stopReason == nil else { return }
         core.snapshotRefused()
-        host.turnEnd.ask()
+        askForTurn()
     }
 
     /// Replaces the current tablets with the received ones.
@@ -258,7 +258,7 @@ extension GroupReplica {
         endQuarantine()
         reportHistory()
         Self.remove(old, store.directory, host.fileSystem)
-        host.turnEnd.ask()
+        askForTurn()
     }
 }
 

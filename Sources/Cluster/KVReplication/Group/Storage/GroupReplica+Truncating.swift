@@ -16,6 +16,7 @@ extension GroupReplica {
     /// It is synced to the manifest before the log may drop anything.
     package func noteFlushes() {
         noteStorage()
+        if isAsleep, !maySleep || hasTurnWork { wake() }
         host.turnEnd.ask()
         guard stopReason == nil, !pipeline.isInstalling, !retention.isTruncating else { return }
         let unflushed = machine.tablets.compactMap { $0.tablet.firstUnflushedIndex }.min()

@@ -8,13 +8,13 @@ import KVRaft
 extension GroupReplica {
     /// The number of ticks until this replica next has work to do, counted from the node's last tick; at least 1.
     package var ticksUntilDue: Int {
-        guard stopReason == nil else { return .max }
+        guard stopReason == nil, !isAsleep else { return .max }
         guard isAtRest else { return ticks.ahead + 1 }
         let (count, isOver) = ticks.ahead.addingReportingOverflow(core.peek { $0.ticksUntilDue })
         return isOver ? .max : count
     }
 
-    private var isAtRest: Bool {
+    var isAtRest: Bool {
         !hasWritesInFlight && durability.writesInFlight == 0 && reads.count == 0 && barriers.count == 0
             && pipeline.count == 0
             && !pressure.isFull && !isStorageBehind && !pipeline.isInstalling && !isQuarantined
@@ -33,8 +33,14 @@ extension GroupReplica {
         if stopReason == nil, count > ticks.ahead { core.hastenHeartbeat(toTick: count - ticks.ahead) }
     }
 
-    /// Delivers the ticks that elapsed while the node was idle, so that Raft's timers are current before any input.
+    /// Wakes this replica, and makes Raft's timers current; call it before any input.
     func catchUp() {
+        wake()
+        deliverPassedTicks()
+    }
+
+    /// Delivers the ticks that elapsed while the node was idle.
+    func deliverPassedTicks() {
         if settings.leases { core.now = host.clock.monotonicNanoseconds }
         let passed = host.pace.passed(at: host.clock.monotonicNanoseconds)
         // These ticks normally fire no timer. A timer can fire only if it was started earlier in a very long turn.

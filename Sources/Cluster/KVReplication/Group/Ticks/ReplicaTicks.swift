@@ -25,6 +25,9 @@ struct ReplicaTicks {
         return missing
     }
 
+    /// Drops the `passed` ticks of the current batch, through which the replica has slept.
+    mutating func skip(to passed: Int) { ahead = passed }
+
     /// Ends a batch of `count` ticks; returns how many of them the Raft core has not received yet.
     mutating func take(_ count: Int) -> Int {
         defer { ahead = 0 }

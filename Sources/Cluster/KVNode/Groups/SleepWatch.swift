@@ -1,0 +1,112 @@
+package import KVBase
+import KVReplication
+
+/// Detects failed nodes on behalf of the sleeping groups, from the heartbeats of group 0.
+///
+/// Group 0 never sleeps, and has a replica on every node. Its leader tells all nodes if one stops responding. A node
+/// that does not hear that leader wakes all its replicas.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class SleepWatch: @unchecked Sendable {
+    /// Longer ticks could not keep the deadlines of sleep, and their heartbeats are rare anyway.
+    private static let tickNanosecondsMax: UInt64 = 20_000_000
+
+    private let settings: NodeSettings
+    private let host: GroupHost
+    private let groups: HostedGroups
+    private let lifecycle: Lifecycle
+    private let cluster: ClusterView
+    private let calls: PeerCalls
+
+    /// At the leader of group 0: each replica's last response, and the ticks since.
+    ///
+    /// Counting ticks instead of time keeps a leader that was paused from suspecting everyone.
+    private var silences: [ReplicaID: (response: UInt64, ticks: Int)] = [:]
+
+    init(
+        _ context: NodeContext,
+        _ host: GroupHost,
+        _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
+        _ cluster: ClusterView,
+        _ calls: PeerCalls
+    ) {
+        (settings, self.host, self.groups) = (context.settings, host, groups)
+        (self.lifecycle, self.cluster, self.calls) = (lifecycle, cluster, calls)
+    }
+
+    /// The silence at which a follower of group 0 is suspected: it has missed a heartbeat.
+    private var followerTicksMax: Int { max(settings.group.electionTicks * 3 / 4, 2 * settings.group.heartbeatTicks) }
+    /// The silence at which the leader of group 0 is suspected: just before its followers campaign.
+    private var leaderTicksMax: Int { settings.group.electionTicks * 9 / 10 }
+
+    /// The number of ticks until the leader of group 0 would be suspected, counted from the last tick.
+    var ticksUntilDue: Int {
+        guard host.allowsSleep, let control = groups[.controller], !control.isLeader else { return .max }
+        return max(1, leaderTicksMax - control.silentTicks)
+    }
+
+    /// Call it after the groups' ticks, so that a replica that wakes gets no ticks for the time of its sleep.
+    func tick(_ count: Int, now: UInt64) {
+        guard let control = groups[.controller] else { return }
+        let isWorthwhile =
+            cluster.servingGroups.count >= settings.sleepingGroupsMin
+            && settings.group.tickNanoseconds <= Self.tickNanosecondsMax
+        guard isWorthwhile || host.allowsSleep else { return }
+        if control.isLeader { watchFollowers(of: control, count) } else { silences = [:] }
+        let isLeaderSilent = !control.isLeader && control.silentTicks >= leaderTicksMax
+        let allows = isWorthwhile && !isLeaderSilent && isWatched(by: control) && isHealthy(at: now)
+        if exchange(&host.allowsSleep, with: allows), !allows {
+            if isLeaderSilent, let leader = control.leaderNode { suspect(leader) }
+            for group in groups.sorted { group.wakeGroup() }
+        }
+        groups.roster.endSleeps(among: groups.sorted, at: now)
+    }
+
+    func suspect(_ node: NodeID) {
+        for group in groups.sorted { group.suspect(node) }
+    }
+
+    /// Whether group 0 has a leader that reports silent nodes, which those of earlier releases do not.
+    private func isWatched(by control: GroupReplica) -> Bool {
+        guard control.stopReason == nil, let leader = control.leaderNode else { return false }
+        return control.isLeader || cluster.connected[leader]?.featureLevel ?? 0 >= FeatureLevel.splits
+    }
+
+    private func isHealthy(at now: UInt64) -> Bool {
+        lifecycle.shutdown.phase == .running && !host.log.isDiskFull && !host.wrongClocks.contains(settings.node)
+            && host.viewLease.permits(now: now, isGroupComplete: false)
+    }
+
+    private func watchFollowers(of control: GroupReplica, _ count: Int) {
+        let former = exchange(&silences, with: [:])
+        var silent: [NodeID] = []
+        for (replica, node) in control.replicaNodes where replica != control.replica {
+            let response = control.lastResponse(of: replica) ?? 0
+            let before = former[replica].flatMap { $0.response == response ? $0.ticks : nil } ?? 0
+            silences[replica] = (response, before + count)
+            if before < followerTicksMax, before + count >= followerTicksMax { silent.append(node) }
+        }
+        for node in silent.ordered() {
+            suspect(node)
+            for peer in cluster.connected.keys.ordered() { calls.tell(peer, .silence, SilenceNotice(node).encoded) }
+        }
+    }
+}
+
+/// Names a node that has stopped responding to the leader of group 0; see docs/formats/peer-call.md.
+package struct SilenceNotice {
+    let node: NodeID
+
+    init(_ node: NodeID) { self.node = node }
+
+    package init(decoding payload: [UInt8]) throws(DecodingError) {
+        node = try ByteReader.decode(payload) { (reader) throws(DecodingError) in NodeID(try reader.readVarint()) }
+    }
+
+    var encoded: [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.append(varint: node.rawValue)
+        return bytes
+    }
+}

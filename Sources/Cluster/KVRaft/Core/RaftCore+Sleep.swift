@@ -1,0 +1,36 @@
+import KVBase
+
+// A host may withhold ticks from an idle replica. That is always safe: it only delays heartbeats and elections, and
+// prolongs the promise not to vote. Leases go by the host's clock, and so expire as usual.
+
+extension RaftCore {
+    /// Whether the whole log is applied, and ticks serve only to detect failures.
+    package var isSettled: Bool {
+        guard log.applied == log.lastIndex, !tracker.configuration.isJoint, !isRebuilding else { return false }
+        return role == .leader ? isAtRest : leader != nil && forwardedReads.count == 0
+    }
+
+    /// The ticks since this follower heard from its leader.
+    package var silentTicks: Int { electionElapsed }
+
+    /// Restarts a leader's timers; call it only if all followers have just responded.
+    package mutating func restartLeaderTimers() {
+        guard role == .leader else { return }
+        (electionElapsed, heartbeatElapsed) = (0, 0)
+        for position in tracker.replicas.indices { tracker[position].isRecentlyActive = true }
+    }
+
+    /// A leader's heartbeats, or a follower's response to one, which the host may send at any time.
+    ///
+    /// They belong to no read round, and so confirm no read and no lease.
+    package var signsOfLife: [Message] {
+        guard let leader, term == durableTerm else { return [] }
+        guard role == .leader else {
+            return [message(.heartbeatResponse(.init(readRound: 0, leaseNanoseconds: 0)), to: leader)]
+        }
+        return tracker.replicas.indices.filter { tracker[$0].replica != replica }.map {
+            let commit = min(tracker[$0].match, log.commit)
+            return message(.heartbeat(.init(commit: commit, readRound: 0)), to: tracker[$0].replica)
+        }
+    }
+}

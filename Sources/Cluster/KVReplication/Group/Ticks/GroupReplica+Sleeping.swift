@@ -1,0 +1,128 @@
+package import KVBase
+import KVRaft
+import KVStorage
+
+// Carries out the decisions of `ReplicaSleep`.
+
+extension GroupReplica {
+    /// Whether this replica needs no ticks until `sleepEnd`, or until it lists itself for a turn.
+    package var isAsleep: Bool { sleep.state == .asleep }
+    /// Whether this replica sleeps or is about to, as it is after each heartbeat of a sleeping group.
+    package var isIdle: Bool { sleep.state != .awake }
+    package var sleepEnd: UInt64 { sleep.end }
+
+    /// Whether ticks would do nothing but exchange heartbeats.
+    var maySleep: Bool {
+        guard host.allowsSleep, id != .controller, stopReason == nil, isAtRest, core.peek({ $0.isSettled }),
+            health.verifiedIndex >= core.log.applied, standings.shortfalls?.isEmpty == true, !pressure.local.isReadOnly
+        else { return false }
+        // Cleaning after a split advances with the periodic upkeep.
+        guard machine.activeTablets.allSatisfy({ $0.tablet.foreignBytes == 0 }) else { return false }
+        return core.role != .leader || (!locks.isActive && expirySweep.isClearAhead)
+    }
+
+    /// Whether this leader has been idle for long enough to offer sleep.
+    var isDrowsy: Bool { host.allowsSleep && sleep.idleTicks >= settings.ticksBeforeSleep }
+
+    // MARK: Falling asleep
+
+    /// Decides whether a leader's next heartbeats offer sleep.
+    func considerSleep(after count: Int) {
+        sleep.idleTicks += count
+        if sleep.state == .willing {
+            if !maySleep { wake() }
+        } else if core.role == .leader, isDrowsy, maySleep {
+            offerSleep()
+        }
+    }
+
+    private func offerSleep() {
+        sleep.becomeWilling(awaiting: core.peek { $0.configuration }.replicas.filter { $0 != replica })
+    }
+
+    /// Falls asleep if the group has agreed to, and returns whether it did; call it before `tick`.
+    package func fallAsleep(at now: UInt64) -> Bool {
+        guard sleep.isAgreed, maySleep, !hasTurnWork else { return false }
+        sleep.begin(at: now, isLeader: core.role == .leader)
+        core.restartLeaderTimers()
+        longReplies.expire(at: now)
+        return true
+    }
+
+    // MARK: Messages
+
+    /// Prepares for a message; only the heartbeats of the current leader and their responses leave a replica idle.
+    func wake(for message: borrowing Message) {
+        switch message.payload {
+        case .heartbeat where message.term == core.term && message.from == core.leader:
+            if isAsleep { resumeTimers() }
+            sleep.state = .awake
+        case .heartbeatResponse(let response) where message.term == core.term && core.role == .leader:
+            if sleep.state == .willing { sleep.note(message.from, accepts: response.acceptsSleep) }
+            if isAsleep, !response.acceptsSleep { endSleep() }
+        default: wake()
+        }
+        listForTurns()
+    }
+
+    // MARK: Waking
+
+    /// Ends any sleep of the whole group, and lists this replica for turns; every input must call it.
+    @inline(__always)
+    func wake() {
+        sleep.idleTicks = 0
+        listForTurns()
+        if sleep.state != .awake { wakeGroup() }
+    }
+
+    /// Withdraws this replica's consent to sleep, and tells the leader or the followers.
+    package func wakeGroup() {
+        guard sleep.state != .awake else { return }
+        if isAsleep { resumeTimers() }
+        (sleep.state, sleep.idleTicks) = (.awake, 0)
+        host.turnEnd.ask()
+        for message in core.peek({ $0.signsOfLife }) { send(message) }
+    }
+
+    /// Called at `sleepEnd`: a leader renews its offer, and a follower asks for the missing heartbeat.
+    package func endSleep() {
+        guard core.role == .leader, maySleep else { return wakeGroup() }
+        resumeTimers()
+        offerSleep()
+        for message in core.peek({ $0.signsOfLife }) { send(message) }
+    }
+
+    /// Wakes the group if it has a replica on a node that has stopped responding.
+    ///
+    /// If that node leads, part of its silence counts toward the election timeout. The rest lets a live leader answer.
+    package func suspect(_ node: NodeID) {
+        guard sleep.state != .awake, membership.replica(on: node) != nil else { return }
+        let now = host.clock.monotonicNanoseconds
+        let slept = isAsleep ? Int(sleep.excusedNanoseconds(at: now) / settings.tickNanoseconds) : 0
+        wakeGroup()
+        guard core.role == .follower, leaderNode == node else { return }
+        core.toleratesSilence = host.electionGrace.lasts(at: now)
+        // More ticks than have really passed would cut short the promise on which a lease rests.
+        for _ in 0..<min(slept, settings.electionTicks * 3 / 5) { core.tick() }
+    }
+
+    private func resumeTimers() {
+        let now = host.clock.monotonicNanoseconds
+        ticks.skip(to: host.pace.passed(at: now))
+        noteShift()
+        if core.role == .leader {
+            standings.excuseSilence(of: sleep.excusedNanoseconds(at: now))
+            judgeStandings()
+        }
+        isListed = true
+        host.list(id)
+    }
+
+    // MARK: Group 0 as a failure detector
+
+    /// The ticks since this follower heard from its leader.
+    package var silentTicks: Int { core.peek { $0.silentTicks } - ticks.ahead }
+
+    /// When this leader last got a response to a heartbeat from a replica, in monotonic nanoseconds.
+    package func lastResponse(of replica: ReplicaID) -> UInt64? { standings.heardAt[replica] }
+}
