@@ -237,8 +237,8 @@ let tree: [[Module]] = [
             "KVInspection",
             .library,
             [
-                "KVBase", "KVCollections", "KVEnvironment", "KVJSON", "KVLog", "KVRaft", "KVReplication", "KVRequests",
-                "KVShard", "KVStandalone", "KVStorage",
+                "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVJSON", "KVLog", "KVRaft",
+                "KVReplication", "KVRequests", "KVShard", "KVStandalone", "KVStorage",
             ]
         ),
         Module(
@@ -330,8 +330,8 @@ let tree: [[Module]] = [
             "KVBackupTests",
             .test,
             [
-                "KVAdminModel", "KVBackup", "KVBase", "KVEnvironment", "KVInspection", "KVRaft", "KVRedisFormat",
-                "KVReplication", "KVRequests", "KVShard", "KVSimulation", "KVStorage", "KVTestSupport",
+                "KVAdminModel", "KVBackup", "KVBase", "KVController", "KVEnvironment", "KVInspection", "KVRaft",
+                "KVRedisFormat", "KVReplication", "KVRequests", "KVShard", "KVSimulation", "KVStorage", "KVTestSupport",
             ]
         ),
         Module(

@@ -1,5 +1,6 @@
 import KVBase
 import KVCollections
+import KVController
 import KVRaft
 import KVRequests
 import KVShard
@@ -44,6 +45,24 @@ struct LoggedCommand {
         }
     }
 
+    /// Decodes group 0's steps of a split; nil for its other entries, which may hold secrets.
+    static func splitStep(of entry: Entry, group: GroupID) -> (fields: [(String, JSONValue)], text: String)? {
+        guard entry.kind == .commands, group == .controller else { return nil }
+        switch try? entry.payload.withUnsafeBytes({ try ControllerCommand($0) }) {
+        case .splitPlanned(let shard, let cut):
+            return (
+                [
+                    ("operation", .text("splitPlanned")), ("shard", .number(UInt64(shard.rawValue))),
+                    ("cut", .count(cut)),
+                ],
+                "splitPlanned shard \(shard) cut \(cut)"
+            )
+        case .shardSplit(let cut):
+            return ([("operation", .text("shardSplit")), ("cut", .count(cut))], "shardSplit cut \(cut)")
+        default: return nil
+        }
+    }
+
     init(_ request: Request, shard: ShardID, epoch: Epoch?, depth: Int = 0) {
         (self.shard, self.epoch) = (shard, epoch)
         operation = "\(request.operation)"
@@ -73,6 +92,7 @@ struct LoggedCommand {
             guard let parts = try? LoggedParts(fields, in: request.slot) else { break }
             details += [("collection", .number(parts.head.id)), ("parts", .number(parts.count))]
         case .round(let fields) where depth == 0: note(round: fields)
+        case .shardOrder(let order): note(order)
         case .allowance(let bytes, let readBytes):
             details += [("bytes", .number(bytes)), ("readBytes", .number(readBytes))]
         case .history(let fields):
@@ -114,6 +134,20 @@ struct LoggedCommand {
             details.append(("order", .text("\(order.action)")))
         }
         details.append(("generation", .number(order.generation)))
+    }
+
+    private mutating func note(_ order: ShardOrder) {
+        switch order {
+        case .freeze: details.append(("order", .text("freeze")))
+        case .resume: details.append(("order", .text("resume")))
+        case .release(let group): details += [("order", .text("release")), ("to", .number(UInt64(group.rawValue)))]
+        case .adopt(let group, _, _): details += [("order", .text("adopt")), ("from", .number(UInt64(group.rawValue)))]
+        case .split(let split, let isRepeat):
+            details += [
+                ("order", .text(isRepeat ? "splitAgain" : "split")), ("cut", .count(split.cut)),
+                ("upper", .number(UInt64(split.upper.rawValue))),
+            ]
+        }
     }
 
     private mutating func note(_ condition: Condition) {

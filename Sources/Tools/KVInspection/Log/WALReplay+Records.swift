@@ -166,6 +166,7 @@ extension WALReplay {
                 output.heading(
                     "  \(entry.index) term \(entry.term) \(entry.kind) time \(entry.time) \(entry.payload.count) bytes"
                 )
+                if let step = LoggedCommand.splitStep(of: entry, group: group) { output.heading("    " + step.text) }
                 for command in LoggedCommand.commands(of: entry, group: group) {
                     output.heading("    " + command.text(showsValue: selection.showsValues, output))
                 }
@@ -173,11 +174,13 @@ extension WALReplay {
             return
         }
         let shown = entries.map { entry -> JSONValue in
-            let commands = LoggedCommand.commands(of: entry, group: group)
+            let commands =
+                LoggedCommand.splitStep(of: entry, group: group).map { [$0.fields] }
+                ?? LoggedCommand.commands(of: entry, group: group).map { $0.fields(showsValue: selection.showsValues) }
             return .object([
                 ("index", .number(entry.index)), ("term", .number(entry.term)), ("kind", .text("\(entry.kind)")),
                 ("time", .number(entry.time)), ("bytes", .count(entry.payload.count)),
-                ("commands", .list(commands.map { .object($0.fields(showsValue: selection.showsValues)) })),
+                ("commands", .list(commands.map { .object($0) })),
             ])
         }
         output.row("record", location + [("group", .number(UInt64(group.rawValue))), ("entries", .list(shown))], "")

@@ -83,6 +83,14 @@ package struct OfflineTablet {
         }
     }
 
+    /// Makes a tablet with the same rows and another mark in the existing, empty `directory`.
+    package func checkpoint(into directory: String, as mark: TabletMark) throws(StorageError) {
+        let result = FlushResult()
+        tablet.checkpoint(into: directory, as: mark) { result.value = $0 }
+        pool.runAll()
+        _ = try (result.value ?? .failure(.memtablesFull)).get()
+    }
+
     /// Flushes and closes the tablet.
     package func finish() throws(StorageError) {
         let result = FlushResult()

@@ -32,7 +32,7 @@ extension WALReplay {
     /// Copies a node's tablets, and applies the newer log entries with the same state machine that a node uses.
     ///
     /// If a shard is selected, that shard's tablet is written directly into `directory`. Otherwise each shard's tablet
-    /// gets a subdirectory, named as in the node's data directory.
+    /// gets a subdirectory, named as in the node's data directory. So does each shard that the entries split off.
     package func replay(
         _ name: String,
         into directory: String,
@@ -40,12 +40,13 @@ extension WALReplay {
         _ host: ToolEnvironment
     ) throws(ToolFailure) -> ToolExit {
         let source = try ReplaySource(fileSystem, Paths.trimmed(name), options)
-        let chosen = try source.tablets(options.shard)
+        var chosen = try source.tablets(options.shard)
         let (index, notes) = try source.lastIndex(options.until, chosen)
         var warnings = notes
         try fileSystem.makeNewDirectory(directory)
         var rows: [[JSONValue]] = []
-        for tablet in chosen {
+        while rows.count < chosen.count {
+            let tablet = chosen[rows.count]
             let target = options.shard == nil ? directory + "/" + tablet.name.directory : directory
             let result: ReplaySource.Replayed
             do throws(ToolFailure) { result = try source.replay(tablet, into: target, through: index, host) } catch {
@@ -53,6 +54,10 @@ extension WALReplay {
                 // the directory is not empty.
                 try? fileSystem.removeTree(directory)
                 throw error
+            }
+            chosen += result.upperHalves
+            if options.shard != nil, result.mark.slots != tablet.report.mark.slots {
+                warnings.append("shard \(tablet.name.shard) is split by these entries; omit --shard to get both halves")
             }
             if result.mark.flags.contains(.locked) {
                 warnings.append(RoundRow.warning(about: "shard \(tablet.name.shard)"))
@@ -105,16 +110,19 @@ private struct ReplaySource {
         let mark: TabletMark
         let entries: UInt64
         let keys: UInt64
+        /// The new shards, as of their splits.
+        let upperHalves: [Tablet]
     }
 
     let fileSystem: any FileSystem
     let group: GroupID
     let log: OfflineNodeLog
     let manifest: GroupManifestReport
+    private let takesAllShards: Bool
 
     init(_ fileSystem: any FileSystem, _ directory: String, _ options: WALReplay.ReplayOptions) throws(ToolFailure) {
         self.fileSystem = fileSystem
-        group = GroupID(options.group)
+        (group, takesAllShards) = (GroupID(options.group), options.shard == nil)
         guard group != .controller else {
             throw ToolFailure(.usage, "group 0 is the controller and has no shards; use --group 1")
         }
@@ -290,24 +298,30 @@ private struct ReplaySource {
         do {
             try fileSystem.createDirectory(directory)
             let exists = source.report.path != nil
-            if exists { try copy(source, to: directory) }
+            if exists, source.path != directory { try copy(source, to: directory) }
             let offline = try OfflineTablet(host, directory: directory, mark: mark, creates: !exists)
             let replay = TabletReplay(offline.tablet, shard: source.name.shard, epoch: source.name.epoch) {
                 offline.pool.runAll()
             }
             var entries: UInt64 = 0
-            var failure: ApplyError?
+            var failure: (any Error)?
+            var upperHalves: [Tablet] = []
             // A tablet contains every entry up to the group's truncation point, even if its recorded applied index is
             // lower.
             let held = max(mark.appliedIndex, manifest.state?.truncatedIndex ?? 0)
             if held < index {
                 try log.forEachEntry(group, from: held + 1, through: index) { entry throws(LogReadError) in
-                    do throws(ApplyError) {
+                    do {
                         guard entry.holdsChecksum(group: group) else {
                             throw ApplyError.unreadableEntry(
                                 index: entry.index,
                                 .invalid(offset: 0, what: "its checksum does not match")
                             )
+                        }
+                        if entry.split?.shard == source.name.shard,
+                            let upper = try splitOff(offline, at: entry, replay.mark, beside: directory)
+                        {
+                            upperHalves.append(upper)
                         }
                         try replay.apply(entry)
                         entries += 1
@@ -320,7 +334,7 @@ private struct ReplaySource {
             }
             if let failure { throw failure }
             try offline.finish()
-            return Replayed(mark: replay.mark, entries: entries, keys: countKeys(directory))
+            return Replayed(mark: replay.mark, entries: entries, keys: countKeys(directory), upperHalves: upperHalves)
         } catch let error as LogReadError {
             let first = (log.groups[group]?.truncation.index ?? 0) + 1
             throw ToolFailure(
@@ -330,6 +344,23 @@ private struct ReplaySource {
         } catch {
             throw ToolFailure(.inputOutput, "cannot replay shard \(source.name.shard) into \(directory): \(error)")
         }
+    }
+
+    /// Makes the tablet of a split's upper half, unless the node has already made it.
+    private func splitOff(
+        _ lower: OfflineTablet,
+        at entry: Entry,
+        _ mark: TabletMark,
+        beside directory: String
+    ) throws -> Tablet? {
+        guard takesAllShards, let (shard, upper) = ShardOrderEntry(entry.payload)?.upperHalf(of: mark, at: entry),
+            let state = manifest.state, !state.tablets.contains(where: { $0.shard == shard })
+        else { return nil }
+        let name = GroupManifestState.TabletName(shard: shard, epoch: upper.epoch, number: state.nextNumber)
+        let path = parentDirectory(of: directory) + "/" + name.directory
+        try fileSystem.createDirectory(path)
+        try lower.checkpoint(into: path, as: upper)
+        return Tablet(name: name, path: path, report: ManifestInspection.read(fileSystem, path))
     }
 
     private func copy(_ source: Tablet, to directory: String) throws {
