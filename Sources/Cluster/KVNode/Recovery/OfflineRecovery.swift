@@ -1,6 +1,7 @@
 package import KVBase
 import KVController
 import KVEnvironment
+import KVRaft
 import KVReplication
 
 /// Moves the data directory of a stopped node to a new cluster, after a majority was lost permanently.
@@ -47,13 +48,51 @@ final class OfflineRecovery: @unchecked Sendable {
             )
         }
         if !isComplete { try checkKnowsNoMore(than: control.lastIndex, control) }
-        environment.home.execute { self.standAlone(recovered[...], isComplete ? nil : control.lastIndex, completion) }
+        var state = try loggedState()
+        guard let commands = try MissedSplits(groups.data, host.log).catchUp(&state) else { throw unknownSplits }
+        let lastIndex = control.lastIndex
+        let shardCount = state.shardMap.flatMap { isComplete || $0.ranges.splits.isEmpty ? nil : $0.shardCount }
+        home.execute { [self] in
+            // If other surviving nodes will rejoin, jump to a much higher term. Those nodes may hold uncommitted
+            // entries from the next few terms, so the terms must not be reused.
+            standAlone(recovered[...], skipsTerms: !isComplete) { [self] error in
+                if let error { return completion(.failure(error)) }
+                let ticket = RecoveryTicket(
+                    cluster: identity.cluster.successor(random: environment.randomness.next()),
+                    controllerIndex: isComplete ? nil : lastIndex,
+                    shardCount: shardCount
+                )
+                append(commands, to: control, after: lastIndex) { self.enter(ticket, completion) }
+            }
+        }
     }
 
-    /// The groups that own shards but have no data on this node.
-    ///
-    /// Ownership is computed from the whole log of group 0, including unapplied entries.
-    private func absentGroups() throws -> [GroupID] {
+    private var unknownSplits: NodeError {
+        NodeError(
+            "node \(settings.node) has split shards that the recovered log of group 0 does not describe. Recover from the"
+                + " node with the longest log of group 0, or run 'kvctl snapshot save --stale' and restore that backup"
+        )
+    }
+
+    /// Adds entries to the log of a group 0 that stands alone, and will commit them after the restart.
+    private func append(
+        _ commands: [ControllerCommand],
+        to control: GroupReplica,
+        after index: LogIndex,
+        _ completion: @escaping @Sendable () -> Void
+    ) {
+        guard !commands.isEmpty else { return completion() }
+        let (term, time) = (control.term, controller.loggedTime)
+        let entries = zip((index + 1)..., commands.map(\.encoded)).map { index, payload in
+            let checksum = Entry.checksum(group: .controller, kind: .commands, time: time, payload: payload)
+            return Entry(index: index, term: term, kind: .commands, time: time, checksum: checksum, payload: payload)
+        }
+        let state = HardState(term: term, vote: control.replica, commit: min(index, control.commitIndex))
+        host.log.append(NodeLogWork(group: .controller, entries: entries, hardState: state, completion: completion))
+    }
+
+    /// The state after the whole log of group 0, including unapplied entries.
+    private func loggedState() throws -> ControllerState {
         var state = controller.state
         let first = max(controller.appliedIndex + 1, groups[.controller]?.firstIndex ?? 1)
         try host.log.forEachEntry(.controller, from: first) { entry in
@@ -62,6 +101,12 @@ final class OfflineRecovery: @unchecked Sendable {
             if entry.kind == .commands, let command { _ = state.apply(command) }
             return true
         }
+        return state
+    }
+
+    /// The groups that own shards but have no data on this node.
+    private func absentGroups() throws -> [GroupID] {
+        let state = try loggedState()
         guard state.placement != nil, let map = state.shardMap else { return [] }
         return Set(map.owners.map(\.group)).ordered().filter { id in
             guard let group = groups[id] else { return true }
@@ -89,6 +134,9 @@ final class OfflineRecovery: @unchecked Sendable {
             )
         }
         try checkKnowsNoMore(than: index, control)
+        guard try MissedSplits(groups.data, host.log).shardCountMin <= ticket.shardCount ?? 0 else {
+            throw unknownSplits
+        }
         home.execute { [self] in
             control.forgetMembership { [self] error in
                 if let error { completion(.failure(error)) } else { enter(ticket, completion) }
@@ -98,18 +146,13 @@ final class OfflineRecovery: @unchecked Sendable {
 
     private func standAlone(
         _ left: ArraySlice<GroupReplica>,
-        _ controllerIndex: LogIndex?,
-        _ completion: @escaping Completion
+        skipsTerms: Bool,
+        _ completion: @escaping @Sendable ((any Error)?) -> Void
     ) {
-        guard let group = left.first else {
-            let cluster = identity.cluster.successor(random: environment.randomness.next())
-            return enter(RecoveryTicket(cluster: cluster, controllerIndex: controllerIndex), completion)
-        }
-        // If other surviving nodes will rejoin, jump to a much higher term. Those nodes may hold uncommitted entries
-        // from the next few terms, so the terms must not be reused.
-        group.standAlone(on: settings.node, skipsTerms: controllerIndex != nil) { [self] error in
-            if let error { return completion(.failure(error)) }
-            standAlone(left.dropFirst(), controllerIndex, completion)
+        guard let group = left.first else { return completion(nil) }
+        group.standAlone(on: settings.node, skipsTerms: skipsTerms) { [self] error in
+            if let error { return completion(error) }
+            standAlone(left.dropFirst(), skipsTerms: skipsTerms, completion)
         }
     }
 
@@ -173,20 +216,28 @@ package struct RecoveryTicket: Sendable, LosslessStringConvertible {
     /// The last log index of group 0 on the recovered node; nil if that node has all groups and needs no other
     /// survivor.
     package let controllerIndex: LogIndex?
+    /// The number of shards in the recovered group 0, including a planned one; nil if it has no split.
+    let shardCount: Int?
 
-    init(cluster: ClusterID, controllerIndex: LogIndex?) {
+    init(cluster: ClusterID, controllerIndex: LogIndex?, shardCount: Int?) {
         self.cluster = cluster
         self.controllerIndex = controllerIndex
+        self.shardCount = shardCount
     }
 
-    /// Parses `CLUSTER:INDEX`.
+    /// Parses `CLUSTER:INDEX` or `CLUSTER:INDEX:SHARDS`.
     package init?(_ text: String) {
         let parts = text.split(separator: ":")
-        guard parts.count == 2, let cluster = ClusterID(String(parts[0])), let index = LogIndex(parts[1]) else {
+        let shardCount = parts.count == 3 ? UInt16(parts[2]).map(Int.init) : nil
+        guard parts.count == 2 || shardCount != nil, let cluster = ClusterID(String(parts[0])),
+            let index = LogIndex(parts[1])
+        else {
             return nil
         }
-        self.init(cluster: cluster, controllerIndex: index)
+        self.init(cluster: cluster, controllerIndex: index, shardCount: shardCount)
     }
 
-    package var description: String { "\(cluster)" + (controllerIndex.map { ":\($0)" } ?? "") }
+    package var description: String {
+        "\(cluster)" + (controllerIndex.map { ":\($0)" } ?? "") + (shardCount.map { ":\($0)" } ?? "")
+    }
 }
