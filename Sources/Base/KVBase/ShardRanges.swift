@@ -21,6 +21,13 @@ package struct ShardRanges: Sendable, Equatable {
         for cut in cuts { guard split(at: cut) != nil else { return nil } }
     }
 
+    /// The slots of a shard in a new cluster with `count` shards; nil if that cluster has no such shard.
+    package static func initialSlots(of shard: ShardID, among count: Int) -> Range<Int>? {
+        let number = Int(shard.rawValue)
+        return number < count && count <= Slot.count
+            ? number * Slot.count / count..<(number + 1) * Slot.count / count : nil
+    }
+
     package static func == (a: Self, b: Self) -> Bool { a.initialCount == b.initialCount && a.splits == b.splits }
 
     package var count: Int { ranges.count }

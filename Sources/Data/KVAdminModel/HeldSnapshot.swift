@@ -25,6 +25,19 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         package init(generation: UInt64, counter: UInt64) { (self.generation, self.counter) = (generation, counter) }
     }
 
+    /// A range of hash slots.
+    public struct Slots: Codable, Equatable, Sendable {
+        /// The lowest slot.
+        public let first: Int
+        /// The highest slot.
+        public let last: Int
+
+        package init(_ range: Range<Int>) { (first, last) = (range.lowerBound, range.upperBound - 1) }
+
+        /// Nil if the decoded numbers are not a range of slots.
+        package var range: Range<Int>? { 0 <= first && first <= last && last < Slot.count ? first..<last + 1 : nil }
+    }
+
     /// One shard's files and state.
     public struct Tablet: Codable, Equatable, Sendable {
         /// The shard.
@@ -47,6 +60,8 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         public let files: [File]
         /// The shard's last round, or for shard 0 the newest closed round; nil if the shard has seen no round.
         public let lastRound: Round?
+        /// The shard's slots; nil if it still has those that it got when the cluster was created.
+        public let slots: Slots?
 
         package init(
             shard: ShardID,
@@ -57,7 +72,8 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
             loggedTime: UInt64,
             chainedHash: UInt64,
             files: [File],
-            lastRound: Round?
+            lastRound: Round?,
+            slots: Range<Int>? = nil
         ) {
             self.shard = shard.rawValue
             self.epoch = epoch.rawValue
@@ -68,6 +84,7 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
             self.chainedHash = hexadecimal(chainedHash)
             self.files = files
             self.lastRound = lastRound
+            self.slots = slots.map(Slots.init)
         }
     }
 
@@ -100,6 +117,8 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
     public let incarnation: String
     /// How many shards the cluster has.
     public let shardCount: Int
+    /// How many shards the cluster had when it was created; nil if the node knows of no split.
+    public let initialShardCount: Int?
     /// Whether all shards were captured at the same point in time.
     public let fenced: Bool
     /// The number of replicas of each group; nil if placement is off.
@@ -116,6 +135,7 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         node: NodeID,
         incarnation: Incarnation,
         shardCount: Int,
+        initialShardCount: Int? = nil,
         isFenced: Bool,
         groups: [Group],
         replicas: Int?
@@ -125,6 +145,7 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         self.node = node.description
         self.incarnation = incarnation.description
         self.shardCount = shardCount
+        self.initialShardCount = initialShardCount
         self.fenced = isFenced
         self.replicas = replicas
         self.groups = groups
@@ -151,10 +172,13 @@ public struct LogPiece: Equatable, Sendable {
     public let applied: UInt64
     /// The entries, encoded like a `raftEntries` record (docs/formats/log.md); empty if there are none.
     public let bytes: [UInt8]
+    /// Whether an entry splits a shard; only the node that reads its own log sets this.
+    package let hasSplits: Bool
 
-    package init(last: UInt64, applied: UInt64, bytes: [UInt8]) {
+    package init(last: UInt64, applied: UInt64, bytes: [UInt8], hasSplits: Bool = false) {
         self.last = last
         self.applied = applied
         self.bytes = bytes
+        self.hasSplits = hasSplits
     }
 }

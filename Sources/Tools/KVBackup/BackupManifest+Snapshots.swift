@@ -3,17 +3,8 @@ import KVBase
 
 // From the snapshots that nodes hold to the contents of a manifest.
 
-extension ShardCoverage {
-    package init(_ snapshots: [HeldSnapshot]) {
-        self.init()
-        for group in snapshots.flatMap(\.groups) {
-            for tablet in group.tablets { add(shard: tablet.shard, epoch: tablet.epoch, group: group.group) }
-        }
-    }
-}
-
 extension BackupManifest {
-    /// Lists the newest copy of each shard, without a tail.
+    /// Lists one copy of each slot, without a tail.
     ///
     /// - Precondition: `snapshots` is not empty.
     package init(_ snapshots: [HeldSnapshot], createdAtMs: UInt64, files: (_ group: UInt32, _ shard: UInt32) -> [File])
@@ -34,13 +25,20 @@ extension BackupManifest {
             // Leave the incarnation empty if several nodes supplied the backup. Otherwise a later backup could reuse
             // its tables as if they all came from the first node.
             incarnation: snapshots.count == 1 ? first.incarnation : "",
-            shardCount: first.shardCount,
+            shardCount: first.initialShardCount ?? first.shardCount,
             fenced: first.fenced,
             createdAtMs: createdAtMs,
             base: nil,
             groups: groups.filter { !$0.tablets.isEmpty }.ordered { $0.group < $1.group }
         )
         if snapshots.allSatisfy({ $0.replicas != nil }) { replicas = first.replicas }
+        guard tablets.contains(where: { $0.slots != nil }) else { return }
+        (format, initialShardCount, shardCount) = (Self.formatWithSplits, shardCount, tablets.count)
+        for (position, group) in self.groups.enumerated() {
+            for (number, tablet) in group.tablets.enumerated() {
+                self.groups[position].tablets[number].slots = coverage.slots(of: tablet.shard).map { .init($0) }
+            }
+        }
     }
 }
 
@@ -56,5 +54,6 @@ extension BackupManifest.Tablet {
             chainedHash: held.chainedHash,
             files: files
         )
+        slots = held.slots
     }
 }

@@ -1,3 +1,4 @@
+package import KVAdminModel
 import KVBase
 import KVController
 
@@ -37,6 +38,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         /// A running hash of all mutations that were applied to the shard, in hexadecimal.
         package var chainedHash: String
         package var files: [File]
+        /// Nil unless the manifest has an `initialShardCount`.
+        package var slots: HeldSnapshot.Slots?
 
         package init(
             shard: UInt32,
@@ -116,6 +119,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     static let formatWithRounds = 2
     /// Older releases would lose the writes to a shard that moves within the tail.
     static let formatWithTail = 3
+    /// Older releases would compute each shard's slots from the number of shards.
+    static let formatWithSplits = 4
     package static let fileName = "manifest.json"
 
     package var format = BackupManifest.formatNumber
@@ -125,8 +130,10 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     package var node: String
     /// The incarnation of `node`; empty if several nodes supplied the backup.
     package var incarnation: String
-    /// How many shards the cluster has.
+    /// How many shards the backup has.
     package var shardCount: Int
+    /// How many shards the cluster had when it was created; nil if no captured shard had been split.
+    package var initialShardCount: Int?
     /// Whether all groups were captured at the same moment.
     package var fenced: Bool
     /// In milliseconds since 1970, by the clock of the host that made the backup.
@@ -175,6 +182,11 @@ package struct BackupManifest: Codable, Equatable, Sendable {
             ? "this backup was saved with --stale, so it may hold only part of a transaction across groups" : nil
     }
 
+    var tablets: [Tablet] { groups.flatMap(\.tablets) }
+
+    /// The cluster's setting `cluster.shards`.
+    package var configuredShardCount: Int { initialShardCount ?? shardCount }
+
     package var totalBytes: UInt64 { files.reduce(0) { $0 + $1.file.size } }
 
     /// Every file with its path below the backup's folder.
@@ -199,7 +211,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     /// Decodes a manifest, and validates the names and numbers that a restore will use.
     /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
-        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithTail, path)
+        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithSplits, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
     }
 
@@ -213,11 +225,13 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         let listed = groups.map(\.group) + (tail?.groups ?? []).map(\.group)
         guard Set(listed).count == listed.count else { return "a group is listed twice" }
         var shards: Set<UInt32> = []
+        // A group may have been captured before its split, and another group after a later one.
+        let numberEnd = initialShardCount == nil ? shardCount : ShardRanges.countMax
         for group in groups {
             guard group.group != 0, group.index > 0, group.term > 0 else { return "group \(group.group) has no index" }
             guard group.tail?.index ?? .max >= group.index else { return "group \(group.group) is ahead of its tail" }
             for tablet in group.tablets {
-                guard Int(tablet.shard) < shardCount, shards.insert(tablet.shard).inserted else {
+                guard Int(tablet.shard) < numberEnd, shards.insert(tablet.shard).inserted else {
                     return "shard \(tablet.shard) is listed twice, or is not one of the \(shardCount) shards"
                 }
                 guard tablet.appliedIndex <= group.index else { return "shard \(tablet.shard) is ahead of its group" }
@@ -228,7 +242,14 @@ package struct BackupManifest: Codable, Equatable, Sendable {
             }
         }
         guard shards.count == shardCount else { return "only \(shards.count) of \(shardCount) shards are listed" }
-        return nil
+        guard let initialShardCount else { return nil }
+        let slots = Dictionary(uniqueKeysWithValues: tablets.map { ($0.shard, $0.slots?.range) })
+        return RestoredShards(initialCount: initialShardCount, slots) == nil ? RestoredShards.fault : nil
+    }
+
+    /// The slots that a tablet had when it was captured; nil only in an invalid manifest.
+    func slots(of tablet: Tablet) -> Range<Int>? {
+        tablet.slots?.range ?? ShardRanges.initialSlots(of: ShardID(tablet.shard), among: configuredShardCount)
     }
 
     /// Whether a name is safe to use as a path component.

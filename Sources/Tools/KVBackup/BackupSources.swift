@@ -78,26 +78,3 @@ package struct BackupSources {
         return current.filter { failures[$0.node, default: 0] == fewest }
     }
 }
-
-/// Decides which group supplies each shard, if the groups of a backup were captured at different moments.
-///
-/// A shard that moved in between may appear twice or not at all. Each copy was in service when it was captured, so it
-/// has all writes that were acknowledged before the backup began.
-package struct ShardCoverage: Sendable {
-    private var newest: [UInt32: (group: UInt32, epoch: UInt64)] = [:]
-
-    package init() {}
-
-    /// Records a captured copy of a shard; the highest epoch wins.
-    package mutating func add(shard: UInt32, epoch: UInt64, group: UInt32) {
-        if epoch >= newest[shard]?.epoch ?? 0 { newest[shard] = (group, epoch) }
-    }
-
-    /// The group whose copy of a shard belongs in the backup.
-    package func group(of shard: UInt32) -> UInt32? { newest[shard]?.group }
-
-    /// The shards that no group supplied.
-    package func missing(of shardCount: Int) -> [UInt32] {
-        (0..<UInt32(clamping: min(shardCount, Slot.count))).filter { newest[$0] == nil }
-    }
-}

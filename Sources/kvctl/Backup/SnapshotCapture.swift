@@ -15,7 +15,7 @@ struct SnapshotSetback: Error {
     var node: String?
 }
 
-/// Asks nodes for snapshots that together cover every shard.
+/// Asks nodes for snapshots that together cover every slot.
 struct SnapshotCapture: Sendable {
     let client: KVClient
     /// The folder with earlier backups, whose tables can be reused; nil disables reuse.
@@ -43,8 +43,7 @@ struct SnapshotCapture: Sendable {
             try await Task.sleep(for: .milliseconds(100 * attempt))
             let nodes = try await answeringNodes()
             let (parts, errors) = await ask(try choose(sources, nodes), nodes)
-            let missing = ShardCoverage(parts.map(\.held)).missing(of: parts.first?.held.shardCount ?? 1)
-            if missing.isEmpty {
+            guard let missing = ShardCoverage(parts.map(\.held)).missing else {
                 do {
                     let saved = try await save(parts)
                     await end(parts)
@@ -73,10 +72,9 @@ struct SnapshotCapture: Sendable {
         for part in parts { try? await client.endSnapshot(part.held.id, on: part.endpoint, within: .seconds(5)) }
     }
 
-    private static func failure(missing: [UInt32]) -> any Error {
-        let names = missing.prefix(20).map { "\($0)" }.joined(separator: ", ") + (missing.count > 20 ? ", …" : "")
-        return ClientError.unavailable(
-            "the backup would be incomplete, because no node supplied shards \(names). Start their nodes, or wait until"
+    private static func failure(missing: String) -> any Error {
+        ClientError.unavailable(
+            "the backup would be incomplete, because no node supplied \(missing). Start their nodes, or wait until"
                 + " the shards have moved; see 'kvctl placement status'"
         )
     }

@@ -166,7 +166,8 @@ struct SnapshotInspectCommand: ParsableCommand {
                     let bytes = tablet.files.reduce(0) { $0 + $1.size }
                     write(
                         "  shard \(tablet.shard): last entry \(tablet.appliedIndex), revision \(tablet.revision), "
-                            + "\(bytes) bytes in \(tablet.files.count) files, hash \(tablet.chainedHash)\n"
+                            + "\(bytes) bytes in \(tablet.files.count) files, hash \(tablet.chainedHash)"
+                            + (tablet.slots.map { ", slots \($0.first)-\($0.last)\n" } ?? "\n")
                     )
                 }
             }

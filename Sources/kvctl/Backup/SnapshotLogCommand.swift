@@ -29,7 +29,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
             // Take the time before listing the groups, so that no group with earlier writes is missed.
             let startedMs = UInt64(Date().timeIntervalSince1970 * 1_000)
             let nodes = try await answeringNodes(of: manifest.cluster, session.client)
-            let rows = try await extend(folder, manifest, nodes, session.client, startedMs: startedMs)
+            let rows = try await extend(folder, nodes, session.client, startedMs: startedMs)
             if let obstacle = try folder.logObstacle() { throw CtlFailure(logOf: folder, obstacle: obstacle) }
             switch global.output {
             case .json: try writeJSON(rows)
@@ -75,7 +75,6 @@ struct SnapshotLogCommand: AsyncParsableCommand {
     /// Swift 6.3 crashes while it optimizes this function if the synchronous steps are inlined.
     private func extend(
         _ folder: BackupFolder,
-        _ manifest: BackupManifest,
         _ nodes: Nodes,
         _ client: KVClient,
         startedMs: UInt64
@@ -88,7 +87,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
                 if let from = fetch.from { rows.append(Row(group: group, from: from, last: fetch.last)) }
             } catch { failures.append((group, replicas.contains { !$0.state.shards.isEmpty }, error)) }
         }
-        try conclude(folder, manifest, groups, failures, startedMs: startedMs)
+        try conclude(folder, groups, failures, startedMs: startedMs)
         return rows
     }
 
@@ -107,7 +106,6 @@ struct SnapshotLogCommand: AsyncParsableCommand {
     @inline(never)
     private func conclude(
         _ folder: BackupFolder,
-        _ manifest: BackupManifest,
         _ groups: [UInt32: [Replica]],
         _ failures: [Failure],
         startedMs: UInt64
@@ -116,7 +114,8 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         let serving = try folder.servingGroups()
         if let failure = failures.first(where: { $0.hasShards || serving.contains($0.group) }) { throw failure.error }
         guard let absent = serving.first(where: { groups[$0] == nil }) else { return }
-        guard Set(groups.values.joined().flatMap(\.state.shards)).count >= manifest.shardCount else {
+        let held = Set(groups.values.joined().flatMap(\.state.shards))
+        guard try folder.shards().allSatisfy({ held.contains("\($0)") }) else {
             throw ClientError.unavailable(
                 "none of the nodes that answer has group \(absent); start its nodes, and try again"
             )

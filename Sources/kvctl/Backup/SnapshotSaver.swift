@@ -72,6 +72,13 @@ struct SnapshotSaver {
                 manifest.hasClusterState = true
             }
             if let warning = state.warning { write("warning: \(warning)\n", to: .standardError) }
+            if isStale, let slots = ShardCoverage(parts.map(\.held)).outdated {
+                write(
+                    "warning: \(slots) come from a replica that has missed their split, although another group has newer"
+                        + " data for them; to keep that data, run 'kvctl group recover' first\n",
+                    to: .standardError
+                )
+            }
             tail.describe(in: &manifest)
             return Saved(path: try writer.finish(manifest, tail: tail.files), manifest: manifest)
         } catch {

@@ -29,6 +29,12 @@ enum ArchiveTargets {
             {"shard":0,"epoch":1,"directory":"d","appliedIndex":1,"revision":1,"loggedTimeMs":1,"chainedHash":"0",\
             "files":[{"name":"7.sst","size":5}]}
             """
+        func half(_ shard: Int, _ slots: ClosedRange<Int>) -> String {
+            """
+            {"shard":\(shard),"epoch":2,"directory":"d","appliedIndex":1,"revision":1,"loggedTimeMs":1,"chainedHash":"0",\
+            "files":[],"slots":{"first":\(slots.lowerBound),"last":\(slots.upperBound)}}
+            """
+        }
         let texts = [
             table, "log/000000000002-180000/\(stamp)_mark-whole-1-\(stamp)_90_0000abcd",
             #"{"format":1,"body":{"cursors":[{"group":1,"index":9,"isEmpty":false}],"nextGroup":2,"epochs":[1],"entryTimeMs":5}}"#,
@@ -37,6 +43,12 @@ enum ArchiveTargets {
             "first":{"timeMs":2,"indexes":[1,9]},"files":{"data/1/0/7.sst":"\(table)"},"snapshots":[{"id":"1",\
             "cluster":"0123456789abcdef0123456789abcdef","node":"1","incarnation":"ab","shardCount":1,"fenced":false,\
             "groups":[{"group":1,"index":1,"term":1,"tablets":[\(tablet)]}]}]}}
+            """,
+            """
+            {"format":2,"body":{"cause":{"reason":"r"},"base":{"term":1,"timeMs":1},"state":"","fromMs":2,\
+            "first":{"timeMs":2,"indexes":[1,9]},"files":{},"snapshots":[{"id":"1","initialShardCount":1,\
+            "cluster":"0123456789abcdef0123456789abcdef","node":"1","incarnation":"ab","shardCount":2,"fenced":false,\
+            "groups":[{"group":1,"index":1,"term":1,"tablets":[\(half(0, 0...99)),\(half(1, 100...16383))]}]}]}}
             """,
         ]
         // One page of group 1: a zstd frame with one raw block of two bytes.

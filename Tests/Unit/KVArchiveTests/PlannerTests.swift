@@ -87,6 +87,14 @@ struct PlannerTests {
         #expect(isGap())
     }
 
+    @Test mutating func `the upper half of a split may pass through an unseen group too`() {
+        picture.nextGroup = 4
+        picture.epochs = [2, 3]
+        #expect(!isGap())
+        picture.epochs = [2, 4]
+        #expect(isGap())
+    }
+
     @Test func `a director deletes no file that a later backup may share`() {
         let stamps = (1...4).map { Stamp(term: $0, nowMs: 0) }
         func table(_ name: String, _ stamp: Stamp) -> ArchiveName {

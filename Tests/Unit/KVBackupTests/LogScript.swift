@@ -72,6 +72,15 @@ final class LogScript {
         return order(step, shard, epoch: epoch, in: group)
     }
 
+    @discardableResult
+    func split(_ shard: UInt32, _ slots: Range<Int>, into upper: UInt32, epoch: UInt64, in group: UInt32) -> Entry {
+        let cut = slots.lowerBound + slots.count / 2
+        guard let split = ShardSplit(ShardID(shard), slots, at: cut, upper: ShardID(upper)) else {
+            preconditionFailure("\(slots) cannot be split")
+        }
+        return order(.split(split, isRepeat: false), shard, epoch: epoch, in: group)
+    }
+
     func move(_ shard: UInt32, epoch: UInt64, from source: UInt32, to target: UInt32) throws {
         order(.freeze, shard, epoch: epoch, in: source)
         try adopt(shard, epoch: epoch, from: source, in: target)

@@ -44,10 +44,10 @@ import Testing
     }
 
     @Test func `a shard that moved between two captures comes from its new group, or is missing`() {
-        var coverage = ShardCoverage()
-        coverage.add(shard: 0, epoch: 2, group: 7)
-        coverage.add(shard: 0, epoch: 1, group: 1)
-        #expect(coverage.group(of: 0) == 7 && coverage.missing(of: 2) == [1])
+        let coverage = ShardCoverage(copies: [
+            .init(shard: 0, slots: 0..<8192, epoch: 2, group: 7), .init(shard: 0, slots: 0..<8192, epoch: 1, group: 1),
+        ])
+        #expect(coverage.group(of: 0) == 7 && coverage.missing == "slots 8192-16383" && coverage.outdated == nil)
     }
 }
 
@@ -86,7 +86,7 @@ import Testing
     @Test func `a single group stays whole until the operator agrees`() throws {
         let plan = plan(members: 6)
         let layout = RestoreLayout(try saved(hasMoved: false).1, members: plan.members.keys.sorted())
-        let state = try #require(try layout.controllerState(plan))
+        let state = try #require(try layout.controllerState(plan, owners: [0, 1].map(layout.owner(of:)), cuts: []))
         #expect(state.dataGroups == [GroupID(1)] && state.lastMultiSlotUse[GroupID(1)] == 1_766_000_000_000)
     }
 

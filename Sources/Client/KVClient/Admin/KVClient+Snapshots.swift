@@ -21,8 +21,8 @@ extension KVClient {
 
     /// Takes a snapshot of some of a node's groups, for a cluster in which no node has all shards.
     ///
-    /// Shards may move between two calls, so the caller must check that its snapshots cover every shard. It must
-    /// also save the log's tail if any tablet has a `lastRound`.
+    /// Shards may move or split between two calls, so the caller must check that its snapshots cover every slot. It
+    /// must also save the log's tail if any tablet has a `lastRound`.
     /// - Throws: `ClientError`; `.httpStatus(503, …)` if the node lacks one of the groups, or a shard is moving.
     public func beginSnapshot(
         of groups: [UInt32],
@@ -40,9 +40,11 @@ extension KVClient {
         _ limit: Duration
     ) async throws(ClientError) -> HeldSnapshot {
         let withRounds = path + (path.contains("?") ? "&" : "?") + "rounds=true"
-        var answer = try await http.send("POST", withRounds, [], to: endpoint, within: limit)
-        // A node from before transactions across groups refuses the parameter.
-        if answer.status == 400 { answer = try await http.send("POST", path, [], to: endpoint, within: limit) }
+        var answer = try await http.send("POST", withRounds + "&splits=true", [], to: endpoint, within: limit)
+        // A node from before splits, or before transactions across groups, refuses their parameters.
+        for older in [withRounds, path] where answer.status == 400 {
+            answer = try await http.send("POST", older, [], to: endpoint, within: limit)
+        }
         return try Self.decode(answer, endpoint)
     }
 
@@ -76,7 +78,13 @@ extension KVClient {
         on endpoint: Endpoint,
         within limit: Duration
     ) async throws(ClientError) -> LogPiece {
-        let bytes = try await checked("/admin/v1/log?group=\(group)&from=\(index)", endpoint, limit)
+        let path = "/admin/v1/log?group=\(group)&from=\(index)"
+        let bytes: [UInt8]
+        do { bytes = try await checked(path + "&splits=true", endpoint, limit) } catch {
+            // A node from before splits refuses the parameter.
+            guard case .httpStatus(400, _) = error else { throw error }
+            bytes = try await checked(path, endpoint, limit)
+        }
         guard bytes.count >= 16 else {
             throw .protocolViolation("\(endpoint): the log response is too short (\(bytes.count) bytes)")
         }

@@ -15,7 +15,7 @@ import Logging
 final class Backups: @unchecked Sendable {
     private static let shardIsMoving = ServiceError(
         .moving,
-        "a shard is moving between groups, so no snapshot can be taken; try again when the move has finished"
+        "a shard is moving between groups or splitting, so no snapshot can be taken; try again when that has finished"
     )
 
     private let settings: NodeSettings
@@ -100,8 +100,7 @@ final class Backups: @unchecked Sendable {
                     + " group from a node that has it, so check that such a node is running"
                 return ServiceError(.unavailable, text)
             }
-            let owned = cluster.shardMap.shards(of: id)
-            guard !owned.isEmpty, owned.allSatisfy({ group.tablet(of: $0)?.isFrozen == false }) else {
+            guard group.shardsToBackUp(by: cluster.shardMap, isStale: consistency == .stale) != nil else {
                 return Self.shardIsMoving
             }
             if consistency == .fenced, !group.hasAppliedItsTerm {
@@ -127,7 +126,8 @@ final class Backups: @unchecked Sendable {
             completion(finishBackup(id, isFenced: consistency == .fenced, results))
         }
         for group in replicas {
-            let (term, owned) = (group.term, cluster.shardMap.shards(of: group.id))
+            let term = group.term
+            let owned = group.shardsToBackUp(by: cluster.shardMap, isStale: consistency == .stale) ?? []
             let rounds: [ShardID: RoundID]
             do { rounds = try group.lastRounds() } catch {
                 gathering.add(group.id, .failure(error))
@@ -186,7 +186,8 @@ final class Backups: @unchecked Sendable {
                 loggedTime: part.mark.loggedTime,
                 chainedHash: part.mark.chainedHash,
                 files: part.files.map { HeldSnapshot.File(name: $0.name, size: $0.size) },
-                lastRound: rounds[part.name.shard].map { .init(generation: $0.generation, counter: $0.counter) }
+                lastRound: rounds[part.name.shard].map { .init(generation: $0.generation, counter: $0.counter) },
+                slots: part.mark.slots
             )
         }
         return (folder, .init(id: group.id, index: checkpoint.index, term: checkpoint.term, tablets: tablets))
@@ -204,13 +205,16 @@ final class Backups: @unchecked Sendable {
         }
         openBackups.add(id, found.mapValues(\.folder), now: clock.monotonicNanoseconds)
         log.info("made a snapshot for a backup", metadata: ["snapshot": "\(id)"])
+        let (ranges, tablets) = (cluster.shardMap.ranges, found.values.flatMap(\.description.tablets))
+        let hasSplits = !ranges.splits.isEmpty || tablets.contains { $0.slots != nil }
         return .success(
             HeldSnapshot(
                 id: id,
                 cluster: identity.cluster,
                 node: settings.node,
                 incarnation: identity.incarnation,
-                shardCount: cluster.shardMap.shardCount,
+                shardCount: tablets.map { Int($0.shard) + 1 }.reduce(ranges.count, max),
+                initialShardCount: hasSplits ? ranges.initialCount : nil,
                 isFenced: isFenced,
                 groups: found.values.map(\.description).ordered { $0.group < $1.group },
                 replicas: controller.state.placement?.replicas
@@ -321,8 +325,8 @@ final class Backups: @unchecked Sendable {
                 let applied = replica.appliedIndex
                 replica.readLog(from: index, bytesMax: bytesMax) { result in
                     switch result {
-                    case .success(let page):
-                        completion(.success(LogPiece(last: page.last, applied: applied, bytes: page.bytes)))
+                    case .success(let (bytes, last, hasSplits)):
+                        completion(.success(LogPiece(last: last, applied: applied, bytes: bytes, hasSplits: hasSplits)))
                     case .failure(.unavailable(let index)):
                         let text =
                             "the log of group \(group) no longer holds index \(index): take a new snapshot; log.retain sets how much of the log is kept"

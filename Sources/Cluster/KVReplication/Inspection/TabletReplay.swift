@@ -9,7 +9,7 @@ package import KVStorage
 /// `settle` closure to run that work.
 package final class TabletReplay {
     private let applier: EntryApplier<Tablet>
-    private let shard: ShardID
+    package let shard: ShardID
     private let settle: () -> Void
     /// How many times an entry is retried on full memtables before the replay gives up.
     private static let stallsMax = 1_000

@@ -9,6 +9,7 @@ import NIOCore
 //
 //     POST   /admin/v1/snapshots?fence=&stale=&groups=     captures these groups, or all shards, and lists the files
 //                               &rounds=                   the caller keeps transactions across groups whole
+//                               &splits=                   the caller understands split shards; also for the log
 //     GET    /admin/v1/snapshots/{id}?path=&offset=&count= a piece of a file: checksum · bytes
 //     DELETE /admin/v1/snapshots/{id}                      releases the snapshot
 //     GET    /admin/v1/log?group=&from=&count=             applied entries: checksum · u64 last · u64 applied · entries
@@ -18,6 +19,8 @@ import NIOCore
 
 extension HTTPServerContext {
     private static let pieceBytes = 4 << 20
+    private static let splitsRefusal =
+        "this cluster has split shards, which an older client cannot back up: use 'kvctl snapshot' of the nodes' release"
 
     /// The backup endpoint for a path, if there is one.
     func backupEndpoint(_ path: Substring) -> Endpoint? {
@@ -37,8 +40,8 @@ extension HTTPServerContext {
         guard let backup else { throw HTTPFailure(.notFound, "not_found", "this server does not support backups") }
         switch (endpoint, method) {
         case (.snapshots, .post):
-            try target.check(["fence", "stale", "groups", "rounds"])
-            let knowsRounds = try target.flag("rounds")
+            try target.check(["fence", "stale", "groups", "rounds", "splits"])
+            let (knowsRounds, knowsSplits) = (try target.flag("rounds"), try target.flag("splits"))
             let consistency: BackupConsistency
             switch (try target.flag("fence"), try target.flag("stale")) {
             case (false, false): consistency = .current
@@ -52,6 +55,10 @@ extension HTTPServerContext {
                 throw .badRequest("'fence' and 'groups' cannot be used together")
             }
             let made = try await value { backup.beginBackup(consistency, of: groups, completion: $0) }
+            guard knowsSplits || made.initialShardCount == nil else {
+                try await done { backup.endBackup(made.id, completion: $0) }
+                throw .badRequest(Self.splitsRefusal)
+            }
             guard knowsRounds || !made.hasRounds else {
                 try await done { backup.endBackup(made.id, completion: $0) }
                 throw .badRequest(
@@ -79,12 +86,12 @@ extension HTTPServerContext {
             try await done { backup.endBackup(snapshotID(target), completion: $0) }
             return json(.ok, "{\"ended\":true}")
         case (.log, .get):
-            try target.check(["group", "from", "count"])
+            try target.check(["group", "from", "count", "splits"])
             guard let group = UInt32(target.text("group") ?? "1") else { throw .badRequest("'group' must be a number") }
             guard let from = try number("from", target) else {
                 throw .badRequest("'from' is missing; expected a log index")
             }
-            let count = try number("count", target)
+            let (count, knowsSplits) = (try number("count", target), try target.flag("splits"))
             let page = try await value {
                 backup.readLog(
                     GroupID(group),
@@ -93,6 +100,8 @@ extension HTTPServerContext {
                     completion: $0
                 )
             }
+            // An older client would list the saved file as one without shard orders, and restores would miss the split.
+            guard knowsSplits || !page.hasSplits else { throw .badRequest(Self.splitsRefusal) }
             var bytes: [UInt8] = []
             bytes.append(littleEndian: page.last)
             bytes.append(littleEndian: page.applied)

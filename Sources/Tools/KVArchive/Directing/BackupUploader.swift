@@ -92,10 +92,10 @@ struct BackupUploader {
 
     private func check(_ captures: [Result<HeldSnapshot, any Error>]) throws {
         let snapshots = try captures.map { try $0.get() }
-        guard let shard = ShardCoverage(snapshots).missing(of: snapshots.first?.shardCount ?? 1).first else { return }
+        guard let slots = ShardCoverage(snapshots).missing else { return }
         throw ServiceError(
             .unavailable,
-            "no connected node supplied shard \(shard), which may be moving; see 'kvctl placement status'"
+            "no connected node supplied \(slots), which may be moving; see 'kvctl placement status'"
         )
     }
 

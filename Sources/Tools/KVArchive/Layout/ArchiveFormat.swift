@@ -2,6 +2,8 @@
 enum ArchiveFormat {
     /// The version of all JSON objects, of the schedule's record and of the messages between nodes.
     static let version = 1
+    /// The version of a backup's record if the cluster has split a shard.
+    static let versionWithSplits = 2
 
     static let ownerName = "kv-cluster"
     static let backupsPrefix = "backups/"
@@ -17,6 +19,8 @@ enum ArchiveFormat {
     static let folderTimeDigits = 7
 
     static let logMagic = Array("KVL1".utf8)
+    /// Marks an object with a split, which older releases would take for a damaged entry.
+    static let logMagicWithSplits = Array("KVL2".utf8)
     static let logCompressionLevel: Int32 = 1
 
     static let recordName = "backup-schedule"

@@ -25,6 +25,12 @@ package struct BackupRecord: Document {
     /// The earliest time that can be restored, in milliseconds since 1970.
     var fromMs: UInt64
 
+    package static let formatVersionMax = ArchiveFormat.versionWithSplits
+
+    package var formatVersion: Int {
+        snapshots.contains { $0.initialShardCount != nil } ? ArchiveFormat.versionWithSplits : ArchiveFormat.version
+    }
+
     /// The manifest of the backup as a folder.
     /// - Throws: `damage` if the record contradicts itself.
     package func manifest(createdAtMs: UInt64) throws(BackupError) -> BackupManifest {

@@ -49,11 +49,13 @@ package struct LogObject: Sendable {
 
     /// Each group's pages are in log order.
     package var pages: [Page] = []
+    var hasSplits = false
 
     init() {}
 
     package init(decoding bytes: [UInt8], _ name: String) throws(BackupError) {
-        guard bytes.starts(with: ArchiveFormat.logMagic) else {
+        hasSplits = bytes.starts(with: ArchiveFormat.logMagicWithSplits)
+        guard hasSplits || bytes.starts(with: ArchiveFormat.logMagic) else {
             throw BackupError(.usage, "\(name) has an unknown format: use the kvctl of the nodes' release")
         }
         do throws(DecodingError) {
@@ -67,7 +69,7 @@ package struct LogObject: Sendable {
     }
 
     package var encoded: [UInt8] {
-        var bytes = ArchiveFormat.logMagic
+        var bytes = hasSplits ? ArchiveFormat.logMagicWithSplits : ArchiveFormat.logMagic
         for page in pages { page.append(to: &bytes) }
         return bytes
     }

@@ -16,7 +16,7 @@ struct ClusterPicture: Equatable, Sendable {
     var groups: [UInt32: Group] = [:]
     /// The number of the next new group; numbers are never reused.
     var nextGroup: UInt32 = 0
-    /// Each shard's epoch, which rises with every attempt to move the shard.
+    /// Each shard's epoch, which rises with every split and every attempt to move the shard.
     var epochs: [UInt64] = []
     var disconnected: Set<String> = []
 

@@ -108,7 +108,11 @@ struct LogPlanner {
 
     /// Whether a shard may have entered and left a group since the last whole round.
     private func mayHaveMovedTwice(_ picture: ClusterPicture) -> Bool {
-        zip(position?.epochs ?? [], picture.epochs).contains { $1 > $0 &+ 1 }
+        let known = position?.epochs ?? []
+        let changed = zip(known, picture.epochs).filter { $0 != $1 }
+        guard let lowest = changed.map(\.0).min() else { return false }
+        // A new shard was split off one of the changed shards, which took one epoch.
+        return changed.contains { $1 > $0 &+ 1 } || picture.epochs.dropFirst(known.count).contains { $0 > lowest &+ 2 }
     }
 
     /// A removed group's log is gone, which is harmless only if none of the rest was about a shard.

@@ -17,6 +17,7 @@ final class LogCollector: Sendable {
         var progress: LogProgress
         var pages: [LogObject.Page] = []
         var bytes = 0
+        var hasSplits = false
     }
 
     private let host: ArchiveHost
@@ -40,6 +41,7 @@ final class LogCollector: Sendable {
                 part.progress = .shipped(last: last, end: end, recoveries: recoveries, entryTimeMs: timeMs)
             }
             object.pages += part.pages
+            if part.hasSplits { object.hasSplits = true }
             (shipment.groups[read.group], shipment.bytes) = (part.progress, shipment.bytes + part.bytes)
         }
         return (object, shipment)
@@ -58,6 +60,7 @@ final class LogCollector: Sendable {
                 timeMs = try RetainedLog.entries(piece.bytes, GroupID(order.group)).last?.time ?? timeMs
                 let page = try LogObject.Page(piece.bytes, of: order.group)
                 part.pages.append(page)
+                if piece.hasSplits { part.hasSplits = true }
                 part.bytes += piece.bytes.count
                 part.progress = .shipped(last: last, end: end, recoveries: 0, entryTimeMs: timeMs)
                 let total = compressedBytes.add(page.compressed.count, ordering: .relaxed).newValue

@@ -26,14 +26,17 @@ struct BackupReader {
         point = try RestorePoint(backup, manifest, at: nil)
     }
 
+    /// The size of the tablets that `forEachShard` reads; a tablet that the tail splits is read for each half.
+    var totalBytes: UInt64 { point.routes.reduce(0) { $0 + $1.bytes } }
+
     /// Visits every shard exactly once, in ascending order.
-    func forEachShard(_ body: (Tablet, BackupManifest.Tablet) throws -> Void) throws {
+    func forEachShard(_ body: (Tablet, ShardRoute) throws -> Void) throws {
         let shards = point.routes
         // A valid manifest lists shard 0. That shard stays open, because it holds the decisions.
         try withTablet(of: shards[0]) { coordinator in
             func visit(_ offline: OfflineTablet, _ shard: ShardRoute) throws {
-                try finishRound(in: offline, shard.tablet, decidedIn: coordinator.tablet)
-                try body(offline.tablet, shard.tablet)
+                try finishRound(in: offline, ShardID(shard.shard), decidedIn: coordinator.tablet)
+                try body(offline.tablet, shard)
             }
             try visit(coordinator, shards[0])
             for shard in shards.dropFirst() { try withTablet(of: shard) { try visit($0, shard) } }
@@ -41,7 +44,7 @@ struct BackupReader {
     }
 
     private func withTablet(of shard: ShardRoute, _ body: (OfflineTablet) throws -> Void) throws {
-        let folder = scratch + "/\(shard.tablet.shard)"
+        let folder = scratch + "/\(shard.shard)"
         let path = folder + "/tablet"
         let directory = WorkingTablet.firstFolder(at: path)
         try fileSystem.createDirectory(directory)
@@ -66,8 +69,8 @@ struct BackupReader {
     /// Applies the writes of the round that holds the shard, as the node's `LockResolver` would.
     ///
     /// A round without a decision has written nothing, so its lock can stay.
-    private func finishRound(in offline: OfflineTablet, _ saved: BackupManifest.Tablet, decidedIn: Tablet) throws {
-        let (shard, mark) = (ShardID(saved.shard), offline.tablet.mark)
+    private func finishRound(in offline: OfflineTablet, _ shard: ShardID, decidedIn: Tablet) throws {
+        let mark = offline.tablet.mark
         guard mark.flags.contains(.locked),
             let lock = try offline.tablet.get(RoundRows.lock)?.withUnsafeBytes({ try ShardLock($0) }),
             let row = try decidedIn.get(RoundRows.decision(for: shard))

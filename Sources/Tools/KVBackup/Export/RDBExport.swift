@@ -49,12 +49,12 @@ package struct RDBExport {
     /// - Throws: `BackupError`, or an error of `sink` or `progress`.
     package func run(progress: @escaping Progress, _ sink: @escaping ([UInt8]) throws -> Void) throws -> Outcome {
         var writer = RDBWriter(for: target, createdAtMs: manifest.createdAtMs, sink)
-        let meter = Meter(totalBytes: manifest.totalBytes, progress)
+        let meter = Meter(totalBytes: reader.totalBytes, progress)
         var outcome = Outcome()
         do {
-            try reader.forEachShard { tablet, saved in
+            try reader.forEachShard { tablet, route in
                 try export(tablet, meter, &writer, &outcome)
-                meter.doneBytes += saved.files.reduce(0) { $0 + $1.size }
+                meter.doneBytes += route.bytes
             }
             try writer.finish()
         } catch {

@@ -21,8 +21,10 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
         package var size: UInt64
         /// The checksum of the whole file.
         package var crc32c: UInt32
-        /// Whether an entry is a step of a shard move; nil if an older release saved the file.
+        /// Whether an entry is a split or a step of a shard move; nil if an older release saved the file.
         package var hasMoves: Bool?
+        /// True if an entry is a split, and otherwise nil.
+        package var hasSplits: Bool?
     }
 
     /// The time up to which a group's saved log contains every acknowledged write.
@@ -35,6 +37,8 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     static let formatNumber = 1
     /// Older releases take a log for damaged unless it starts right after a group of the manifest.
     static let formatWithOtherLogs = 2
+    /// Older releases would take a split for a damaged entry.
+    static let formatWithSplits = 3
     package static let fileName = "log.json"
 
     package var format = BackupLogIndex.formatNumber
@@ -75,7 +79,7 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     /// Decodes the file, and validates the names that become paths.
     /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
-        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithOtherLogs, path)
+        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithSplits, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
     }
 
@@ -119,6 +123,7 @@ extension BackupFolder {
         let captures = Dictionary(manifest.groups.map { ($0.group, $0.index) }, uniquingKeysWith: max)
         let hasOthers = index.files.contains { $0.first <= captures[$0.group] ?? .max }
         index.format = hasOthers ? BackupLogIndex.formatWithOtherLogs : BackupLogIndex.formatNumber
+        if index.files.contains(where: { $0.hasSplits == true }) { index.format = BackupLogIndex.formatWithSplits }
         let bytes = try index.encoded()
         do throws(FileError) { try fileSystem.replace(logIndexPath, with: bytes) } catch {
             throw BackupError(.file, "\(error)")

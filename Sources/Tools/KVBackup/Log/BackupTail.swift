@@ -79,7 +79,7 @@ package struct BackupTail: Sendable {
         let routes = ShardRoute.all(of: outline, try log.orders())
         // The shard may already serve in a group that was not captured, and other snapshots may depend on that.
         if let route = routes.first(where: { $0.last.freeze != nil }) {
-            throw Interruption(description: "shard \(route.tablet.shard) moved during the backup")
+            throw Interruption(description: "shard \(route.shard) moved during the backup")
         }
         let ends = Dictionary(groups.map { ($0.group, lastIndex(of: $0)) }, uniquingKeysWith: max)
         try outline.setTail(in: log, routes, through: ends, snapshots)
@@ -91,9 +91,8 @@ extension BackupManifest {
     mutating func noteRounds(of snapshots: [HeldSnapshot], isWhole: Bool) {
         guard snapshots.contains(where: \.hasRounds) else { return }
         let closed = Self.lastRounds(in: snapshots)[0] ?? RoundID()
-        (format, rounds) = (
-            Self.formatWithRounds, Rounds(generation: closed.generation, counter: closed.counter, whole: isWhole)
-        )
+        format = max(format, Self.formatWithRounds)
+        rounds = Rounds(generation: closed.generation, counter: closed.counter, whole: isWhole)
     }
 
     /// Sets the tail to the last consistent state within `ends`, which were read after all groups were captured.
@@ -125,8 +124,10 @@ extension BackupManifest {
         }
         let indexes = cut.lastEntries.mapValues(\.index)
         let hasMoves = routes.contains { $0.leaves(within: indexes) }
-        format = rounds == nil || hasMoves ? Self.formatWithTail : Self.formatWithRounds
-        guard format == Self.formatWithTail else { return }
+        let needsTail = rounds == nil || hasMoves
+        let hasSplits = initialShardCount != nil || routes.contains { !$0.splits(within: indexes).isEmpty }
+        format = hasSplits ? Self.formatWithSplits : needsTail ? Self.formatWithTail : Self.formatWithRounds
+        guard needsTail else { return }
         let visited = Set(routes.flatMap { $0.stays(within: indexes) }.map(\.group))
         let others = lastEntries.filter { visited.contains($0.key) }.ordered { $0.key < $1.key }
         tail = Tail(timeMs: cut.timeMs, groups: others.map { .init(group: $0, index: $1.index, term: $1.term) })

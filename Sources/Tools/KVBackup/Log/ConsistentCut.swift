@@ -63,7 +63,8 @@ struct ConsistentCut {
     private(set) var hasRounds = false
     private(set) var shortfalls: [Shortfall] = []
 
-    private let routes: [ShardRoute]
+    /// By shard.
+    private let routes: [UInt32: ShardRoute]
     private let bound: Bound
     private let capturedRounds: [UInt32: RoundID]
     private let ignoresRounds: Bool
@@ -84,7 +85,8 @@ struct ConsistentCut {
         capturedRounds: [UInt32: RoundID] = [:],
         bugs: PlantedBugs = []
     ) throws(BackupError) {
-        (self.routes, self.bound, self.capturedRounds) = (routes, bound, capturedRounds)
+        self.routes = Dictionary(routes.map { ($0.shard, $0) }) { one, _ in one }
+        (self.bound, self.capturedRounds) = (bound, capturedRounds)
         (closed, ignoresRounds) = (manifest.rounds?.closed ?? RoundID(), bugs.contains(.restoresByTimeAlone))
         var starts = manifest.earliestCut
         let moves = routes.flatMap { zip($0.stays, $0.stays.dropFirst()) }
@@ -146,7 +148,7 @@ struct ConsistentCut {
     private mutating func admit(_ entry: Entry, _ steps: [Step], _ reading: Reading) -> Bool {
         if let freeze = reading.arrivals[entry.index] { return hasRead(freeze.index, of: freeze.group) }
         guard !steps.isEmpty, !ignoresRounds else { return true }
-        let coordinator = routes[0].stays.first { $0.group == reading.group && $0.owns(at: entry.index) }
+        let coordinator = routes[0]?.stays.first { $0.group == reading.group && $0.owns(at: entry.index) }
         var newest = closed
         for (epoch, command) in steps where command.round > newest {
             let isServed = coordinator?.serves(epoch, at: entry.index) == true
@@ -173,8 +175,8 @@ struct ConsistentCut {
 
     private func hasLocks(_ share: RoundCommand.Share, of round: RoundID) -> Bool {
         let (shard, group) = (share.shard.rawValue, share.group.rawValue)
-        guard shard < routes.count else { return false }
-        let isOnRoute = routes[Int(shard)].stays.contains {
+        guard let route = routes[shard] else { return false }
+        let isOnRoute = route.stays.contains {
             $0.group == group && ($0.arrival == nil || $0.start <= share.index) && share.index <= $0.end
         }
         // Otherwise the shard was locked in a group that it had left before its capture, or beyond its route's end.

@@ -75,7 +75,7 @@ struct LogReach {
     }
 
     private func describeLoss(of route: ShardRoute) -> String {
-        let (shard, group) = (route.tablet.shard, route.last.group)
+        let (shard, group) = (route.shard, route.last.group)
         var cause = "shard \(shard) left group \(group), whose saved log ends before that move"
         if let freeze = route.last.freeze {
             var target = "its next group"
@@ -102,7 +102,13 @@ extension BackupFolder {
 
     /// The groups that serve a shard at the ends of the saved logs, and whose logs must therefore continue.
     package func servingGroups() throws(BackupError) -> [UInt32] {
-        let routes = ShardRoute.all(of: try manifest(), try SavedLog(self, logIndex()?.files ?? []).orders())
-        return Set(routes.filter { $0.last.freeze == nil }.map(\.last.group)).ordered()
+        Set(try routes().filter { $0.last.freeze == nil }.map(\.last.group)).ordered()
+    }
+
+    /// The captured shards, and those that the saved logs split off them.
+    package func shards() throws(BackupError) -> [UInt32] { try routes().map(\.shard) }
+
+    private func routes() throws(BackupError) -> [ShardRoute] {
+        ShardRoute.all(of: try manifest(), try SavedLog(self, logIndex()?.files ?? []).orders())
     }
 }

@@ -42,12 +42,12 @@ package struct RetainedLog {
 
     /// Verifies pages and durably writes them as one file, without listing it in `log.json`.
     func write(_ pages: [[UInt8]], from first: LogIndex) throws(BackupError) -> BackupLogIndex.File {
-        var (last, time, hasMoves) = (first - 1, UInt64(0), false)
+        var (last, time, orders) = (first - 1, UInt64(0), [LoggedOrder]())
         for page in pages {
             for entry in try Self.entries(page, group) {
                 last = try Self.follow([entry], group, after: last)
                 time = max(time, entry.time)
-                if LoggedOrder(entry, of: group.rawValue) != nil { hasMoves = true }
+                if let order = LoggedOrder(entry, of: group.rawValue) { orders.append(order) }
             }
         }
         let name = "\(group)-\(first).log"
@@ -62,7 +62,8 @@ package struct RetainedLog {
             timeMs: time,
             size: size,
             crc32c: crc,
-            hasMoves: hasMoves
+            hasMoves: !orders.isEmpty,
+            hasSplits: orders.contains { $0.split != nil } ? true : nil
         )
     }
 

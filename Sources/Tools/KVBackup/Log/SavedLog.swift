@@ -26,7 +26,7 @@ final class SavedLog {
         LogCursor(self, group, files(of: group).drop { $0.last <= index }, after: index)
     }
 
-    /// The steps of shard moves in a file, which is read only if it may have any.
+    /// The splits and steps of shard moves in a file, which is read only if it may have any.
     func orders(in file: BackupLogIndex.File) throws(BackupError) -> [LoggedOrder] {
         guard file.hasMoves != false else { return [] }
         let cursor = LogCursor(self, file.group, [file], after: file.first - 1)
@@ -37,7 +37,7 @@ final class SavedLog {
         return orders
     }
 
-    /// The steps of shard moves in all files.
+    /// The splits and steps of shard moves in all files.
     func orders() throws(BackupError) -> [LoggedOrder] {
         var orders: [LoggedOrder] = []
         for file in groups.flatMap(files(of:)) { orders += try self.orders(in: file) }
@@ -120,7 +120,7 @@ final class LogCursor {
     }
 }
 
-/// A step of a shard move, with its place in a group's log.
+/// A split or a step of a shard move, with its place in a group's log.
 struct LoggedOrder: Equatable {
     let group: UInt32
     let index: LogIndex
@@ -135,6 +135,10 @@ struct LoggedOrder: Equatable {
         guard entry.kind == .commands, let order = ShardOrderEntry(entry.payload) else { return nil }
         (self.group, index, term, timeMs) = (group, entry.index, entry.term, entry.time)
         (shard, epoch, step) = (order.shard.rawValue, order.epoch, order.order)
+    }
+
+    var split: ShardSplit? {
+        if case .split(let split, _) = step { split } else { nil }
     }
 
     /// The group from which an *adopt* takes the shard; nil for the other steps.

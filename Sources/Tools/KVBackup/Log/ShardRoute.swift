@@ -5,6 +5,9 @@ import KVRequests
 ///
 /// A stay in a group ends with *freeze*. The next stay begins with the *adopt* that has the same epoch. Steps that
 /// a tablet would ignore because of their epoch are ignored here too (docs/design/core.md, "Moving shards").
+///
+/// If the logs split a shard, each half has a route of its own from the captured tablet. Both routes are the same up to
+/// the split.
 struct ShardRoute {
     /// The part of one group's log that applies to the shard.
     struct Stay {
@@ -19,6 +22,9 @@ struct ShardRoute {
         ///
         /// A locked shard ignores *freeze*, and its leader then logs it again. So this is the last of its epoch.
         private(set) var freeze: LoggedOrder?
+        /// The first *split* of each epoch, in log order.
+        private(set) var splits: [LoggedOrder] = []
+        fileprivate let firstEpoch: Epoch
         /// The epoch at the end of the stay.
         private(set) var epoch: Epoch
         /// For each epoch in which the shard served requests, the indexes at which it certainly did.
@@ -33,7 +39,7 @@ struct ShardRoute {
             _ orders: [LoggedOrder]
         ) {
             (self.group, self.start, self.epoch, self.arrival) = (group, start, epoch, arrival)
-            service = [epoch: start...LogIndex.max]
+            (firstEpoch, service) = (epoch, [epoch: start...LogIndex.max])
             for order in orders where order.group == group && order.index > start && end == .max { obey(order) }
         }
 
@@ -45,6 +51,10 @@ struct ShardRoute {
             case .resume(let since) where order.epoch > epoch && epoch >= since:
                 enter(order)
                 (freeze, service[epoch]) = (nil, order.index...LogIndex.max)
+            case .split(_, let isRepeat) where order.epoch > epoch && (freeze == nil || isRepeat):
+                enter(order)
+                (freeze, service[epoch]) = (nil, order.index...LogIndex.max)
+                splits.append(order)
             case .release where freeze != nil && order.epoch == epoch, .adopt where order.epoch > epoch:
                 end = order.index - 1
             default: break
@@ -63,23 +73,53 @@ struct ShardRoute {
         func serves(_ epoch: Epoch, at index: LogIndex) -> Bool { service[epoch]?.contains(index) == true }
     }
 
+    /// The shard at the end of the route.
+    let shard: UInt32
+    /// The captured tablet that has the shard's slots.
     let tablet: BackupManifest.Tablet
+    /// The splits after which the route follows the upper half, oldest first.
+    let births: [ShardSplit]
     /// Never empty.
     let stays: [Stay]
     /// The earliest saved step that proves that the shard went on beyond its last stay.
     let sequel: LoggedOrder?
 
-    /// The routes of all shards, by shard number.
+    /// The routes of all shards, in the order of their numbers, which may have gaps.
     static func all(of manifest: BackupManifest, _ orders: [LoggedOrder]) -> [ShardRoute] {
         let byShard = Dictionary(grouping: orders, by: \.shard)
-        return manifest.groups.flatMap { group in
-            group.tablets.map { ShardRoute($0, in: group, byShard[$0.shard] ?? []) }
-        }.ordered { $0.tablet.shard < $1.tablet.shard }
+        var open = manifest.groups.flatMap { group in
+            group.tablets.map { tablet in
+                let orders = byShard[tablet.shard] ?? []
+                let first = Stay(group.group, from: group.index, Epoch(tablet.epoch), nil, orders)
+                return ShardRoute(tablet, births: [], stays: [first], orders)
+            }
+        }
+        var routes: [UInt32: ShardRoute] = [:]
+        while let route = open.popLast() {
+            guard routes[route.shard] == nil else { continue }
+            routes[route.shard] = route
+            open += route.upperHalves(byShard)
+        }
+        return routes.values.ordered { $0.shard < $1.shard }
     }
 
-    private init(_ tablet: BackupManifest.Tablet, in group: BackupManifest.Group, _ orders: [LoggedOrder]) {
-        var last = Stay(group.group, from: group.index, Epoch(tablet.epoch), nil, orders)
-        var stays = [last]
+    /// The routes of the shards that are split off this one.
+    private func upperHalves(_ byShard: [UInt32: [LoggedOrder]]) -> [ShardRoute] {
+        stays.enumerated().flatMap { number, stay in
+            stay.splits.compactMap { order -> ShardRoute? in
+                guard order.shard == shard, let split = order.split else { return nil }
+                let own = byShard[split.upper.rawValue] ?? []
+                let shared = stay.splits.filter { $0.index <= order.index }
+                let first = Stay(stay.group, from: stay.start, stay.firstEpoch, stay.arrival, shared + own)
+                return ShardRoute(tablet, births: births + [split], stays: stays[..<number] + [first], own)
+            }
+        }
+    }
+
+    /// Continues the `known` stays with the shard's `orders`.
+    private init(_ tablet: BackupManifest.Tablet, births: [ShardSplit], stays known: [Stay], _ orders: [LoggedOrder]) {
+        (shard, self.births) = (births.last?.upper.rawValue ?? tablet.shard, births)
+        var (stays, last) = (known, known[known.count - 1])
         while let freeze = last.freeze,
             let arrival = orders.first(where: { $0.source == freeze.group && $0.epoch == freeze.epoch })
         {
@@ -106,6 +146,21 @@ struct ShardRoute {
             from.freeze?.index ?? .max <= cut[from.group] ?? 0 && to.start <= cut[to.group] ?? 0
         }
         return Array(stays[...moves.count])
+    }
+
+    /// The splits that the shard passes if the logs are cut at these indexes.
+    func splits(within cut: [UInt32: LogIndex]) -> [ShardSplit] {
+        stays(within: cut).flatMap(\.splits).filter { $0.index <= cut[$0.group] ?? 0 }.compactMap(\.split)
+    }
+
+    /// Whether the shard was captured, or is split off within the logs through these indexes.
+    func exists(within cut: [UInt32: LogIndex]) -> Bool {
+        shard == tablet.shard || splits(within: cut).contains { $0.upper.rawValue == shard }
+    }
+
+    /// The slots after the last split through these indexes; nil if there is no such split.
+    func slots(within cut: [UInt32: LogIndex]) -> Range<Int>? {
+        splits(within: cut).last.map { births.contains($0) ? $0.upperSlots : $0.lowerSlots }
     }
 
     /// A file of the captured tablet, relative to the backup's folder.

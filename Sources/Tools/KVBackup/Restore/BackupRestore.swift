@@ -55,6 +55,7 @@ package struct BackupRestore {
         let manifest: BackupManifest
         let plan: RestorePlan
         let point: RestorePoint
+        let shards: RestoredShards
         let layout: RestoreLayout
         let state: BackedUpState?
 
@@ -68,11 +69,11 @@ package struct BackupRestore {
             point.routes.filter { layout.holds(node, shard: $0.tablet.shard) }
         }
 
-        func owner(of route: ShardRoute) -> GroupID { layout.owners[Int(route.tablet.shard)] }
+        func owner(of route: ShardRoute) -> GroupID { layout.owner(of: route.tablet.shard) }
 
         func name(of route: ShardRoute) -> GroupManifestState.TabletName {
-            let shard = route.tablet.shard
-            return .init(shard: ShardID(shard), epoch: RestoreLayout.firstEpoch, number: UInt64(shard) + 1)
+            let shard = shards.number(of: route.shard)
+            return .init(shard: shard, epoch: RestoreLayout.firstEpoch, number: UInt64(shard.rawValue) + 1)
         }
 
         func path(of route: ShardRoute, in directory: RestoreDirectory) -> String {
@@ -160,7 +161,8 @@ package struct BackupRestore {
         }
         let point = try RestorePoint(backup, manifest, at: end, bugs: bugs)
         let layout = RestoreLayout(manifest, members: plan.members.keys.ordered(), hasRounds: point.hasRounds)
-        return Job(manifest: manifest, plan: plan, point: point, layout: layout, state: try clusterState(for: plan))
+        let (shards, state) = (try point.shards(of: manifest), try clusterState(for: plan))
+        return Job(manifest: manifest, plan: plan, point: point, shards: shards, layout: layout, state: state)
     }
 
     // MARK: The directories
@@ -201,7 +203,7 @@ package struct BackupRestore {
         return Outcome(
             index: job.position.index,
             entries: LogReplay.entryCount(of: routes, through: job.point.indexes),
-            bytes: routes.reduce(0) { $0 + $1.bytes },
+            bytes: routes.filter(\.births.isEmpty).reduce(0) { $0 + $1.bytes },
             wasComplete: wasComplete,
             keptShards: routes.count { route in
                 let path = job.path(of: route, in: directory)
@@ -220,7 +222,7 @@ package struct BackupRestore {
             try fileSystem.createDurableDirectory(folder)
         }
         var builder = TabletBuilder(environment, backup, job.point, targets)
-        try builder.build(at: job.position, versionsFrom: job.plan.versionsFrom, report: progress)
+        try builder.build(at: job.position, versionsFrom: job.plan.versionsFrom, among: job.shards, report: progress)
     }
 
     // MARK: The groups
@@ -242,7 +244,12 @@ package struct BackupRestore {
     private func writeController(_ job: Job, _ directory: String) throws {
         let (layout, plan) = (job.layout, job.plan)
         let name = GroupManifestState.TabletName(shard: ShardID(0), epoch: RestoreLayout.firstEpoch, number: 1)
-        let rows = BackedUpState.rows(job.state, founded: try layout.controllerState(plan), plan: plan)
+        let founded = try layout.controllerState(
+            plan,
+            owners: job.point.routes.map(job.owner(of:)),
+            cuts: job.shards.ranges.cuts
+        )
+        let rows = BackedUpState.rows(job.state, founded: founded, plan: plan)
         guard !rows.isEmpty else {
             return try writeGroup(.controller, [name], TruncationPoint(index: 0, term: 0), layout, directory)
         }

@@ -15,18 +15,18 @@ struct LogReplay {
         /// The last applied index.
         var index: LogIndex
         /// The tablets that arrive in the group, with the number of that stay.
-        var arrivals: [LogIndex: (tablet: WorkingTablet, stayNumber: Int)] = [:]
+        var arrivals: [LogIndex: [(tablet: WorkingTablet, stayNumber: Int)]] = [:]
 
         init(_ log: SavedLog, _ group: UInt32, after index: LogIndex, through end: LogIndex) {
             (self.group, self.index, self.end, cursor) = (group, index, end, log.cursor(of: group, after: index))
         }
     }
 
-    private let tablets: [UInt32: WorkingTablet]
+    private let tablets: [WorkingTablet]
     private var readings: [UInt32: Reading] = [:]
 
     init(_ tablets: [WorkingTablet], _ log: SavedLog, through cut: [UInt32: LogIndex]) {
-        self.tablets = Dictionary(uniqueKeysWithValues: tablets.map { ($0.route.tablet.shard, $0) })
+        self.tablets = tablets
         let remaining = tablets.flatMap { tablet in
             tablet.stays.indices[tablet.stayNumber...].map { number in
                 let stay = tablet.stays[number]
@@ -39,7 +39,7 @@ struct LogReplay {
         }
         for tablet in tablets {
             for (number, stay) in tablet.stays.enumerated() where number > tablet.stayNumber {
-                readings[stay.group]?.arrivals[stay.start] = (tablet, number)
+                readings[stay.group]?.arrivals[stay.start, default: []].append((tablet, number))
             }
         }
     }
@@ -77,17 +77,18 @@ struct LogReplay {
                 )
             }
         }
+        for tablet in tablets { try tablet.completeSplit() }
     }
 
     /// Applies a group's next entry; returns false if that entry must wait for another group.
     private func advance(_ reading: Reading) throws -> Bool {
-        let arrival = reading.arrivals[reading.index + 1]
-        if let (tablet, number) = arrival {
+        let arrivals = reading.arrivals[reading.index + 1] ?? []
+        for (tablet, number) in arrivals {
             guard tablet.stayNumber == number - 1, let freeze = tablet.stay.freeze,
                 freeze.index <= readings[freeze.group]?.index ?? 0
             else { return false }
-            try tablet.beginNextStay()
         }
+        for (tablet, _) in arrivals { try tablet.beginNextStay() }
         guard let entry = try reading.cursor.next() else {
             throw BackupError(
                 .damage,
@@ -95,9 +96,10 @@ struct LogReplay {
             )
         }
         reading.index = entry.index
-        guard arrival == nil, entry.kind == .commands else { return true }
-        for shard in try Self.shards(in: entry, of: reading.group) {
-            guard let tablet = tablets[shard] else { continue }
+        guard arrivals.isEmpty, entry.kind == .commands else { return true }
+        let shards = try Self.shards(in: entry, of: reading.group)
+        // Before a split, the tablets of both halves stand for the same shard.
+        for tablet in tablets where shards.contains(tablet.shard.rawValue) {
             let stay = tablet.stay
             if stay.group == reading.group, entry.index > stay.start, entry.index <= stay.end {
                 try tablet.apply(entry)
@@ -106,12 +108,12 @@ struct LogReplay {
         return true
     }
 
-    private static func shards(in entry: Entry, of group: UInt32) throws(BackupError) -> [UInt32] {
+    private static func shards(in entry: Entry, of group: UInt32) throws(BackupError) -> Set<UInt32> {
         do {
             return try entry.payload.withUnsafeBytes { payload in
                 var (reader, shards) = (EntryReader(payload), Set<UInt32>())
                 while let command = try reader.next() { shards.insert(command.shard.rawValue) }
-                return shards.ordered()
+                return shards
             }
         } catch { throw BackupError(.damage, "entry \(entry.index) of group \(group) cannot be decoded: \(error)") }
     }

@@ -8,8 +8,8 @@ import KVReplication
 /// shards. The result depends only on `manifest.json` and the log, so every host computes the same one.
 struct RestorePoint {
     let log: SavedLog
-    /// By shard number.
-    let routes: [ShardRoute]
+    /// The shards that exist at this point, in the order of their numbers.
+    private(set) var routes: [ShardRoute]
     /// The last entry to apply for each group.
     private(set) var lastEntries: [UInt32: TruncationPoint]
     /// Whether the data has seen transactions across groups, and so needs their feature level.
@@ -37,7 +37,7 @@ struct RestorePoint {
             routes = ShardRoute.all(
                 of: manifest,
                 try log.orders().filter { $0.index <= earliest[$0.group]?.index ?? 0 }
-            )
+            ).filter { $0.exists(within: earliest.mapValues(\.index)) }
             return
         }
         var record = try backup.logIndex()
@@ -56,8 +56,18 @@ struct RestorePoint {
         extend(to: try ConsistentCut(of: log, manifest, routes, within: bound, bugs: bugs))
     }
 
+    /// - Throws: `damage` if the logs' splits do not fit the backup.
+    func shards(of manifest: BackupManifest) throws(BackupError) -> RestoredShards {
+        let slots = routes.map { [indexes] in ($0.shard, $0.slots(within: indexes) ?? manifest.slots(of: $0.tablet)) }
+        guard
+            let shards = RestoredShards(initialCount: manifest.configuredShardCount, .init(uniqueKeysWithValues: slots))
+        else { throw BackupError(.damage, "after the saved log, \(RestoredShards.fault); use another backup") }
+        return shards
+    }
+
     private mutating func extend(to cut: ConsistentCut) {
         lastEntries.merge(cut.lastEntries) { $0.index < $1.index ? $1 : $0 }
+        routes = routes.filter { [indexes] in $0.exists(within: indexes) }
         // Leave out the groups that no shard has reached yet.
         let visited = Set(routes.flatMap { [indexes] in $0.stays(within: indexes) }.map(\.group))
         for shortfall in cut.shortfalls {

@@ -33,12 +33,17 @@ struct TabletBuilder {
     mutating func build(
         at position: TruncationPoint,
         versionsFrom: UInt64,
+        among shards: RestoredShards,
         report: (BackupRestore.Progress) -> Void
     ) throws {
         let open = targets.filter { !$0.paths.contains(where: fileSystem.exists) }
         let absent = open.filter { WorkingTablet.newestCopy(at: $0.paths[0], of: $0.route, fileSystem) == nil }
-        begin(.reading, total: absent.reduce(0) { $0 + $1.route.bytes })
-        for target in absent { try copyFromBackup(target, report) }
+        let families = Dictionary(grouping: absent, by: \.route.tablet.shard).ordered { $0.key < $1.key }.map(\.value)
+        begin(.reading, total: families.reduce(0) { $0 + $1[0].route.bytes })
+        for family in families {
+            try copyFromBackup(family[0], report)
+            for half in family.dropFirst() { try link(half, to: family[0]) }
+        }
 
         let passes = stride(from: 0, to: open.count, by: Self.tabletsPerPass).map {
             open[$0...].prefix(Self.tabletsPerPass)
@@ -46,7 +51,9 @@ struct TabletBuilder {
         let counts = passes.map { LogReplay.entryCount(of: $0.map(\.route), through: point.indexes) }
         begin(.replaying, total: counts.reduce(0, +))
         for (pass, count) in zip(passes, counts) {
-            try replay(pass, entryCount: count, report) { try $0.finish(at: position, versionsFrom: versionsFrom) }
+            try replay(pass, entryCount: count, report) {
+                try $0.finish(at: position, versionsFrom: versionsFrom, among: shards)
+            }
         }
         try copyToOtherMembers(report)
     }
@@ -70,6 +77,20 @@ struct TabletBuilder {
             }
             if let finding = TabletInspection.verify(fileSystem, folder).findings.first {
                 throw BackupError(.damage, "\(finding)")
+            }
+        }
+    }
+
+    /// Starts a shard with the tables of another one that comes from the same captured tablet.
+    private func link(_ target: Target, to copied: Target) throws {
+        let source = WorkingTablet.firstFolder(at: copied.paths[0])
+        try fileSystem.createWhole(WorkingTablet.firstFolder(at: target.paths[0])) { folder in
+            for name in target.route.tablet.files.map(\.name) {
+                if name.hasSuffix(".sst") {
+                    try fileSystem.shareFile(source + "/" + name, to: folder + "/" + name)
+                } else {
+                    try fileSystem.copyFile(source + "/" + name, to: folder + "/" + name)
+                }
             }
         }
     }

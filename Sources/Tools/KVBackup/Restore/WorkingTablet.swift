@@ -22,6 +22,8 @@ final class WorkingTablet {
     private let environment: ToolEnvironment
     private let shared: SharedResources
     private let path: String
+    /// The slots at the end of the cut; nil if the cut does not split the shard.
+    private let slots: Range<Int>?
     private var fileSystem: any FileSystem { environment.fileSystem }
 
     /// The folder into which the caller puts the captured files.
@@ -43,37 +45,62 @@ final class WorkingTablet {
         (self.environment, self.shared, self.path, self.route) = (environment, shared, path, route)
         stays = route.stays(within: cut)
         stayNumber = min(Self.newestCopy(at: path, of: route, environment.fileSystem) ?? 0, stays.count - 1)
-        (offline, replay) = try Self.open("\(path).\(stayNumber)", route.tablet, environment, shared)
+        slots = route.slots(within: cut)
+        offline = try Self.open("\(path).\(stayNumber)", environment, shared)
+        replay = Self.replay(of: offline, route)
     }
 
     private static func open(
         _ folder: String,
-        _ tablet: BackupManifest.Tablet,
         _ environment: ToolEnvironment,
         _ shared: SharedResources
-    ) throws -> (OfflineTablet, TabletReplay) {
-        let offline = try OfflineTablet(
-            environment,
-            directory: folder,
-            mark: TabletMark(),
-            creates: false,
-            shared: shared
-        )
-        let (shard, epoch) = (ShardID(tablet.shard), Epoch(tablet.epoch))
-        return (offline, TabletReplay(offline.tablet, shard: shard, epoch: epoch) { offline.pool.runAll() })
+    ) throws -> OfflineTablet {
+        try OfflineTablet(environment, directory: folder, mark: TabletMark(), creates: false, shared: shared)
+    }
+
+    /// A shard keeps its first slot for ever, so the mark shows which shard of the route the tablet has become.
+    private static func replay(of offline: OfflineTablet, _ route: ShardRoute) -> TabletReplay {
+        let birth = route.births.first { $0.cut == offline.tablet.mark.slots?.lowerBound }
+        let (shard, epoch) = (birth?.upper ?? ShardID(route.tablet.shard), Epoch(route.tablet.epoch))
+        return TabletReplay(offline.tablet, shard: shard, epoch: epoch) { offline.pool.runAll() }
     }
 
     var stay: ShardRoute.Stay { stays[stayNumber] }
+    /// The shard whose entries the tablet takes at this point of its route.
+    var shard: ShardID { replay.shard }
 
     /// Applies an entry of the current stay with the node's state machine.
-    func apply(_ entry: Entry) throws(BackupError) {
+    func apply(_ entry: Entry) throws {
+        if shard.rawValue != route.shard, let split = entry.split, route.births.contains(split),
+            let upper = ShardOrderEntry(entry.payload)?.upperHalf(of: replay.mark, at: entry)
+        {
+            return try narrow(to: upper.mark)
+        }
         do throws(ApplyError) { try replay.apply(entry) } catch {
-            let text =
-                "entry \(entry.index) of group \(stay.group) cannot be applied to shard \(route.tablet.shard): \(error)"
+            let text = "entry \(entry.index) of group \(stay.group) cannot be applied to shard \(shard): \(error)"
             if case .storage(_, .file) = error { throw BackupError(.file, text) }
             throw BackupError(.damage, text)
         }
         offline.pool.runAll()
+    }
+
+    /// Makes a split that the shard ignored because it was locked, if the cut ends before the leader logs it again.
+    func completeSplit() throws {
+        var mark = offline.tablet.mark
+        guard let slots, mark.slots != slots else { return }
+        guard !mark.flags.contains(.locked) else {
+            throw BackupError(
+                .usage,
+                "at this point, a transaction delays the split of shard \(shard): give '--until' a slightly earlier or later time"
+            )
+        }
+        mark.slots = slots
+        try narrow(to: mark)
+    }
+
+    private func narrow(to mark: TabletMark) throws {
+        try offline.write(WriteBatch(), mark: mark)
+        replay = Self.replay(of: offline, route)
     }
 
     /// Begins the next stay as a replica of the adopting group does, after the same check of the frozen data.
@@ -85,7 +112,7 @@ final class WorkingTablet {
         else {
             throw BackupError(
                 .damage,
-                "after the saved log of group \(stay.group), shard \(route.tablet.shard) differs from the data that group"
+                "after the saved log of group \(stay.group), shard \(shard) differs from the data that group"
                     + " \(stays[stayNumber + 1].group) adopted: restore to a time before"
                     + " \(backupTimeText(stay.freeze?.timeMs ?? 0)), or use another backup"
             )
@@ -95,12 +122,13 @@ final class WorkingTablet {
         mark.flags.remove(.frozen)
         let folder = "\(path).\(stayNumber + 1)"
         try convert(into: folder, as: mark)
-        (offline, replay) = try Self.open(folder, route.tablet, environment, shared)
+        offline = try Self.open(folder, environment, shared)
+        replay = Self.replay(of: offline, route)
         stayNumber += 1
     }
 
     /// Turns the copy into the tablet at `path`, which starts a new cluster's log at `position`.
-    func finish(at position: TruncationPoint, versionsFrom: UInt64) throws {
+    func finish(at position: TruncationPoint, versionsFrom: UInt64, among shards: RestoredShards) throws {
         var (mark, batch) = (offline.tablet.mark, WriteBatch())
         // Drop the change history: the new cluster starts with the change stream off, and old positions are invalid.
         mark.dropHistory(in: &batch)
@@ -109,7 +137,8 @@ final class WorkingTablet {
         mark.revision = Revisions.next(after: mark.revision, from: versionsFrom)
         (mark.appliedIndex, mark.appliedTerm, mark.epoch) = (position.index, position.term, RestoreLayout.firstEpoch)
         mark.flags.remove(.frozen)
-        try convert(into: path, as: mark)
+        let decisions = route.shard == 0 ? try shards.renumberingDecisions(in: offline.tablet) : nil
+        try convert(into: path, as: mark, adding: decisions)
     }
 
     /// Abandons the entries that are not flushed yet.
@@ -119,23 +148,16 @@ final class WorkingTablet {
     }
 
     /// Replaces the current copy with one that has another mark, and closes the tablet.
-    private func convert(into folder: String, as mark: TabletMark) throws {
+    private func convert(into folder: String, as mark: TabletMark, adding batch: WriteBatch? = nil) throws {
         try fileSystem.createWhole(folder) { partial in
-            let made = CheckpointResult()
-            offline.tablet.checkpoint(into: partial, as: mark) { made.value = $0 }
-            offline.pool.runAll()
-            guard let result = made.value else {
-                throw BackupError(.file, "\(partial) cannot be written: not finished")
-            }
-            _ = try result.get()
+            try offline.checkpoint(into: partial, as: mark)
+            guard let batch else { return }
+            let copy = try Self.open(partial, environment, shared)
+            try copy.write(batch, mark: mark)
+            try copy.finish()
         }
         close()
         try fileSystem.removeTree("\(path).\(stayNumber)")
-    }
-
-    /// SENDABLE: one thread uses it.
-    private final class CheckpointResult: @unchecked Sendable {
-        var value: Result<TabletMark, StorageError>?
     }
 }
 

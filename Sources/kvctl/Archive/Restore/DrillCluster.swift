@@ -34,7 +34,7 @@ final class DrillCluster {
     ///
     /// If the backup has users, logins are required, and a new administrator gets a random password.
     init(_ restored: DrillRestore.Outcome) throws {
-        let (folder, peers, shardCount) = (restored.folder, restored.peers, restored.manifest.shardCount)
+        let (folder, peers, shardCount) = (restored.folder, restored.peers, restored.manifest.configuredShardCount)
         hasUsers = restored.hasUsers
         let free = try Self.freeAddresses(3 * peers.count, besides: peers)
         members = peers.indices.map {

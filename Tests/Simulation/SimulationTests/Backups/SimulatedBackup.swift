@@ -95,12 +95,12 @@ final class SimulatedBackup {
     private func save(disturb: () throws -> Void) throws {
         var (snapshots, random) = ([HeldSnapshot](), bank.random)
         defer { for held in snapshots { try? bank.placed.node(held.source).endBackup(held.id) { _ in } } }
-        for group in Set((0..<8).map { bank.owner(of: ShardID($0)) }).sorted().shuffled(using: &random) {
+        for group in Set(bank.placed.state.shardMap?.owners.map(\.group) ?? []).sorted().shuffled(using: &random) {
             snapshots.append(try ask(group.rawValue) { $0.beginBackup(.current, of: [group], completion: $1) })
             if snapshots.count == 1 { try disturb() }
         }
         let coverage = ShardCoverage(snapshots)
-        guard coverage.missing(of: snapshots[0].shardCount).isEmpty else {
+        guard coverage.missing == nil else {
             throw ServiceError(.moving, "a shard is missing")
         }
         let createdAtMs = bank.times.lowerBound

@@ -1,6 +1,7 @@
 package import KVBase
 package import KVEnvironment
 import KVRaft
+import KVShard
 package import KVStorage
 
 /// A copy of a group's tablets at one index, for a backup to read.
@@ -63,13 +64,19 @@ extension GroupReplica {
     package func readLog(
         from index: LogIndex,
         bytesMax: Int,
-        _ completion: @escaping @Sendable (Result<(bytes: [UInt8], last: LogIndex), LogReadError>) -> Void
+        _ completion:
+            @escaping @Sendable (Result<(bytes: [UInt8], last: LogIndex, hasSplits: Bool), LogReadError>) -> Void
     ) {
         let end = appliedIndex
-        guard index <= end else { return completion(.success(([], end))) }
+        guard index <= end else { return completion(.success(([], end, false))) }
         let id = id
         host.log.read(id, from: index, to: end + 1, bytesMax: bytesMax) { result in
-            completion(result.map { (NodeLogFormat.encodeRun(id, $0), $0.last?.index ?? index - 1) })
+            completion(
+                result.map { entries in
+                    let hasSplits = entries.contains { $0.split != nil }
+                    return (NodeLogFormat.encodeRun(id, entries), entries.last?.index ?? index - 1, hasSplits)
+                }
+            )
         }
     }
 }
