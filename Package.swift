@@ -399,7 +399,7 @@ let tree: [[Module]] = [
         Module(
             "KVPlacementTests",
             .test,
-            ["KVAdminModel", "KVBase", "KVController", "KVPlacement", "KVRequests", "KVService"]
+            ["KVAdminModel", "KVBase", "KVController", "KVPlacement", "KVRequests", "KVService", "KVTestSupport"]
         ),
         Module(
             "KVRESPTests",

@@ -44,7 +44,7 @@ cluster:
   # Takes text of 1 to 16384 bytes. Environment: KVNODE_CLUSTER_JOIN.
   # Default: The node is one of cluster.nodes.
   # join: "kv1.example.net:7400 kv2.example.net:7400"
-  # The number of shards. It cannot be changed after the cluster is created.
+  # The initial number of shards. It is read when the cluster is created; splits add shards later.
   # Takes a number from 1 to 1024. Environment: KVNODE_CLUSTER_SHARDS.
   shards: 16
 
@@ -68,8 +68,12 @@ placement:
   # The maximum number of shards in a group. 0 means that groups are divided only as far as balance needs.
   # Takes a number from 0 to 1024. Environment: KVNODE_PLACEMENT_SHARDS_PER_GROUP. Live.
   shards_per_group: 0
-  # How long a group that has moved stays in place before it may move again for balance. Adding or removing a
-  # node ends the wait.
+  # The size above which a shard is split in two, if the cluster has more nodes than replicas. Smaller shards
+  # are split if they are too few for the nodes. Splits cannot be undone. 0B turns all automatic splits off.
+  # Takes a size from 0B to 1024TiB. Environment: KVNODE_PLACEMENT_SPLIT_SIZE. Live.
+  split_size: 8GiB
+  # How long a group that has moved stays in place before it may move again for balance. The same holds for a
+  # leader that was chosen by load. Adding or removing a node ends the wait.
   # Takes a duration from 0ms to 24h. Environment: KVNODE_PLACEMENT_REST_AFTER_MOVE. Live.
   rest_after_move: 10m
   # The disk space that this node offers to the cluster. Set it if the disk is shared. 0B means the whole disk.

@@ -86,6 +86,7 @@ extension NodeConfiguration {
             }
         settings.repairAfterNanoseconds = placement.repairAfter.wholeNanoseconds
         settings.shardsPerGroup = placement.shardsPerGroup
+        settings.splitBytes = UInt64(placement.splitBytes)
         settings.restAfterMoveNanoseconds = placement.restAfterMove.wholeNanoseconds
         settings.capacityBytes = UInt64(placement.capacityBytes)
         return settings

@@ -12,7 +12,7 @@ extension LoadedConfiguration {
         "logging.level", "logging.slow_request",
         "peer.bulk_bytes_per_second",
         "placement.capacity", "placement.divide", "placement.repair_after", "placement.rest_after_move",
-        "placement.shards_per_group",
+        "placement.shards_per_group", "placement.split_size",
         "resp.command_timeout", "resp.idle_timeout", "resp.write_timeout",
         "storage.check_bytes_per_second", "storage.l0.compact_at", "storage.l0.slow_at", "storage.l0.stop_at",
         "storage.threads.background", "storage.threads.read",
@@ -33,7 +33,9 @@ extension LoadedConfiguration {
             case .unknown(let nearest): "there is no setting '\(path)'" + (nearest.map { "; nearest: \($0)" } ?? "")
             case .isFixed where path == "placement.replicas":
                 "\(path) is read only when the cluster is created; run 'kvctl placement on --replicas N' instead"
-            case .isFixed where path == "cluster.name" || path == "cluster.shards":
+            case .isFixed where path == "cluster.shards":
+                "\(path) is only the initial number of shards; to get more, use 'kvctl shard split'"
+            case .isFixed where path == "cluster.name":
                 "\(path) is fixed when the cluster is created; for another value, create a new cluster, and copy the"
                     + " data with 'kvctl export' and 'kvctl import'"
             case .isFixed where path == "cluster.nodes" || path == "cluster.join":

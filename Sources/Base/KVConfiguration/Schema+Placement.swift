@@ -24,6 +24,8 @@ extension NodeConfiguration {
         package var divide = DivideChoice.ask
         /// The value of `placement.shards_per_group`; 0 lets the cluster choose.
         package var shardsPerGroup = 0
+        /// The value of `placement.split_size`; 0 turns automatic splits off.
+        package var splitBytes = 0
         /// The value of `placement.rest_after_move`.
         package var restAfterMove = Duration.zero
         /// The value of `placement.capacity`; 0 means the size of the disk.
@@ -73,13 +75,21 @@ extension Schema {
             0...1024,
             "The maximum number of shards in a group. 0 means that groups are divided only as far as balance needs."
         ),
+        .bytes(
+            "placement.split_size",
+            \.placement.splitBytes,
+            "8GiB",
+            0...1 << 50,
+            "The size above which a shard is split in two, if the cluster has more nodes than replicas. Smaller shards "
+                + "are split if they are too few for the nodes. Splits cannot be undone. 0B turns all automatic splits off."
+        ),
         .duration(
             "placement.rest_after_move",
             \.placement.restAfterMove,
             "10m",
             .milliseconds(0) ... .seconds(86_400),
-            "How long a group that has moved stays in place before it may move again for balance. Adding or "
-                + "removing a node ends the wait."
+            "How long a group that has moved stays in place before it may move again for balance. The same "
+                + "holds for a leader that was chosen by load. Adding or removing a node ends the wait."
         ),
         .bytes(
             "placement.capacity",

@@ -104,7 +104,7 @@ enum Schema {
             \.cluster.shards,
             String(Limits.shardCountDefault),
             1...1024,
-            "The number of shards. It cannot be changed after the cluster is created."
+            "The initial number of shards. It is read when the cluster is created; splits add shards later."
         ),
     ]
 

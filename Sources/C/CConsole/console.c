@@ -83,6 +83,9 @@ static const unsigned char pager_js[] = {
 static const unsigned char pages_css[] = {
 #embed "Page/pages.css"
 };
+static const unsigned char placement_js[] = {
+#embed "Page/placement.js"
+};
 static const unsigned char repair_js[] = {
 #embed "Page/repair.js"
 };
@@ -129,6 +132,7 @@ static const kv_console_file files[] = {
     {"overview.js", overview_js, sizeof overview_js},
     {"pager.js", pager_js, sizeof pager_js},
     {"pages.css", pages_css, sizeof pages_css},
+    {"placement.js", placement_js, sizeof placement_js},
     {"repair.js", repair_js, sizeof repair_js},
     {"search.js", search_js, sizeof search_js},
     {"traffic.js", traffic_js, sizeof traffic_js},

@@ -17,15 +17,14 @@ extension PlacementDriver {
         plan.isChanged = future.state != present.state
         plan.group = future.state.dataGroups.first { present.state.groups[$0] == nil }?.description
         let isPaused = future.state.apply(.placementPaused(false)) == .applied
-        plan.steps = future.stepsUnderWay.map {
-            $0.explained(memory.causes[$0.group]?.goal, memory.causes[$0.group]?.reason).report
-        }
+        plan.steps = future.stepsUnderWay.map { memory.explained($0).report }
         for _ in 0..<Self.roundsMax {
             future.finishSteps()
-            driver.memory = DriverMemory()
+            driver.memory = driver.memory.withoutTimers
+            let grain = driver.memory.grain
             let decision = driver.decide(future, limitsTransfers: false)
             plan.result = decision.status
-            guard !decision.commands.isEmpty || !decision.steps.isEmpty else { break }
+            guard !decision.commands.isEmpty || !decision.steps.isEmpty || driver.memory.grain != grain else { break }
             plan.steps += decision.steps.map(\.report)
             for command in decision.commands { _ = future.state.apply(command) }
             for step in decision.steps where step.kind == .lead {
@@ -43,6 +42,11 @@ extension PlacementDriver {
             plan.notes.append(
                 "The cluster will no longer survive the loss of zone \(zone), which would stop"
                     + " \(Words.list("group", groups)). To avoid that, add a node in another zone."
+            )
+        }
+        if present.state.featureLevel < FeatureLevel.splits, future.state.featureLevel >= FeatureLevel.splits {
+            plan.notes.append(
+                "The first split raises the feature level, so earlier releases can no longer open the data."
             )
         }
         if isPaused {
@@ -76,6 +80,8 @@ extension Situation {
 
     /// Simulates the completion of all steps in progress, and updates the groups' reports to match.
     fileprivate mutating func finishSteps() {
+        if let split = state.plannedSplit { _ = state.apply(.shardSplit(cut: split.cut)) }
+        if let ranges = state.shardMap?.ranges { observations.assumeClean(ranges) }
         for (shard, move) in state.moves.ordered(by: { $0.key < $1.key }) {
             _ = state.apply(.shardMoved(shard, move.epoch, revision: 0, chainedHash: 0))
         }

@@ -62,11 +62,13 @@ package struct PlacementDriver: Sendable {
             round.repair()
             round.drain()
             round.chooseControllers()
+            round.findSplits()
             round.divide()
             round.dropSurplus()
             round.spreadOverZones()
             round.relieveFullDisks()
             round.balanceBytes()
+            round.split()
             round.balanceLeaders()
         }
         round.conclude()

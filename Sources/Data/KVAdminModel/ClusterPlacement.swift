@@ -80,7 +80,7 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
 
     /// A step of the driver.
     public struct Step: Sendable, Equatable, Codable {
-        /// The kind of step, such as `move`, `add`, `drop`, `divide` or `lead`.
+        /// The kind of step, such as `move`, `add`, `drop`, `divide`, `split` or `lead`.
         public var kind: String
         /// The goal that this step serves, if known.
         public var goal: String?

@@ -98,6 +98,7 @@ enum CallTargets {
         report.groups = [GroupReport(id: GroupID(1), leader: NodeID(2), term: 3)]
         report.groups[0].replicas = [.init(id: ReplicaID(4), node: NodeID(2), role: .voter)]
         report.groups[0].shardBytes = [ShardID(5): 600]
+        (report.groups[0].servedCost, report.foreignBytes) = (700, [ShardID(5): 300])
         status.nodes = [.init(id: NodeID(1))]
         status.groups = [.init(id: GroupID(1))]
         status.steps = [PlacementStep(.move, GroupID(1), from: NodeID(1), to: NodeID(2)).report]

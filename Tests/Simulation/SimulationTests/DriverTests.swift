@@ -5,6 +5,7 @@ import KVController
 import KVNode
 import KVRequests
 import KVService
+import KVTestSupport
 import Testing
 
 /// The placement driver inside real nodes; KVPlacementTests covers its decisions.
@@ -103,6 +104,49 @@ import Testing
         #expect(try cluster.ask(NodeID(3)) { $0.members(completion: $1) }.get().notes.count == 1)
         try change(cluster, .agreeToDivide)
         #expect(try rest(cluster).nodes.allSatisfy { $0.replicas > 0 })
+    }
+
+    @Test func `shards that are too few are split under load, until the nodes are even`() throws {
+        let cluster = try PlacedCluster(seed: 7, nodes: 3) {
+            ($0.shardCount, $0.zone, $0.placement.splitBytes, $0.placement.divide) = (1, "", 8 << 30, .auto)
+        }
+        try cluster.write(keys: 50)
+        cluster.startClients()
+        try cluster.add(NodeID(4))
+        #expect(try rest(cluster).nodes.map { [$0.replicas, $0.leaders] } == Array(repeating: [3, 1], count: 4))
+        try cluster.stopClients()
+        try cluster.verify(keys: 50)
+        try cluster.checkReplicas()
+    }
+
+    @Test(.thorough) func `a default cluster grows to twelve even nodes within a minute`() throws {
+        let cluster = try PlacedCluster(seed: 8, nodes: 3, spares: 9) {
+            ($0.shardCount, $0.zone, $0.placement.splitBytes) = (16, "", 8 << 30)
+            $0.placement.restAfterMoveNanoseconds = PlacementSettings().restAfterMoveNanoseconds
+        }
+        try cluster.write(keys: 100)
+        for node: UInt64 in 4...12 { try cluster.add(NodeID(node)) }
+        #expect(try Set(rest(cluster, seconds: 60).nodes.map(\.replicas)) == [8])
+        try cluster.verify(keys: 100)
+    }
+
+    @Test(.thorough) func `two busy groups get different leaders`() throws {
+        let cluster = try PlacedCluster(seed: 9, nodes: 3) { $0.placement.shardsPerGroup = 2 }
+        let map = try #require(cluster.state.shardMap)
+        let led = try Dictionary(grouping: cluster.state.dataGroups, by: cluster.leader)
+        let busy = try #require(led.values.first { $0.count == 2 })
+        var batch = RequestBatch()
+        for number in 0..<1_500 {
+            Array("key-\(number)".utf8).withUnsafeBytes { key in
+                guard busy.contains(map.owner(of: map.shard(of: Slot(key: key))).group) else { return }
+                batch.get(key, tag: UInt64(batch.items.count), consistency: .linearizable)
+            }
+        }
+        for second in 0..<80 {
+            _ = try cluster.submit(batch, at: cluster.running[second % 3])
+            try cluster.run(for: .seconds(1))
+        }
+        #expect(try Set(busy.map(cluster.leader)).count == 2)
     }
 
     @Test func `a leader that an operator chose stays`() throws {

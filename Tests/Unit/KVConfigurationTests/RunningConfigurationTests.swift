@@ -83,7 +83,7 @@ import Testing
             ("log.retained_max", "3GiB", "expected at least log.retain.bytes"),
             ("logging.slow_request", "5", "no unit"), ("raft.heartbeat", "60ms", "without a restart"),
             ("limits.pipline", nil, "nearest: limits.pipeline"),
-            ("cluster.shards", "32", "create a new cluster"), ("cluster.name", "b", "create a new cluster"),
+            ("cluster.shards", "32", "kvctl shard split"), ("cluster.name", "b", "create a new cluster"),
             ("cluster.nodes", "1=a:1", "kvctl member"), ("cluster.join", "a:1", "kvctl member"),
         ]
         for (path, value, reason) in refused {

@@ -16,7 +16,7 @@ import Testing
         let first = rounds.begin(asking: members)
         let accepted = (0..<2_000).count { _ in rounds.enqueue {} }
         let early = rounds.begin(asking: members)
-        let called = members.map { rounds.take(NodeReport(), from: $0, now: 0)?.count }
+        let called = members.map { rounds.take(NodeReport(), from: $0, ranges: nil, now: 0)?.count }
         let next = rounds.begin(asking: members)
         #expect([first, early, next] == [true, false, true])
         #expect(called == [nil, 1] && accepted == 1_024)
@@ -47,6 +47,10 @@ import Testing
         #expect(report.encoded == bytes)
         #expect(try NodeReport(decoding: bytes) == report)
         for count in bytes.indices { #expect((try? NodeReport(decoding: Array(bytes[..<count]))) == nil) }
+        (report.foreignBytes, report.groups[0].servedCost) = ([ShardID(17): 18], 19)
+        #expect(report.encoded(version: 0) == bytes)
+        #expect(report.encoded == bytes + [1, 17, 18, 19])
+        #expect(try NodeReport(decoding: report.encoded) == report)
     }
 
     @Test func `the status arrives as it was sent`() throws {

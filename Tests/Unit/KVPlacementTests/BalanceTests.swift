@@ -25,6 +25,7 @@ import Testing
     @Test(arguments: ["----", "-----", "-------", "abca", "abcabca", "aabbb", "abcdab--"], [3, 5])
     func `the upgrade in place sends nothing, as its forecast says`(zones: String, replicas: Int) throws {
         var cluster = try ModelCluster(zones, shards: 16, replicas: nil)
+        cluster.settings.splitBytes = 0
         for shard in [2, 3, 11] { cluster.shardBytes[shard] *= UInt64(shard) }
         cluster.restartDriver()
         cluster.round()

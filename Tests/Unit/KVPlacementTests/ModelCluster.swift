@@ -34,6 +34,15 @@ struct ModelCluster {
     var hosts: [NodeID: NodeReport] = [:]
     var down: Set<NodeID> = []
     var shardBytes: [UInt64]
+    /// The size of single slots, which is part of `shardBytes` and which no split divides.
+    var largeSlots: [Int: UInt64] = [:]
+    /// The cost per second of each shard's requests.
+    var shardLoads: [ShardID: Double] = [:]
+    /// How many rounds the replicas take to clean after a split.
+    var cleaningRounds = 2
+    /// The rounds left for each shard that is being cleaned.
+    var cleaning: [ShardID: Int] = [:]
+    var refusalOfSplitLevel: String?
     var leaders: [GroupID: NodeID] = [:]
     var followsHandovers = true
     /// In each round, a pending change finishes with a probability of 1 in `slowness`.
@@ -43,16 +52,19 @@ struct ModelCluster {
     var steps: [PlacementStep] = []
     private(set) var last = PlacementDriver.Decision()
     private var observations = Observations()
+    private var servedCosts: [GroupID: UInt64] = [:]
     private var now: UInt64 = 0
     /// The replicas that have been voters of their group.
     private var seated: [GroupID: Set<ReplicaID>] = [:]
 
     /// Creates a cluster with one node per character of `zones`.
     ///
-    /// The character is the node's zone, and "-" means no zone.
+    /// The character is the node's zone, and "-" means no zone. A cluster of one or two shards does not split, so
+    /// that a test can follow its groups.
     init(_ zones: String, shards: Int = 48, perGroup: Int = 0, replicas: Int? = 3, seed: UInt64 = 1) throws {
         shardBytes = Array(repeating: gibibyte, count: shards)
         settings.shardsPerGroup = perGroup
+        if shards <= 2 { settings.splitBytes = 0 }
         dice = Dice(seed: seed)
         let ids = (1...UInt64(zones.count)).map { NodeID($0) }
         let founders = Dictionary(uniqueKeysWithValues: ids.map { (ReplicaID($0.rawValue), $0) })
@@ -80,6 +92,7 @@ struct ModelCluster {
     var status: ClusterPlacement { last.status }
     var replicaCounts: [Int] { status.nodes.map(\.replicas) }
     var leaderCounts: [Int] { status.nodes.map(\.leaders) }
+    var splitCount: Int { steps.count { $0.kind == .split } }
     var sentBytes: UInt64 { steps.reduce(0) { $0 + $1.bytes } }
     var explanations: String { (status.goals.map(\.text) + status.waiting.map(\.text)).joined(separator: "\n") }
 
@@ -88,6 +101,7 @@ struct ModelCluster {
         situation.now = now
         situation.wallMilliseconds = 1_700_000_000_000 + now / 1_000_000
         situation.plantedBugs = plantedBugs
+        situation.refusalOfSplitLevel = refusalOfSplitLevel
         return situation
     }
 
@@ -100,6 +114,8 @@ struct ModelCluster {
     func zones(of nodes: [String]) -> String {
         nodes.compactMap { hosts[NodeID(reported: $0)]?.zone }.sorted().joined()
     }
+
+    func group(of shard: ShardID) -> GroupID { state.shardMap?.owner(of: shard).group ?? .controller }
 
     // MARK: Events
 
@@ -132,9 +148,13 @@ struct ModelCluster {
     // MARK: Time
 
     /// Runs rounds until the driver has nothing left to do.
-    mutating func settle(every interval: UInt64 = second, sourceLocation: SourceLocation = #_sourceLocation) {
+    mutating func settle(
+        every interval: UInt64 = second,
+        rounds: Int = 500,
+        sourceLocation: SourceLocation = #_sourceLocation
+    ) {
         steps = []
-        for _ in 0..<500 {
+        for _ in 0..<rounds {
             round(after: interval)
             if status.isAtRest { return }
         }
@@ -143,6 +163,9 @@ struct ModelCluster {
 
     mutating func round(after interval: UInt64 = second) {
         now += interval
+        for (shard, load) in shardLoads {
+            servedCosts[group(of: shard), default: 0] += UInt64(load * Double(interval / second))
+        }
         if state.placement != nil { finishChanges() }
         observe()
         last = driver.decide(situation)
@@ -151,7 +174,21 @@ struct ModelCluster {
         for step in last.steps where step.kind == .lead && followsHandovers { leaders[step.group] = step.target }
     }
 
+    private mutating func finishSplit() {
+        cleaning = cleaning.mapValues { $0 - 1 }.filter { $0.value > 0 }
+        guard let split = state.plannedSplit, leaders[group(of: split.shard)] != nil else { return }
+        #expect(cleaning[split.shard] == nil)
+        func large(in slots: Range<Int>) -> UInt64 { largeSlots.filter { slots.contains($0.key) }.values.reduce(0, +) }
+        let lower = Int(split.shard.rawValue)
+        let upperBytes = (shardBytes[lower] - large(in: split.slots)) / 2 + large(in: split.upperSlots)
+        shardBytes[lower] -= upperBytes
+        shardBytes.append(upperBytes)
+        for half in [split.shard, split.upper] where cleaningRounds > 0 { cleaning[half] = cleaningRounds }
+        apply(.shardSplit(cut: split.cut))
+    }
+
     private mutating func finishChanges() {
+        finishSplit()
         for (shard, move) in state.moves.sorted(by: { $0.key < $1.key }) {
             apply(.shardMoved(shard, move.epoch, revision: 0, chainedHash: 0))
             apply(.shardSettled(shard, move.epoch))
@@ -187,6 +224,7 @@ struct ModelCluster {
             leaders[group] = live.count * 2 > voters.count ? live.first { $0 == leaders[group] } ?? live.min() : nil
             guard let leader = leaders[group] else { continue }
             var report = GroupReport(id: group, leader: leader, term: 1)
+            report.servedCost = servedCosts[group] ?? 0
             report.shardBytes = sizes[group] ?? [:]
             report.replicas = placements.map { id, placement in
                 var replica = GroupReport.Replica(
@@ -200,6 +238,11 @@ struct ModelCluster {
             }
             reports[leader]?.groups.append(report)
         }
-        observations.note(reports, members: state.nodes.keys.sorted(), now: now)
+        for shard in cleaning.keys {
+            for node in state.nodes(of: group(of: shard)) {
+                reports[node]?.foreignBytes[shard] = max(1, shardBytes[Int(shard.rawValue)])
+            }
+        }
+        observations.note(reports, members: state.nodes.keys.sorted(), ranges: state.shardMap?.ranges, now: now)
     }
 }

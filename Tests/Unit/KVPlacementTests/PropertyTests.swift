@@ -31,7 +31,13 @@ import Testing
         }
         cluster.down = []
         for node in cluster.state.voters { try cluster.order(.cancelDrain(node)) }
-        for _ in 0..<2 { cluster.settle(every: 600 * second) }
+        // A driver keeps its weights across splits, whereas a new one measures slightly different weights.
+        var shardCount: Int
+        repeat {
+            shardCount = cluster.shardBytes.count
+            if shardCount > 16 { cluster.restartDriver() }
+            for _ in 0..<3 { cluster.settle(every: 600 * second) }
+        } while cluster.shardBytes.count > shardCount
         let (status, nodes) = (cluster.status, cluster.status.nodes)
         #expect(status.waiting.isEmpty && !nodes.contains(where: \.isDraining))
         #expect(status.controllers.count == cluster.state.placement?.controllerVoters(forNodes: nodes.count))
@@ -53,6 +59,7 @@ import Testing
     @Test(arguments: [(4, 60), (200, 200), (8_192, 2_048)] as [(UInt64, UInt64)])
     func `nothing moves in 24 hours of swinging sizes`(liveMebibytes: UInt64, swingMebibytes: UInt64) throws {
         var cluster = try ModelCluster.settled("-------")
+        cluster.settings.splitBytes = 12 * gibibyte
         var dice = Dice(seed: liveMebibytes)
         let periods = cluster.shardBytes.map { _ in UInt64.random(in: 10...180, using: &dice) }
         for minute in stride(from: UInt64(0), to: 24 * 60, by: 2) {

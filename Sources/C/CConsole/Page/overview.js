@@ -8,6 +8,7 @@ import { groupsCard } from "./groups.js";
 import { History } from "./history.js";
 import { hotCard, hotFeed } from "./hot.js";
 import { bar, nodesSection } from "./nodes.js";
+import { placementCard, placementFeed } from "./placement.js";
 import { trafficSection } from "./traffic.js";
 
 const listedMax = 8;
@@ -19,12 +20,13 @@ export function overviewPage() {
   const redraw = () => last && update(...last);
   const view = { change: (choices) => (Object.assign(view, choices), redraw()) };
   const [history, events, backups] = [new History(stop.signal, redraw), eventsFeed(stop.signal, redraw), backupsFeed(stop.signal, redraw)];
-  let last, hot;
+  let last, hot, placement;
 
   function update(monitor, judged) {
     last = [monitor, judged];
     const { cluster, failure, now } = monitor;
     if (cluster.administrator) hot ??= hotFeed(stop.signal, redraw);
+    if (cluster.administrator) placement ??= placementFeed(stop.signal, redraw);
     patch(element,
       verdict(judged, failure && otherConsoles(judged.nodes)),
       h(failure ? "div.stack.stale" : "div.stack",
@@ -32,6 +34,7 @@ export function overviewPage() {
         h("div.trio", eventsCard(events, now), hotCard(hot), backupsCard(backups, now)),
         nodesSection(judged, monitor, view),
         groupsCard(judged.groups, cluster.layout.owners, view),
+        placementCard(placement),
         transfers(cluster),
         slowRequests(cluster)));
   }

@@ -102,7 +102,7 @@ final class ProxyServer: @unchecked Sendable {
                     router.route(view, item: item, origin: origin)
                 } else if let group, !router.isHeld(shard, owner.epoch, group.id) {
                     let request = RoutedRequest(bytes: view, item: item, shard: shard, epoch: owner.epoch)
-                    router.slotLoad.count(item)
+                    group.servedCost &+= router.slotLoad.count(item)
                     group.submit(request, origin: origin)
                 } else {
                     origin.fail(group == nil ? leaders.notLeaderError(of: proxy.group) : .shardIsMoving(shard))

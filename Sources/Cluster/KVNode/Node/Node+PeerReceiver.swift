@@ -65,7 +65,7 @@ extension Node: PeerReceiver {
         case .silence: sleepWatch.suspect(try SilenceNotice(decoding: payload).node)
         case .summary: reply(.success(overview.makeSummary(version: payload.first ?? 0).encoded))
         case .sentinel: sentinel.receive(try SentinelNotice(decoding: payload), from: node)
-        case .report: reply(.success(reports.makeReport().encoded))
+        case .report: reply(.success(reports.makeReport().encoded(version: payload.first ?? 0)))
         case .placement: placementRunner.describePlacement(reply: reply)
         case .relay: adminRelay.receive(payload, from: node, reply: reply)
         case .histories: reply(.success(retentionKeeper.historyReport.encoded))

@@ -89,6 +89,11 @@ final class PlacementRunner: @unchecked Sendable {
         situation.clockToleranceMilliseconds = SteadyTime.slewMillisecondsMax
         situation.wrongClocks = host.wrongClocks
         situation.oldNodes = cluster.nodesWithoutCoordinator
+        if controller.state.featureLevel < FeatureLevel.splits {
+            do { _ = try cluster.rise(to: UInt32(FeatureLevel.splits), for: "splits") } catch {
+                situation.refusalOfSplitLevel = error.message
+            }
+        }
         situation.plantedBugs = settings.plantedBugs
         return situation
     }
@@ -152,7 +157,7 @@ final class PlacementRunner: @unchecked Sendable {
 
     // MARK: Administration
 
-    /// The warning that `member add` shows if using more nodes would require splitting a group that must not be split.
+    /// The warning that `member add` shows if using more nodes would require dividing a group that must stay whole.
     var noteOnDividing: String? { situation.noteOnDividing }
 
     /// Returns the reason why the remaining nodes could not take over the data of `node` after its removal, or nil if

@@ -7,7 +7,12 @@ extension NodeReport {
     /// A bound on a shard's size, so that sums of sizes cannot overflow.
     fileprivate static let shardBytesMax: UInt64 = 1 << 48
 
-    package var encoded: [UInt8] {
+    /// The newest version of the answer, which the question names.
+    static let version: UInt8 = 1
+
+    package var encoded: [UInt8] { encoded(version: Self.version) }
+
+    func encoded(version: UInt8) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(text: zone)
         bytes.append(varints: capacityBytes, usedBytes)
@@ -15,6 +20,9 @@ extension NodeReport {
         bytes.append(optional: multiSlotAgeSeconds)
         for ids in [stoppedGroups, handedGroups] { bytes.append(list: ids) { $0.append(varint: UInt64($1.rawValue)) } }
         bytes.append(list: groups) { $0.append($1) }
+        guard version >= 1, !foreignBytes.isEmpty || groups.contains(where: { $0.servedCost > 0 }) else { return bytes }
+        bytes.append(sizes: foreignBytes)
+        for group in groups { bytes.append(varint: group.servedCost) }
         return bytes
     }
 
@@ -29,6 +37,9 @@ extension NodeReport {
             report.stoppedGroups = try reader.readIDs()
             report.handedGroups = try reader.readIDs()
             for _ in 0..<(try reader.readListCount()) { report.groups.append(try reader.readGroupReport()) }
+            guard !reader.isAtEnd else { return report }
+            report.foreignBytes = try reader.readSizes()
+            for index in report.groups.indices { report.groups[index].servedCost = try reader.readVarint() }
             return report
         }
     }
@@ -43,7 +54,11 @@ extension [UInt8] {
             bytes.append(varints: replica.lag, replica.arrivedBytes)
             bytes.append(bits: replica.isCaughtUp, replica.isSilent, replica.needsSnapshot)
         }
-        append(list: group.shardBytes.ordered { $0.key < $1.key }) {
+        append(sizes: group.shardBytes)
+    }
+
+    fileprivate mutating func append(sizes: [ShardID: UInt64]) {
+        append(list: sizes.ordered { $0.key < $1.key }) {
             $0.append(varints: UInt64($1.key.rawValue), $1.value)
         }
     }
@@ -61,10 +76,17 @@ extension ByteReader {
             (replica.isCaughtUp, replica.isSilent, replica.needsSnapshot) = try readBits()
             group.replicas.append(replica)
         }
-        for _ in 0..<(try readListCount()) {
-            let shard: ShardID = try readID()
-            group.shardBytes[shard] = min(try readVarint(), NodeReport.shardBytesMax)
-        }
+        group.shardBytes = try readSizes()
         return group
+    }
+
+    fileprivate mutating func readSizes() throws(DecodingError) -> [ShardID: UInt64] {
+        var sizes: [ShardID: UInt64] = [:]
+        for _ in 0..<(try readListCount()) {
+            let (start, shard): (Int, ShardID) = (offset, try readID())
+            guard shard.rawValue < ShardRanges.countMax else { throw .invalid(offset: start, what: "shard \(shard)") }
+            sizes[shard] = min(try readVarint(), NodeReport.shardBytesMax)
+        }
+        return sizes
     }
 }

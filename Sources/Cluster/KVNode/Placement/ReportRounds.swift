@@ -43,12 +43,12 @@ struct ReportRounds {
     /// Records a member's report, which is nil if the member did not answer.
     ///
     /// If this completes the round, returns the waiting callers.
-    mutating func take(_ report: NodeReport?, from node: NodeID, now: UInt64) -> [Waiter]? {
+    mutating func take(_ report: NodeReport?, from node: NodeID, ranges: ShardRanges?, now: UInt64) -> [Waiter]? {
         answers[node] = report
         missingCount -= 1
         guard missingCount == 0 else { return nil }
         latest = observations(now: now)
-        latest.note(answers, members: members, now: now)
+        latest.note(answers, members: members, ranges: ranges, now: now)
         endedAt = now
         defer { waiting = [] }
         return waiting

@@ -1,4 +1,5 @@
 import KVBase
+import KVController
 import KVEnvironment
 import KVPlacement
 import KVReplication
@@ -81,9 +82,12 @@ final class Reports: @unchecked Sendable {
         let asked = Set(controller.state.nodes.keys).union([settings.node]).ordered()
         guard rounds.begin(asking: asked) else { return }
         for node in asked {
-            calls.call(node, .report, [], timeoutNanoseconds: Self.reportTimeoutNanoseconds) { [self] answer in
+            calls.call(node, .report, [NodeReport.version], timeoutNanoseconds: Self.reportTimeoutNanoseconds) {
+                [self] answer in
                 let report = try? NodeReport(decoding: answer.get())
-                guard let waiters = rounds.take(report, from: node, now: clock.monotonicNanoseconds) else {
+                let ranges = controller.state.shardMap?.ranges
+                guard let waiters = rounds.take(report, from: node, ranges: ranges, now: clock.monotonicNanoseconds)
+                else {
                     return
                 }
                 for waiter in waiters { waiter() }
@@ -94,6 +98,14 @@ final class Reports: @unchecked Sendable {
 
     /// Tells the driver that an operator chose a group's leader, so that balancing leaves the group alone.
     func noteLeaderChosenByHand(of group: GroupID) { noteHandover(of: group, now: clock.monotonicNanoseconds) }
+
+    /// Why the latest reports forbid splitting a shard, with the remedy; nil if they allow it.
+    func refusalOfSplit(_ shard: ShardID) -> String? {
+        let latest = observations(now: clock.monotonicNanoseconds)
+        return Situation(state: controller.state, observations: latest, settings: placementSettings).refusalOfSplit(
+            shard
+        )
+    }
 
     // MARK: This node's report
 
@@ -113,6 +125,12 @@ final class Reports: @unchecked Sendable {
         report.multiSlotAgeSeconds = multiSlotAgeSeconds(now: now)
         report.handedGroups = handedGroups(now: now)
         report.groups = groups.sorted.filter(\.isLeader).map(self.report(asLeaderOf:))
+        for group in groups.sorted where group.stopReason == nil {
+            for hosted in group.tablets where !hosted.isReleased {
+                let bytes = hosted.tablet.foreignBytes
+                if bytes > 0 { report.foreignBytes[hosted.shard] = bytes }
+            }
+        }
         return report
     }
 
@@ -140,6 +158,7 @@ final class Reports: @unchecked Sendable {
     private func report(asLeaderOf group: GroupReplica) -> GroupReport {
         let (configuration, progress, shortfalls) = (group.configuration, group.progress, group.shortfalls)
         var report = GroupReport(id: group.id, leader: settings.node, term: group.term)
+        report.servedCost = UInt64(truncatingIfNeeded: group.servedCost)
         report.logTime = group.logTime
         report.knowsStandings = shortfalls != nil
         report.shardBytes = shardBytes(of: group)

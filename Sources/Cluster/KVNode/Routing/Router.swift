@@ -167,7 +167,7 @@ final class Router: @unchecked Sendable {
         let (bytes, item) = (request.bytes, request.item)
         switch Route.decide(facts(for: request, origin: origin, isRetry: isRetry, id, group)) {
         case .submit:
-            slotLoad.count(item)
+            group?.servedCost &+= slotLoad.count(item)
             group?.submit(request, origin: origin)
         case .readStale:
             slotLoad.count(item)

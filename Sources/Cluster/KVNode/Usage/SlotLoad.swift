@@ -25,16 +25,17 @@ struct SlotLoad {
     /// The hot slot; nil if there is none.
     private(set) var finding: Finding?
 
-    /// Counts a request that a replica of this node serves.
-    @inline(__always)
-    mutating func count(_ item: RequestBatch.Item) {
+    /// Counts a request that a replica of this node serves, and returns its cost.
+    @inline(__always) @discardableResult
+    mutating func count(_ item: RequestBatch.Item) -> Int {
         let cost = Self.cost(of: item.operation)
         total &+= cost
         // The slot of these operations only selects a shard.
-        if item.operation == .coordinated || item.operation == .round { return }
+        if item.operation == .coordinated || item.operation == .round { return cost }
         if item.slot.rawValue == watched.rawValue { watchedCost &+= cost }
         lead &+= item.slot.rawValue == candidate.rawValue ? cost : 0 &- cost
         if lead < 0 { (candidate, lead) = (item.slot, 0 &- lead) }
+        return cost
     }
 
     /// A rough estimate of a request's processor time, in reads of strings.

@@ -8,8 +8,6 @@ extension Round {
 
     /// How far loads may differ while shard weights are still estimates, as a fraction of a node's target load.
     private static let unsettledTolerance = 0.5
-    /// The tolerance for comparisons with target loads, which are computed by bisection and so are inexact.
-    private static let slack = 1e-6
 
     mutating func balanceBytes() {
         guard division == .done, layout.holders.count > situation.replicas else { return }
@@ -26,8 +24,26 @@ extension Round {
             }
             take(move)
         }
-        if !pendingGoals.contains(.bytes) { explainImbalance() }
+        guard !pendingGoals.contains(.bytes), !awaitsSmallerGroups else { return }
+        refineIfUneven()
+        explainImbalance()
     }
+
+    /// Asks for smaller shards and groups if their unequal weights leave a node off its share, and no move helps.
+    private mutating func refineIfUneven() {
+        guard maySplit, choosesGroupSizes, memory.grain.shardWeightMax == .infinity,
+            situation.observations.sizes.isSettled, layout.holders.allSatisfy({ hosts[$0].isUp }),
+            let host = layout.holders.first(where: { deviation($0) > Shares.tolerance + Shares.slack }),
+            !groups.contains(where: { $0.isBusy || $0.isSplitting }), bestMove(where: keepsZones) == nil,
+            let share = layout.holders.map({ hosts[$0].share }).min()
+        else { return }
+        // A group of this weight can move across any gap that exceeds the tolerance.
+        let weight = (share * Shares.tolerance / Assignment.gapMin).binade
+        memory.grain = DriverMemory.Grain(shardWeightMax: weight, groupWeightMax: weight)
+        wait(.bytes, "\(shareText(host)), so the nodes need smaller groups")
+    }
+
+    private func deviation(_ host: Int) -> Double { abs(hosts[host].load - hosts[host].share) / hosts[host].share }
 
     /// Starts other moves while the best move is blocked.
     ///
@@ -96,24 +112,26 @@ extension Round {
 
     private func isAllowed(_ move: Move) -> Bool {
         let group = groups[move.group]
+        // A move that overshoots would be partly undone after the splits.
+        guard !awaitsSmallerGroups || isSure(move) else { return false }
         return keepsZones(move) && hasRoom(move) && !group.isPinned && memory.restingSince[group.id] == nil
             && !group.voters.contains { hosts[$0].isLost }
     }
 
     private func isSure(_ move: Move) -> Bool {
-        let weight = groups[move.group].weight - Self.slack
+        let weight = groups[move.group].weight - Shares.slack
         return hosts[move.source].load - weight >= hosts[move.source].share
             && hosts[move.target].load + weight <= hosts[move.target].share
     }
 
     private func obstacle(to move: Move) -> String? {
-        obstacle(to: move.group, reaching: move.target, for: .bytes)
+        if groups[move.group].isSplitting { return Self.splittingText }
+        return obstacle(to: move.group, reaching: move.target, for: .bytes)
             ?? (groups[move.group].isHealthy ? nil : "not all its replicas have caught up")
     }
 
     /// Explains why the remaining imbalance is not corrected.
     private mutating func explainImbalance() {
-        func deviation(_ host: Int) -> Double { abs(hosts[host].load - hosts[host].share) / hosts[host].share }
         if let move = bestMove(where: keepsZones) {
             let (group, state) = (groups[move.group], shareText(move.target))
             if !hasRoom(move) {

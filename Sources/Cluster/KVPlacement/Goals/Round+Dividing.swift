@@ -18,6 +18,8 @@ extension Round {
         let sizeMax: Double
         let size: (ShardID) -> Double
         let reason: String
+        /// About how many shards make up a size of 1.
+        var shardsPerUnit = 1.0
 
         func size(of shards: [ShardID]) -> Double { shards.reduce(0) { $0 + size($1) } }
 
@@ -56,13 +58,28 @@ extension Round {
             return Bound(sizeMax: Double(count), size: { _ in 1 }, reason: "placement.shards_per_group is \(count)")
         }
         guard layout.holders.count > situation.replicas else { return nil }
-        let weightMax = Shares.groupWeightMax(
+        var weightMax = Shares.groupWeightMax(
             shares: layout.holders.map { hosts[$0].share },
             total: layout.totalWeight,
-            isUniform: groups.allSatisfy { $0.weight == Double($0.shards.count) }
+            isUniform: groups.allSatisfy { $0.weight == $0.width }
         )
-        let reason = "\(layout.holders.count) nodes need smaller groups to share the data evenly"
-        return Bound(sizeMax: weightMax, size: situation.observations.sizes.weight, reason: reason)
+        // If the initial shards are too coarse for the nodes, then so are groups of their size.
+        let widthMax = shardWidthMax
+        if widthMax < 1 { weightMax = widthMax }
+        let subject = memory.grain.groupWeightMax < min(weightMax, memory.grain.shardWeightMax) ? "load" : "data"
+        let reason = "\(layout.holders.count) nodes need smaller groups to share the \(subject) evenly"
+        return Bound(
+            sizeMax: min(weightMax, memory.grain.groupWeightMax),
+            size: situation.observations.sizes.weight,
+            reason: reason,
+            shardsPerUnit: state.shardMap.map { Double($0.shardCount) / Double($0.ranges.initialCount) } ?? 1
+        )
+    }
+
+    /// Whether the driver chooses the size of all groups.
+    var choosesGroupSizes: Bool {
+        situation.settings.divide != .never && situation.settings.shardsPerGroup == 0
+            && layout.holders.count > situation.replicas && !groups.contains(where: \.isPinned)
     }
 
     /// Whether the driver created the group, and so may move shards into it or remove it.
@@ -74,6 +91,11 @@ extension Round {
         let group = groups[index]
         let step = PlacementStep(.divide, group.id)
         if let reason = lastingObstacle(toDividing: group) { return block(.bytes, "\(step.action): \(reason)") }
+        guard !group.isSplitting else {
+            // Further splits must wait, or the group might not be clean for a long time.
+            (awaitsSmallerGroups, layout.groups[index].isBusy) = (true, true)
+            return wait(.bytes, "\(step.action): \(Self.splittingText)")
+        }
         let (links, lacking) = distribute(index, bound, &sizes)
         if links.isEmpty, let reason = state.refusalOfGroup { return block(.bytes, "\(step.action): \(reason)") }
         let involved = [index] + Set(links.map(\.colocated)).ordered()
@@ -119,7 +141,8 @@ extension Round {
                 links.append((shard, colocated))
             } else if let colocated = lacking.firstIndex(where: { bound.admits(shard, to: $0) }) {
                 lacking[colocated] += bound.size(shard)
-            } else if Double(lacking.count) * bound.sizeMax < Double(Self.batchShardsMax) {
+            } else if Double(lacking.count) * max(1, bound.sizeMax * bound.shardsPerUnit) < Double(Self.batchShardsMax)
+            {
                 lacking.append(bound.size(shard))
             } else {
                 break

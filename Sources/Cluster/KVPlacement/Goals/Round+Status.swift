@@ -11,9 +11,7 @@ extension Round {
     private static let stuckAfterNanoseconds: UInt64 = 3_600_000_000_000
 
     mutating func conclude() {
-        let underWay = situation.stepsUnderWay.map { step in
-            step.explained(memory.causes[step.group]?.goal, memory.causes[step.group]?.reason)
-        }
+        let underWay = situation.stepsUnderWay.map(memory.explained)
         var status = situation.overview
         let steps = underWay + decision.steps
         status.steps = steps.map(\.report)
@@ -24,10 +22,12 @@ extension Round {
         guard status.isEnabled else { return }
         let changing = Set(steps.map(\.group))
         memory.causes = memory.causes.filter { changing.contains($0.key) }
+        if state.plannedSplit == nil { memory.splitCause = nil }
         if status.isAtRest { memory.cameToRest(now: situation.now) }
         findMissingReplicas()
         findMissingMajorities()
         findCrowdedZones()
+        findStuckSplit()
         for goal in PlacementGoal.allCases { judge(goal) }
     }
 
@@ -46,10 +46,10 @@ extension Round {
             memory.unmetSince[goal] = nil
             let isMet = !pendingGoals.contains(goal)
             let text = isMet ? remarks[goal] ?? textWhenMet(goal) : "waits for the steps that are under way"
-            return decision.status.goals.append(ClusterPlacement.Goal(goal, isMet: isMet, text))
+            return decision.status.goals.append(ClusterPlacement.Goal(goal, isMet: isMet, text + notes(on: goal)))
         }
         let text = "\(Words.count(steps.count, "step")) under way, \(waitCount) waiting"
-        decision.status.goals.append(ClusterPlacement.Goal(goal, isMet: false, text))
+        decision.status.goals.append(ClusterPlacement.Goal(goal, isMet: false, text + notes(on: goal)))
         let since =
             decision.steps.contains { $0.goal == goal } ? situation.now : memory.unmetSince[goal] ?? situation.now
         memory.unmetSince[goal] = since
@@ -58,6 +58,13 @@ extension Round {
             decision.problems[.stuck] =
                 "the placement goal '\(goal.rawValue)' has had no new step for \(Words.time(situation.now - since)): \(example)"
         }
+    }
+
+    private func notes(on goal: PlacementGoal) -> String {
+        guard goal == .bytes else { return "" }
+        let unclean = situation.observations.sizes.uncleanShards
+        let cleaning = unclean.isEmpty ? [] : ["cleaning \(Words.list("shard", unclean)) after a split"]
+        return (cleaning + splitNeeds.remarks).map { "; " + $0 }.joined()
     }
 
     private func textWhenMet(_ goal: PlacementGoal) -> String {
@@ -115,6 +122,15 @@ extension Round {
         decision.problems[.noMajority] =
             "there is no leader for \(Words.list("group", lasting.map(\.id))), so requests fail for \(Words.list("slot range", slots))."
             + " Check \(Words.list("node", nodes)). If a majority is lost for good, see 'kvctl group recover --help'"
+    }
+
+    private mutating func findStuckSplit() {
+        guard let shard = situation.state.plannedSplit?.shard, let group = splittingGroup,
+            let since = memory.leaderlessSince[group.id], situation.now - since >= Self.alarmAfterNanoseconds
+        else { return }
+        decision.problems[.stuck] =
+            "the split of shard \(shard) cannot finish, because group \(group.id) has no leader. All other splits wait"
+            + " for it. Check \(Words.list("node", situation.state.voterNodes(of: group.id)))"
     }
 
     /// Raises an alarm if a group has a majority of its voters in one zone.

@@ -13,6 +13,7 @@ extension Round {
         case .underWay: return wait(.replicas, "\(subject) the groups are divided")
         case .awaitsAgreement:
             return block(.replicas, "\(subject) you run 'kvctl placement divide' or set placement.divide to never")
+        case .done where awaitsSmallerGroups: return wait(.replicas, "\(subject) the shards are split")
         case .done: break
         }
         for (index, kept) in replicasToKeep(of: surplus) {

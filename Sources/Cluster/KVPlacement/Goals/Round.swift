@@ -26,7 +26,11 @@ struct Round {
     /// For each goal that cannot be fully met, the reason why.
     var remarks: [PlacementGoal: String] = [:]
     var division = Division.done
-    private let limitsTransfers: Bool
+    var splitNeeds = SplitNeeds()
+    /// Whether splits are about to allow smaller groups, and with them a better balance.
+    var awaitsSmallerGroups = false
+    /// False in a forecast, in which every step finishes immediately.
+    let limitsTransfers: Bool
 
     init(_ situation: Situation, _ memory: DriverMemory, limitsTransfers: Bool) {
         self.situation = situation
@@ -112,7 +116,11 @@ struct Round {
             return false
         }
         decision.steps.append(step.explained(goal, reason))
-        if command != nil { memory.causes[step.group] = (goal, reason) }
+        if let shard = step.shard {
+            memory.splitCause = (shard, reason)
+        } else if command != nil {
+            memory.causes[step.group] = (goal, reason)
+        }
         return true
     }
 

@@ -3,12 +3,18 @@ import KVService
 
 /// The state that the driver keeps between rounds.
 ///
-/// It holds only timers and explanations, so a new leader of group 0 can start without it.
+/// It holds only timers, measurements and explanations, so a new leader of group 0 can start without it.
 struct DriverMemory: Sendable {
     /// A step for which the driver tracks retries itself, because group 0 does not record its failure.
     enum Attempt: Hashable {
         case lead(GroupID, NodeID)
         case link(ShardID, from: GroupID)
+    }
+
+    /// Limits that the driver adopts when the usual sizes of shards and groups have failed to balance the nodes.
+    struct Grain: Equatable {
+        var shardWeightMax = Double.infinity
+        var groupWeightMax = Double.infinity
     }
 
     private static let firstDelayNanoseconds: UInt64 = 2_000_000_000
@@ -27,6 +33,14 @@ struct DriverMemory: Sendable {
     var leaderlessSince: [GroupID: UInt64] = [:]
     /// The groups that moved since the driver was last idle.
     var moved: Set<GroupID> = []
+    var grain = Grain()
+    /// When each shard that exceeds `placement.split_size` began to do so.
+    var oversizedSince: [ShardID: UInt64] = [:]
+    /// The reason for the split in progress, if the driver began it.
+    var splitCause: (shard: ShardID, reason: String)?
+    var loadWeights = LoadWeights()
+    /// The leaders that were recently chosen for their load, and so stay.
+    var restingLeaders: [GroupID: (node: NodeID, since: UInt64)] = [:]
     private(set) var restingSince: [GroupID: UInt64] = [:]
     private var attempts: [Attempt: (count: Int, retryAt: UInt64)] = [:]
     private var liveHolders: [NodeID] = []
@@ -35,9 +49,13 @@ struct DriverMemory: Sendable {
     ///
     /// If the set of live nodes has changed, this also ends all cooldowns and retry delays.
     mutating func beginRound(liveHolders: [NodeID], restNanoseconds: UInt64, now: UInt64) {
-        if liveHolders != self.liveHolders { endRests() }
+        if liveHolders != self.liveHolders {
+            endRests()
+            grain = Grain()
+        }
         self.liveHolders = liveHolders
         restingSince = restingSince.filter { now - $0.value < restNanoseconds }
+        restingLeaders = restingLeaders.filter { now - $0.value.since < restNanoseconds }
         attempts = attempts.filter { now < $0.value.retryAt + Self.attemptLifeNanoseconds }
         handovers = handovers.filter { now < $0.value.until }
     }
@@ -50,7 +68,22 @@ struct DriverMemory: Sendable {
         (moved, failedTargets) = ([], [:])
     }
 
-    mutating func endRests() { (restingSince, attempts) = ([:], [:]) }
+    mutating func endRests() { (restingSince, restingLeaders, attempts) = ([:], [:], [:]) }
+
+    /// The memory of a forecast, in which nothing has to wait.
+    var withoutTimers: DriverMemory {
+        var memory = DriverMemory()
+        (memory.grain, memory.loadWeights, memory.liveHolders) = (grain, loadWeights, liveHolders)
+        return memory
+    }
+
+    /// Adds the goal and the reason to a step in progress, if the driver began it.
+    func explained(_ step: PlacementStep) -> PlacementStep {
+        guard let shard = step.shard else {
+            return step.explained(causes[step.group]?.goal, causes[step.group]?.reason)
+        }
+        return splitCause?.shard == shard ? step.explained(.bytes, splitCause?.reason) : step.explained(nil, nil)
+    }
 
     /// The remaining backoff before a step may be retried, in nanoseconds; nil if it may run now.
     func delay(of attempt: Attempt, now: UInt64) -> UInt64? {

@@ -57,8 +57,15 @@ struct Layout {
         let isPinned: Bool
         var shards: [ShardID] = []
         var weight = 0.0
+        /// The group's slots, in initial shards.
+        var width = 0.0
+        /// The bytes that cleaning still has to remove from the group's shards.
+        var foreignBytes: UInt64 = 0
+        /// Whether one of the group's shards is being split, or cleaned after a split.
+        var isSplitting = false
         var bytes: UInt64 = 0
         var voters: [Int] = []
+        var learners: [Int] = []
         /// The voters that are up and have caught up.
         var fit: [Int] = []
         var leader: Int?
@@ -80,7 +87,7 @@ struct Layout {
     ///
     /// The transfer of a small group (at most `smallBytesMax`) has a weight of 1 instead.
     static let transferCost = 4
-    private static let smallBytesMax: UInt64 = 8 << 20
+    static let smallBytesMax: UInt64 = 8 << 20
 
     var hosts: [Host] = []
     var groups: [Group] = []
@@ -213,6 +220,7 @@ struct Layout {
             groupIndexes[id] = groups.count
             groups.append(Group(id: id, isPinned: state.pinnedGroups.contains(id)))
         }
+        let planned = state.plannedSplit?.shard
         for (number, owner) in (state.shardMap?.owners ?? []).enumerated() {
             let shard = ShardID(UInt32(number))
             guard let index = groupIndexes[state.moves[shard]?.target ?? owner.group] else { continue }
@@ -220,6 +228,9 @@ struct Layout {
             groups[index].shards.append(shard)
             groups[index].weight += weight
             groups[index].bytes += sizes.bytes(of: shard)
+            groups[index].width += sizes.width(of: shard)
+            groups[index].foreignBytes += sizes.foreignBytes(of: shard)
+            if shard == planned || groups[index].foreignBytes > 0 { groups[index].isSplitting = true }
             totalWeight += weight
         }
         for link in state.shardsInTransit {
@@ -243,6 +254,7 @@ struct Layout {
                 if hosts[host].isUp, report?.isFit(replica) == true { groups[index].fit.append(host) }
             } else {
                 hosts[host].bytes += groups[index].bytes
+                groups[index].learners.append(host)
             }
         }
     }

@@ -1,7 +1,12 @@
+import KVBase
+
 /// Computes each node's fair share of the data, and how small groups must be to achieve those shares.
 enum Shares {
     /// How far a node's load may be from its share, as a fraction of the share.
     static let tolerance = 0.1
+    /// The tolerance for comparisons with shares, which are computed by bisection and so are inexact.
+    static let slack = 1e-6
+    private static let leadersFactorMax = 1.25
 
     /// Returns one fraction from 0 to 1 per zone: the share of all groups that a node in that zone should host.
     ///
@@ -28,19 +33,37 @@ enum Shares {
         return sizes.map { copies($0, at: high) / Double(max($0, 1)) }
     }
 
+    /// Returns the greatest width, a power of two up to 1, with which equal shards can balance the cluster.
+    ///
+    /// A node holds a whole number of shards, so its share is rounded up or down. Both results must be within
+    /// `tolerance`. No node may have to lead over a quarter more than the mean.
+    static func shardWidthMax(shares: [Double], total: Double) -> Double {
+        func isNear(_ count: Double, within part: Double) -> Bool {
+            max((count - slack).rounded(.up) - count, count - (count + slack).rounded(.down)) <= count * part + slack
+        }
+        func fits(_ width: Double) -> Bool {
+            let led = total / width / Double(shares.count)
+            return led >= 1 && led.rounded(.up) <= led * leadersFactorMax + slack
+                && shares.allSatisfy { isNear($0 / width, within: tolerance) }
+        }
+        var width = 1.0
+        while !fits(width), total / width < Double(ShardRanges.countMax) { width /= 2 }
+        return width
+    }
+
     /// Returns the maximum weight that a group may have if the cluster is to be balanced.
     ///
     /// Groups must be small enough that every node can lead one, and can get within `tolerance` of its target load. The
     /// result is a power of two, so that groups divide evenly when the cluster grows again.
     ///
     /// The `shares` array holds each node's target load, and `total` is the weight of all shards. If `isUniform` is
-    /// true, every shard has weight 1. Larger groups are then allowed if they add up to each target load exactly.
+    /// true, every shard has density 1. Larger groups are then allowed if they add up to each target load exactly.
     static func groupWeightMax(shares: [Double], total: Double, isUniform: Bool) -> Double {
         func fits(_ weight: Double) -> Bool {
             weight * Double(shares.count) <= total
                 && shares.allSatisfy { share in
                     let groups = share / weight
-                    let isExact = isUniform && abs(groups - groups.rounded()) < 1e-6
+                    let isExact = isUniform && abs(groups - groups.rounded()) < slack
                     return isExact || weight <= share * tolerance
                 }
         }

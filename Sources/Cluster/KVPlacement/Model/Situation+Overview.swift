@@ -49,7 +49,15 @@ extension Situation {
     /// The steps that are recorded in group 0 but not finished; their explanations are not filled in.
     var stepsUnderWay: [PlacementStep] {
         let divisions = Set(state.shardsInTransit.map(\.source)).ordered().map { PlacementStep(.divide, $0) }
-        return divisions + state.groups.keys.filter(state.isChanging).ordered().flatMap(stepsUnderWay)
+        let changes = state.groups.keys.filter(state.isChanging).ordered().flatMap(stepsUnderWay)
+        return [splitUnderWay].compactMap(\.self) + divisions + changes
+    }
+
+    var splitUnderWay: PlacementStep? {
+        guard let shard = state.plannedSplit?.shard, let map = state.shardMap else { return nil }
+        var step = PlacementStep(.split, map.owner(of: shard).group)
+        step.shard = shard
+        return step
     }
 
     private func stepsUnderWay(in group: GroupID) -> [PlacementStep] {

@@ -20,6 +20,8 @@ package struct Situation: Sendable {
     package var clockToleranceMilliseconds: UInt64 = 0
     /// The members whose release lacks transactions across groups.
     package var oldNodes: [NodeID] = []
+    /// Why the feature level cannot rise to that of splits; nil if it can, or has risen.
+    package var refusalOfSplitLevel: String?
     /// Bugs that a test switched on.
     package var plantedBugs: PlantedBugs = []
 
@@ -29,6 +31,7 @@ package struct Situation: Sendable {
         self.state = state
         self.observations = observations
         self.settings = settings
+        if let ranges = state.shardMap?.ranges { self.observations.sizes.follow(ranges) }
     }
 
     /// The desired number of voters of each data group.

@@ -39,6 +39,7 @@ extension PlacementStep {
         case .drop: "drop group \(group) from \(from)"
         case .cancel: "cancel the move of group \(group) to \(to)"
         case .divide: "divide group \(group)"
+        case .split: "split \(shard.map { "shard \($0)" } ?? "a shard") of group \(group)"
         case .vote: "make \(from + to) a \(target == nil ? "learner" : "voter") of group \(group)"
         case .lead: "transfer the leadership of group \(group) from \(from) to \(to)"
         }

@@ -23,6 +23,8 @@ package struct NodeReport: Sendable, Equatable {
     package var handedGroups: [GroupID] = []
     /// The groups that the node leads, ascending.
     package var groups: [GroupReport] = []
+    /// For each shard that this node is cleaning after a split, about how many bytes it still has to remove.
+    package var foreignBytes: [ShardID: UInt64] = [:]
 
     /// Creates a report for a node that leads no groups.
     package init() {}
@@ -74,6 +76,8 @@ package struct GroupReport: Sendable, Equatable {
     package var replicas: [Replica] = []
     /// The size of each shard.
     package var shardBytes: [ShardID: UInt64] = [:]
+    /// The cost of all requests that the leader's replica has served, in reads of strings.
+    package var servedCost: UInt64 = 0
 
     /// A report without replicas or shards.
     package init(id: GroupID, leader: NodeID, term: Term) {

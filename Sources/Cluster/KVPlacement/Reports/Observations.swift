@@ -14,7 +14,8 @@ package struct Observations: Sendable {
     package private(set) var nodes: [NodeID: NodeReport] = [:]
     /// The report of each group's leader from the last round.
     package internal(set) var groups: [GroupID: GroupReport] = [:]
-    private(set) var sizes = ShardSizes()
+    var sizes = ShardSizes()
+    private(set) var loads = GroupLoads()
     /// When each unreachable node was first missed, in monotonic nanoseconds.
     package private(set) var silentSince: [NodeID: UInt64] = [:]
     private var failingSince: [Place: UInt64] = [:]
@@ -22,21 +23,23 @@ package struct Observations: Sendable {
     package init() {}
 
     /// Records one round of reports; a member without a report counts as unreachable.
-    package mutating func note(_ reports: [NodeID: NodeReport], members: [NodeID], now: UInt64) {
+    package mutating func note(_ reports: [NodeID: NodeReport], members: [NodeID], ranges: ShardRanges?, now: UInt64) {
         let (wasSilent, wasFailing) = (silentSince, failingSince)
         (nodes, groups, silentSince, failingSince) = (reports, [:], [:], [:])
         var failing: [Place] = []
+        var (bytes, foreignBytes) = ([ShardID: UInt64](), [ShardID: UInt64]())
         for node in members {
             guard let report = reports[node] else {
                 silentSince[node] = wasSilent[node] ?? now
                 continue
             }
             failing += report.stoppedGroups.map { Place(group: $0, node: node) }
+            foreignBytes.merge(report.foreignBytes, uniquingKeysWith: max)
             // A deposed leader may still report the group, so the highest term wins.
             for group in report.groups where group.term >= groups[group.id]?.term ?? 0 { groups[group.id] = group }
         }
         for group in groups.values.ordered(by: { $0.id < $1.id }) {
-            for (shard, bytes) in group.shardBytes { sizes.note(bytes, of: shard) }
+            bytes.merge(group.shardBytes) { $1 }
             // A node that lost its data can appear twice in a group: with its old, unresponsive replica and with a new
             // one. Do not count the node as failing if either replica responds.
             for replica in group.replicas
@@ -45,13 +48,22 @@ package struct Observations: Sendable {
             }
         }
         for place in failing { failingSince[place] = wasFailing[place] ?? now }
-        sizes.weigh(now: now)
+        if let ranges { sizes.follow(ranges) }
+        sizes.note(bytes: bytes, foreignBytes: foreignBytes, now: now)
+        loads.note(groups, now: now)
     }
 
     /// When the group's replica on a node stopped or became unreachable; nil if it is healthy.
     func failingSince(_ group: GroupID, on node: NodeID) -> UInt64? {
         let replica = failingSince.isEmpty ? nil : failingSince[Place(group: group, node: node)]
         return silentSince[node].map { min($0, replica ?? $0) } ?? replica
+    }
+
+    /// Lets a forecast assume that all splits have been cleaned.
+    mutating func assumeClean(_ ranges: ShardRanges) {
+        sizes.follow(ranges)
+        sizes.assumeClean()
+        for node in Array(nodes.keys) { nodes[node]?.foreignBytes = [:] }
     }
 
     /// Forgets the failures of individual replicas, except for replicas that their node reports as stopped.

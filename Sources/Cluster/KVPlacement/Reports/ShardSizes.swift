@@ -2,8 +2,9 @@ import KVBase
 
 /// Derives stable weights from shard sizes, which fluctuate with flushes and compactions.
 ///
-/// Keys are hashed, so most shards are close to the median size, and get a weight of exactly 1. Any other shard's
-/// weight is its size divided by the median. A weight changes only after it has been clearly wrong for ten minutes.
+/// A shard's weight is its width times its density. The *width* is 1 for an initial shard, and halves with each split.
+/// The *density* is the shard's bytes per slot divided by the median. Keys are hashed, so most shards are close to the
+/// median, and get a density of exactly 1. A density changes only after it has been clearly wrong for ten minutes.
 struct ShardSizes: Sendable {
     /// A period during which a shard was consistently larger, or consistently smaller, than its weight implies.
     private struct Deviation {
@@ -14,10 +15,18 @@ struct ShardSizes: Sendable {
     }
 
     private struct Shard {
-        var bytes: UInt64
-        var weight: Double?
-        /// The time at which the weight was estimated from the shard's first report; nil if the weight is 1 or has been
-        /// confirmed.
+        /// Nil until the shard is reported.
+        var bytes: UInt64?
+        var width = 1.0
+        var density: Double?
+        /// The most bytes that a replica still has to remove after a split.
+        var foreignBytes: UInt64 = 0
+        /// The upper half of the shard's last split, until a report shows that half.
+        var awaited: ShardID?
+        /// Whether the density is an unusual one from before a split, which may have divided the bytes unevenly.
+        var isDensityInherited = false
+        /// The time at which the density was estimated from the shard's first report; nil if the density is 1 or has
+        /// been confirmed.
         var guessedAt: UInt64?
         var deviation: Deviation?
     }
@@ -29,36 +38,99 @@ struct ShardSizes: Sendable {
     private static let toleratedFactor = 1.3
     private static let patienceNanoseconds: UInt64 = 600_000_000_000
 
-    private var shards: [ShardID: Shard] = [:]
+    /// Indexed by the number of the shard.
+    private var shards: [Shard] = []
 
     /// Whether all weights have been confirmed by later reports.
-    var isSettled: Bool { shards.values.allSatisfy { $0.guessedAt == nil } }
+    var isSettled: Bool { shards.allSatisfy { $0.guessedAt == nil } }
 
-    func bytes(of shard: ShardID) -> UInt64 { shards[shard]?.bytes ?? 0 }
+    /// The shards that a replica is still cleaning.
+    var uncleanShards: [Int] { shards.indices.filter { shards[$0].foreignBytes > 0 } }
 
-    func weight(of shard: ShardID) -> Double { shards[shard]?.weight ?? 1 }
+    private subscript(shard: ShardID) -> Shard { shard.rawValue < shards.count ? shards[Int(shard.rawValue)] : Shard() }
 
-    mutating func note(_ bytes: UInt64, of shard: ShardID) { shards[shard, default: Shard(bytes: bytes)].bytes = bytes }
+    func bytes(of shard: ShardID) -> UInt64 { self[shard].bytes ?? 0 }
 
-    /// Updates each shard's weight by comparing it with the shard's latest size.
-    mutating func weigh(now: UInt64) {
-        guard !shards.isEmpty else { return }
-        let median = Double(shards.values.map(\.bytes).ordered()[(shards.count - 1) / 2])
-        shards = shards.mapValues { shard in
-            Self.weighed(shard, (Double(shard.bytes) + Self.cushionBytes) / (median + Self.cushionBytes), now: now)
+    func foreignBytes(of shard: ShardID) -> UInt64 { self[shard].foreignBytes }
+
+    func width(of shard: ShardID) -> Double { self[shard].width }
+
+    func weight(of shard: ShardID) -> Double { self[shard].width * (self[shard].density ?? 1) }
+
+    /// Whether the shard was split after its latest report.
+    func isEstimated(_ shard: ShardID) -> Bool { self[shard].awaited != nil }
+
+    /// The size of the shards that make up a range; nil if the range is empty, or a size is unknown.
+    func bytes(in slots: Range<Int>, _ ranges: ShardRanges) -> UInt64? {
+        var (next, sum) = (slots.lowerBound, UInt64(0))
+        while next < slots.upperBound {
+            let shard = ranges.shard(of: Slot(rawValue: UInt16(next)))
+            guard let bytes = self[shard].bytes else { return nil }
+            (next, sum) = (ranges.slots(of: shard).upperBound, sum + bytes)
+        }
+        return slots.isEmpty ? nil : sum
+    }
+
+    /// Adds the shards of new splits; until they are reported, each half counts with half of the bytes.
+    mutating func follow(_ ranges: ShardRanges) {
+        if shards.isEmpty { shards = Array(repeating: Shard(), count: ranges.initialCount) }
+        while let split = ranges.origin(of: ShardID(UInt32(shards.count))) {
+            var half = self[split.shard]
+            half.width /= 2
+            if let bytes = half.bytes {
+                (half.bytes, half.foreignBytes, half.awaited) = (bytes / 2, max(bytes / 2, 1), split.upper)
+                half.isDensityInherited = half.density != 1
+            }
+            shards[Int(split.shard.rawValue)] = half
+            shards.append(half)
+        }
+    }
+
+    /// Records one round of reports, which may be older or newer than the shard map.
+    mutating func note(bytes: [ShardID: UInt64], foreignBytes: [ShardID: UInt64], now: UInt64) {
+        for index in shards.indices {
+            if let upper = shards[index].awaited, bytes[upper] == nil { continue }
+            let id = ShardID(UInt32(index))
+            (shards[index].awaited, shards[index].foreignBytes) = (nil, foreignBytes[id] ?? 0)
+            guard let size = bytes[id] else { continue }
+            shards[index].bytes = size
+            if shards[index].isDensityInherited, shards[index].foreignBytes == 0 {
+                shards[index] = Shard(bytes: size, width: shards[index].width)
+            }
+        }
+        weigh(now: now)
+    }
+
+    mutating func assumeClean() {
+        for index in shards.indices { (shards[index].foreignBytes, shards[index].awaited) = (0, nil) }
+    }
+
+    /// Updates each shard's density by comparing it with the shard's latest size.
+    private mutating func weigh(now: UInt64) {
+        // Scale all shards to the mean width, so that the cushion keeps its proportion to a shard's memtables.
+        let meanWidth = shards.reduce(0) { $0 + $1.width } / Double(shards.count)
+        let sizes = shards.map { shard in shard.bytes.map { Double($0) * meanWidth / shard.width + Self.cushionBytes } }
+        // Take the median over slots, which splits do not shift.
+        let known = zip(sizes, shards).compactMap { size, shard in size.map { (size: $0, width: shard.width) } }
+        var (median, remaining) = (0.0, known.reduce(0) { $0 + $1.width } / 2)
+        for shard in known.ordered(by: { $0.size < $1.size }) where remaining > 0 {
+            (median, remaining) = (shard.size, remaining - shard.width)
+        }
+        for (index, size) in sizes.enumerated() {
+            if let size { shards[index] = Self.weighed(shards[index], size / median, now: now) }
         }
     }
 
     private static func weighed(_ old: Shard, _ ratio: Double, now: UInt64) -> Shard {
         var shard = old
-        if shard.weight == nil { (shard.weight, shard.guessedAt) = (ratio, now) }
+        if shard.density == nil { (shard.density, shard.guessedAt) = (ratio, now) }
         if let guessedAt = shard.guessedAt {
-            if isClose(ratio, to: 1) { (shard.weight, shard.guessedAt) = (1, nil) }
+            if isClose(ratio, to: 1) { (shard.density, shard.guessedAt) = (1, nil) }
             if now >= guessedAt + patienceNanoseconds { shard.guessedAt = nil }
         }
         shard.deviation = nil
-        guard let weight = shard.weight, !isClose(ratio, to: weight) else { return shard }
-        var deviation = Deviation(since: now, isHeavier: ratio > weight)
+        guard let density = shard.density, !isClose(ratio, to: density) else { return shard }
+        var deviation = Deviation(since: now, isHeavier: ratio > density)
         if let earlier = old.deviation, earlier.isHeavier == deviation.isHeavier { deviation = earlier }
         deviation.sum += ratio
         deviation.count += 1
@@ -66,12 +138,12 @@ struct ShardSizes: Sendable {
             shard.deviation = deviation
         } else {
             let mean = deviation.sum / deviation.count
-            shard.weight = isClose(mean, to: 1) ? 1 : mean
+            shard.density = isClose(mean, to: 1) ? 1 : mean
         }
         return shard
     }
 
-    private static func isClose(_ ratio: Double, to weight: Double) -> Bool {
-        max(ratio, weight) <= min(ratio, weight) * toleratedFactor
+    private static func isClose(_ ratio: Double, to density: Double) -> Bool {
+        max(ratio, density) <= min(ratio, density) * toleratedFactor
     }
 }

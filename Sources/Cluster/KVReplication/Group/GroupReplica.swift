@@ -78,6 +78,8 @@ package final class GroupReplica: @unchecked Sendable {
     package private(set) var stopReason: String?
     var entryClock = EntryClock()
     var counters = ReplicaCounters()
+    /// The cost of the requests that the node has submitted to this replica as a leader, in reads of strings.
+    package var servedCost = 0
 
     /// Creates a replica that resumes from the contents of the log and the tablets.
     package init(

@@ -76,6 +76,8 @@ package struct PlacementStep: Sendable, Equatable {
         case cancel
         /// Shards go to another group on the same nodes.
         case divide
+        /// A shard's slots are cut in two, and both halves stay in the group.
+        case split
         /// The replica on the target node becomes a voter, or the replica on the source node stops being one.
         case vote
         /// `target` takes the leadership over from `source`.
@@ -89,6 +91,8 @@ package struct PlacementStep: Sendable, Equatable {
     package var goal: PlacementGoal?
     /// The group that this step affects.
     package var group: GroupID
+    /// The shard that a `split` step cuts; operators see it in the text.
+    package var shard: ShardID?
     /// The node that loses a replica, a vote or the leadership.
     package var source: NodeID?
     /// The node that gains a replica, a vote or the leadership.

@@ -23,9 +23,9 @@ package struct PlacementSettings: Sendable, Equatable {
         }
     }
 
-    /// Whether the placement driver may split a group's shards between two groups.
+    /// Whether the placement driver may divide a group's shards between two groups.
     ///
-    /// After a split, transactions across groups are slower, and a plain MSET is atomic only within each group.
+    /// Afterwards, transactions across groups are slower, and a plain MSET is atomic only within each group.
     package enum Divide: String, Sendable, CaseIterable {
         /// A group that served multi-slot requests in the last week is divided only after the operator agrees.
         case ask
@@ -40,6 +40,8 @@ package struct PlacementSettings: Sendable, Equatable {
     package var divide = Divide.ask
     /// The maximum number of shards per group; with 0, the driver creates only as many groups as balancing needs.
     package var shardsPerGroup = 0
+    /// The size above which the driver splits a shard; with 0, the driver splits no shard for any reason.
+    package var splitBytes: UInt64 = 8 << 30
     /// How long the balancer waits before it moves the same group again.
     package var restAfterMoveNanoseconds: UInt64 = 600_000_000_000
     /// How many bytes of data this node offers to hold; 0 stands for its whole disk.

@@ -26,7 +26,8 @@ package final class PlacedCluster: @unchecked Sendable {
     /// Creates a cluster with three replicas and eight shards, and waits until the placement driver is idle.
     ///
     /// Nodes are numbered from 1, and assigned to zones a, b and c round-robin. Spare hosts get the next numbers, and
-    /// stay down until `add` is called. `configure` changes each node's settings.
+    /// stay down until `add` is called. `configure` changes each node's settings. The driver splits shards only if
+    /// `configure` sets `placement.splitBytes`.
     package convenience init(
         seed: UInt64,
         nodes: Int,
@@ -56,6 +57,7 @@ package final class PlacedCluster: @unchecked Sendable {
                 settings.zone = ["a", "b", "c"][Int(host.id.rawValue - 1) % 3]
                 settings.shardCount = 8
                 settings.placement.replicas = .three
+                settings.placement.splitBytes = 0
                 settings.placement.repairAfterNanoseconds = 5_000_000_000
                 settings.placement.restAfterMoveNanoseconds = 2_000_000_000
                 configure(&settings)
