@@ -8,14 +8,28 @@ import KVStorage
 ///
 /// A split cannot be undone, so a recovery must add these splits to group 0.
 struct MissedSplits {
-    /// A half of a split, as a tablet or an entry shows it.
-    struct Half {
-        let shard: ShardID
-        let slots: Range<Int>
-        let epoch: Epoch
+    /// The slots of each shard that a tablet or an entry shows as a half of a split.
+    private var halves: [(shard: ShardID, slots: Range<Int>)] = []
+    /// The highest epoch that a tablet or an entry gives each shard.
+    private var epochs: [ShardID: Epoch] = [:]
+
+    /// Reads the tablets' marks and the unapplied entries of these data groups.
+    init(_ groups: [GroupReplica], _ log: NodeLog) throws {
+        for group in groups {
+            for hosted in group.tablets {
+                note(hosted.presentEpoch, of: hosted.shard)
+                if let slots = hosted.tablet.mark.slots { halves.append((hosted.shard, slots)) }
+            }
+            try log.forEachEntry(group.id, from: max(group.appliedIndex + 1, group.firstIndex)) { entry in
+                guard entry.kind == .commands, let order = ShardOrderEntry(entry.payload) else { return true }
+                note(order.epoch, of: order.shard)
+                if let split = entry.split { halves.append((split.upper, split.upperSlots)) }
+                return true
+            }
+        }
     }
 
-    let halves: [Half]
+    private mutating func note(_ epoch: Epoch, of shard: ShardID) { epochs[shard] = max(epochs[shard] ?? epoch, epoch) }
 
     /// The least number of shards that a map must have to describe the halves.
     var shardCountMin: Int { halves.map { Int($0.shard.rawValue) + 1 }.max() ?? 0 }
@@ -39,30 +53,9 @@ struct MissedSplits {
             }
             changed.formUnion([split.shard, split.upper])
         }
-        for half in halves {
-            guard let map = state.shardMap, map.slots(of: half.shard).upperBound <= half.slots.upperBound,
-                !changed.contains(half.shard) || half.epoch <= map.owner(of: half.shard).epoch
-            else { return nil }
-        }
-        return commands.dropLast()
-    }
-}
-
-extension MissedSplits {
-    /// Reads the tablets' marks and the unapplied entries of these data groups.
-    init(_ groups: [GroupReplica], _ log: NodeLog) throws {
-        var halves: [Half] = []
-        for group in groups {
-            halves += group.tablets.compactMap { hosted in
-                hosted.tablet.mark.slots.map { Half(shard: hosted.shard, slots: $0, epoch: hosted.presentEpoch) }
-            }
-            try log.forEachEntry(group.id, from: max(group.appliedIndex + 1, group.firstIndex)) { entry in
-                if let split = entry.split, let epoch = ShardOrderEntry(entry.payload)?.epoch {
-                    halves.append(Half(shard: split.upper, slots: split.upperSlots, epoch: epoch))
-                }
-                return true
-            }
-        }
-        self.init(halves: halves)
+        guard let map = state.shardMap else { return halves.isEmpty ? [] : nil }
+        let hasAllSplits = halves.allSatisfy { map.slots(of: $0.shard).upperBound <= $0.slots.upperBound }
+        let lacksMove = changed.contains { epochs[$0, default: Epoch(0)] > map.owner(of: $0).epoch }
+        return hasAllSplits && !lacksMove ? commands.dropLast() : nil
     }
 }
