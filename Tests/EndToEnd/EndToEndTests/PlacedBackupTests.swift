@@ -4,7 +4,7 @@ import Testing
 
 extension EndToEnd {
     @Suite struct `backups and recovery with groups on some of the nodes` {
-        private let settings = ["placement.replicas=3", "cluster.shards=8"]
+        private let settings = ["placement.replicas=3", "cluster.shards=8", "placement.split_size=0B"]
 
         @Test(.thorough) func `six nodes are saved, restored onto four, and survive the loss of two`() throws {
             let folder = try TemporaryFolder()

@@ -6,7 +6,9 @@ import Testing
 extension EndToEnd {
     @Suite struct `clients of a node that lacks the group of their key` {
         /// Three groups of three replicas on six nodes, so no node hosts every group.
-        private let threeGroups = ["cluster.shards=12", "placement.shards_per_group=4", "placement.replicas=3"]
+        private let threeGroups = [
+            "cluster.shards=12", "placement.shards_per_group=4", "placement.replicas=3", "placement.split_size=0B",
+        ]
         private let keys = (100..<160).map { "key-\($0)" }
 
         private func script(_ name: String) -> String { Programs.root.appending(path: "scripts/lib/\(name)").path }
