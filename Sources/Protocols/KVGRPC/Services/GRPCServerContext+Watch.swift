@@ -23,6 +23,9 @@ extension GRPCServerContext {
         }
     }
 
+    /// Many clients accept only 8 KiB of trailers, and replace a longer error with one of their own.
+    private static let trailerPositionBytesMax = 4_096
+
     /// Sends pages of changes until `follower` is stopped.
     ///
     /// Each write waits for flow control.
@@ -37,7 +40,7 @@ extension GRPCServerContext {
                 var message = Kv_V1_WatchResponse()
                 message.compacted.oldest = oldest
                 try await writer.write(message)
-                failure.metadata["oldest"] = oldest
+                if oldest.utf8.count <= Self.trailerPositionBytesMax { failure.metadata["oldest"] = oldest }
             }
             throw failure
         }
