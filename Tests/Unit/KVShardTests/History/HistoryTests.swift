@@ -176,7 +176,7 @@ import Testing
     private func split(_ slots: Range<Int>, at cut: Int) throws {
         var entry = EntryBuilder()
         let split = try #require(ShardSplit(ShardID(0), slots, at: cut, upper: ShardID(1)))
-        bench.epoch = bench.epoch.next
+        bench.epoch = Epoch(bench.epoch.rawValue + 1)
         entry.append(.split(split, isRepeat: false), shard: ShardID(0), epoch: bench.epoch)
         try bench.apply(entry.take())
     }

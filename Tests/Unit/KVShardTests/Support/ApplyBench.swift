@@ -18,7 +18,7 @@ struct Answer: Equatable, CustomStringConvertible {
 
 /// Builds entries and applies them to a group's shards.
 final class ApplyBench<Store: RowStore> {
-    let epoch = Epoch(1)
+    var epoch = Epoch(1)
     private(set) var applier: EntryApplier<Store>
     private(set) var index: LogIndex
     var time: UInt64 = 1000
