@@ -56,11 +56,15 @@ package struct ShardRanges: Sendable, Equatable {
         splits.dropFirst(max(0, earlierCount - initialCount)).contains { $0.shard == shard }
     }
 
-    /// Whether a tablet whose mark records `slots` has exactly the shard's slots; nil stands for an initial range.
+    /// The slots as the shard's mark records them, which is nil if no split has changed them.
+    package func markedSlots(of shard: ShardID) -> Range<Int>? {
+        let (number, slots) = (Int(shard.rawValue), slots(of: shard))
+        return slots == number * Slot.count / initialCount..<(number + 1) * Slot.count / initialCount ? nil : slots
+    }
+
+    /// Whether a tablet whose mark records `slots` has exactly the slots of a known shard.
     package func matches(_ slots: Range<Int>?, of shard: ShardID) -> Bool {
-        let number = Int(shard.rawValue)
-        guard number < count else { return false }
-        return ranges[number] == slots ?? number * Slot.count / initialCount..<(number + 1) * Slot.count / initialCount
+        shard.rawValue < count && slots == markedSlots(of: shard)
     }
 
     /// The split whose upper half would begin at `cut`; nil if a shard already begins there, or there are too many.

@@ -21,6 +21,7 @@ package struct ShardHolding: Sendable, Equatable {
 /// - The group owns the shard, and its tablet predates the shard's arrival: `adopt`.
 /// - The group owns the shard, and its tablet has an older epoch: `resume`.
 /// - The group serves the shard, and a move has started: `freeze`.
+/// - The group serves the shard, and a split is planned; or the group has lost a split in a recovery: `split`.
 /// - Another group owns the shard and has stored it, and the frozen tablet still has data: `release`.
 ///
 /// The decision is stateless, so a new leader continues where the last one stopped. A stale view of group 0 is
@@ -34,6 +35,8 @@ package enum ShardCourse: Sendable, Equatable {
     case freeze(Epoch)
     /// Delete the tablet that was frozen at this epoch; a majority of the new owner's replicas has the shard now.
     case release(Epoch)
+    /// Split the shard; both halves get this epoch.
+    case split(ShardSplit, Epoch, isRepeat: Bool)
 }
 
 extension ControllerState {
@@ -49,7 +52,14 @@ extension ControllerState {
     ) -> ShardCourse? {
         guard let shardMap, shard.rawValue < shardMap.shardCount else { return nil }
         let owner = shardMap.owner(of: shard)
+        if let holding, holding.epoch < owner.epoch, let lost = lostSplit(of: shard, in: group, holding) { return lost }
         guard owner.group == group else {
+            // A recovery may have lost the freeze of a shard that has since settled in another group.
+            if let holding, !holding.isFrozen, recoveries[group] != nil, let epoch = arrivals[shard]?.epoch,
+                holding.epoch < epoch, isSettled(shard, epoch)
+            {
+                return .freeze(epoch)
+            }
             // Keep the data if the tablet's epoch is newer than the shard map's: the map is then outdated.
             guard let holding, holding.isFrozen, !holding.isReleased, holding.epoch <= owner.epoch, isSafe else {
                 return nil
@@ -59,13 +69,35 @@ extension ControllerState {
         if let arrival = arrivals[shard], arrival.epoch > holding?.epoch ?? Epoch(0) { return .adopt(arrival) }
         guard let holding else { return nil }
         if holding.epoch < owner.epoch { return .resume(owner.epoch, since: arrivals[shard]?.epoch ?? Epoch(1)) }
+        if let split = plannedSplit, split.shard == shard, holding.epoch == owner.epoch {
+            return .split(split, owner.epoch.next, isRepeat: false)
+        }
         guard let move = moves[shard], !holding.isFrozen, holding.epoch == owner.epoch, movingShards.contains(shard)
         else { return nil }
         return .freeze(move.epoch)
     }
 
-    /// Whether any shard move was ever planned; a finished or aborted move shows as an epoch above 1.
-    package var hasMoves: Bool { !moves.isEmpty || shardMap?.owners.contains { $0.epoch > Epoch(1) } == true }
+    /// The first split that the group has made of a shard, but that its tablet lacks.
+    private func lostSplit(of shard: ShardID, in group: GroupID, _ holding: ShardHolding) -> ShardCourse? {
+        for split in shardMap?.ranges.splits ?? [] where split.shard == shard && !holding.isReleased {
+            guard let first = firstOwners[split.upper], first.group == group, first.epoch > holding.epoch else {
+                continue
+            }
+            let mustAdoptFirst = arrivals[shard].map { $0.epoch > holding.epoch && $0.epoch < first.epoch } == true
+            return mustAdoptFirst ? nil : .split(split, first.epoch, isRepeat: true)
+        }
+        return nil
+    }
+
+    /// The shard from which `group` has split off `shard`; nil if the shard began elsewhere.
+    package func parent(of shard: ShardID, in group: GroupID) -> ShardID? {
+        firstOwners[shard]?.group == group ? shardMap?.ranges.origin(of: shard)?.shard : nil
+    }
+
+    /// Whether any move or split was ever planned; one that has ended shows as an epoch above 1.
+    package var hasMoves: Bool {
+        !moves.isEmpty || plannedCut != nil || shardMap?.owners.contains { $0.epoch > Epoch(1) } == true
+    }
 
     /// Whether the shard's move at `epoch` is complete: a majority of the target group has stored the shard.
     package func isSettled(_ shard: ShardID, _ epoch: Epoch) -> Bool {

@@ -215,6 +215,7 @@ private struct ShardModel {
             } ?? false
         guard let next = view.course(of: shard, in: group, holding: held?.holding, isSafe: isSafe) else { return }
         switch next {
+        case .split: Issue.record("no split was planned")
         case .freeze(let epoch):
             guard let held, !held.holding.isFrozen, epoch > held.holding.epoch else { return }
             tablets[group]?.holding = ShardHolding(epoch: epoch, isFrozen: true)

@@ -77,6 +77,16 @@ final class FakeAdmin: AdminService, ShardAdministration {
         )
     }
 
+    func split(
+        _ shard: ShardID,
+        isDryRun: Bool,
+        completion: @escaping @Sendable (Result<ShardSplit, ServiceError>) -> Void
+    ) {
+        note("split \(shard) \(isDryRun)")
+        let split = ShardSplit(shard, 0..<8192, at: 4096, upper: ShardID(16))
+        completion(refusal.map { .failure($0) } ?? split.map { .success($0) } ?? .failure(ServiceError(.notFound, "")))
+    }
+
     func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void) {
         note("stop \(force)")
         completion(refusal)

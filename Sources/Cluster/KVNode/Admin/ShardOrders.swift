@@ -7,7 +7,7 @@ import KVRequests
 import KVService
 import Logging
 
-/// Checks administrators' requests to add groups or move shards, and logs them in group 0 for `ShardMover`.
+/// Checks administrators' requests to add groups, or to move or split shards, and logs them in group 0.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ShardOrders: @unchecked Sendable {
@@ -54,7 +54,8 @@ final class ShardOrders: @unchecked Sendable {
     func shards(completion: @escaping @Sendable (Result<ClusterShards, ServiceError>) -> Void) {
         home.perform { [self] in
             if let retirement = lifecycle.retirement, lifecycle.isRemoved { return completion(.failure(retirement)) }
-            let (map, state) = (cluster.shardMap, controller.state)
+            // Show a split only once group 0 has it, because the next command could be refused until then.
+            let (map, state) = (controller.state.shardMap ?? cluster.shardMap, controller.state)
             let shards = (0..<map.shardCount).map { number in
                 let shard = ShardID(UInt32(number))
                 let owner = map.owner(of: shard)
@@ -156,6 +157,43 @@ final class ShardOrders: @unchecked Sendable {
         }
     }
 
+    func split(
+        _ shard: ShardID,
+        isDryRun: Bool,
+        completion: @escaping @Sendable (Result<ShardSplit, ServiceError>) -> Void
+    ) {
+        whenReadyForShardOrder { [self] in
+            do throws(ServiceError) {
+                let (control, state) = (try controllerClient.controllerForOrders(), controller.state)
+                try requireKnown(shard)
+                if let split = state.plannedSplit, split.shard == shard { return completion(.success(split)) }
+                let refusal = state.refusalOfSplit(shard)
+                guard refusal == nil, let split = state.middleSplit(of: shard) else {
+                    throw ServiceError(.conflict, refusal ?? "shard \(shard) cannot be split")
+                }
+                // A plan cannot be cancelled, and holds up all other splits.
+                let group = cluster.shardMap.owner(of: shard).group
+                guard leaders.reachableLeader(of: group) != nil else { throw leaders.noLeaderError(of: group) }
+                let level = UInt32(FeatureLevel.splits)
+                let rise = state.featureLevel < level ? try cluster.rise(to: level, for: "splitting shards") : nil
+                guard !isDryRun else { return completion(.success(split)) }
+                if let rise { control.proposeControl(rise.encoded) }
+                log.notice("splitting a shard", metadata: ["shard": "\(shard)", "slot": "\(split.cut)"])
+                controllerClient.order(.splitPlanned(shard, cut: split.cut), control) {
+                    completion($0.map { .failure($0) } ?? .success(split))
+                }
+            } catch {
+                completion(.failure(error))
+            }
+        }
+    }
+
+    private func requireKnown(_ shard: ShardID) throws(ServiceError) {
+        let count = controller.state.shardMap?.shardCount ?? 0
+        guard shard.rawValue >= count else { return }
+        throw ServiceError(.notFound, "there is no shard \(shard); shards are 0 to \(count - 1)")
+    }
+
     /// Runs `body` on the home scheduler, after refreshing the reports about groups with no replica on this node.
     private func whenReadyForShardOrder(_ body: @escaping @Sendable () -> Void) {
         home.perform { [self] in
@@ -202,9 +240,7 @@ final class ShardOrders: @unchecked Sendable {
         let spreads: [(among: Set<GroupID>, over: Set<GroupID>)]
         switch change {
         case .move(let shard, let group):
-            guard shard.rawValue < map.shardCount else {
-                throw ServiceError(.notFound, "there is no shard \(shard); shards are 0 to \(map.shardCount - 1)")
-            }
+            try requireKnown(shard)
             try check(group)
             let owner = map.owner(of: shard).group
             if let under = state.moves[shard] {

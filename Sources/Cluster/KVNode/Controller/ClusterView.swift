@@ -3,6 +3,7 @@ import KVController
 import KVReplication
 import KVRequests
 import KVShard
+import KVStorage
 import KVTransport
 import Synchronization
 
@@ -17,6 +18,8 @@ final class ClusterView: @unchecked Sendable {
     private let peers: Peers
 
     /// The shard map stored in group 0, or the configured map until group 0 is initialized.
+    ///
+    /// It includes a planned split once a local replica has applied it, so that serving need not wait for group 0.
     private(set) var shardMap: ShardMap {
         didSet { servingGroups = Set(shardMap.owners.map(\.group)) }
     }
@@ -122,15 +125,39 @@ final class ClusterView: @unchecked Sendable {
     /// Updates `shardMap` and `holders` from group 0's state.
     func followPlacements() {
         let state = controller.state
+        let knownCount = shardMap.shardCount
         shardMap = state.shardMap ?? shardMap
+        if let split = state.plannedSplit, knownCount > shardMap.shardCount || unreportedSplit != nil {
+            shardMap.split(at: split.cut)
+        }
         routesByPlacement = state.placement != nil || groups[GroupID(1)] == nil
         holders = routesByPlacement ? GroupHolders(state, seenFrom: settings.node) : GroupHolders()
+    }
+
+    /// The planned split, if a replica on this node has applied it.
+    var unreportedSplit: ShardSplit? {
+        guard let split = controller.state.plannedSplit, let map = controller.state.shardMap else { return nil }
+        let lower = groups[map.owner(of: split.shard).group]?.tablet(of: split.shard)
+        return lower?.tablet.mark.slots.map { $0.upperBound <= split.cut } == true ? split : nil
+    }
+
+    /// Whether `shardMap` gives the shards that a replica serves the slots that their tablets have.
+    func knowsRanges(of group: GroupReplica) -> Bool {
+        group.tablets.allSatisfy { hosted in
+            hosted.isFrozen || owner(of: hosted.shard)?.group != group.id
+                || shardMap.ranges.matches(hosted.tablet.mark.slots, of: hosted.shard)
+        }
+    }
+
+    /// The owner of a shard; nil if the shard comes from a split that this node does not know yet.
+    func owner(of shard: ShardID) -> ShardMap.Owner? {
+        shard.rawValue < shardMap.shardCount ? shardMap.owner(of: shard) : nil
     }
 
     /// Whether the group is needed to serve requests, because it is group 0 or owns a shard.
     func isServing(_ group: GroupID) -> Bool { group == .controller || servingGroups.contains(group) }
 
-    var allShards: [ShardID] { (0..<shardMap.shardCount).map { ShardID(UInt32($0)) } }
+    var allShards: [ShardID] { shardMap.ranges.shards }
 
     func group(of key: [UInt8]) -> GroupID { shardMap.owner(of: shardMap.shard(of: Slot(key: key))).group }
 

@@ -6,11 +6,12 @@ import KVRequests
 import KVStorage
 import Logging
 
-/// Carries out the shard moves that group 0 has planned.
+/// Carries out the moves and splits of shards that group 0 has planned.
 ///
 /// - The source group's leader freezes the shard, resumes it if the move is aborted, and finally releases its data.
 /// - The target group's leader has its replicas adopt the shard.
 /// - Group 0 changes the owner or aborts the move.
+/// - For a split, the owner's leader logs one entry, and then reports to group 0.
 ///
 /// Only timers are kept in memory between steps, so any leader can resume a move. The decision to finish or abort takes
 /// effect when group 0 has logged it. See docs/design/core.md, "Moving shards".
@@ -81,6 +82,7 @@ final class ShardMover: @unchecked Sendable {
             if isPlaced ? awaitingAgreement.contains(group.id) : isBusy { group.compareSoon() }
         }
         judgeMoves(state, map)
+        if reportSplit(map) { isBusy = true }
         groups.mayHaveMovingShards = isBusy
     }
 
@@ -103,6 +105,12 @@ final class ShardMover: @unchecked Sendable {
                 // Keep the shard unfrozen, and therefore available, until the target group has a leader.
                 if state.placement != nil, let move = state.moves[shard], !canReceiveShard(move.target) { continue }
             }
+            // Linking needs a flush, and the group would stand still until there is room for it.
+            if case .split(_, let epoch, isRepeat: false) = next, let tablet {
+                guard isFlushed(tablet, group, ahead: epoch), !group.isStorageBehind, !group.refusesWrites else {
+                    continue
+                }
+            }
             if mayPropose, propose(next, shard, group, owner: map.owner(of: shard).group) { mayPropose = false }
         }
         return hasStep
@@ -112,6 +120,8 @@ final class ShardMover: @unchecked Sendable {
     private func propose(_ next: ShardCourse, _ shard: ShardID, _ group: GroupReplica, owner: GroupID) -> Bool {
         switch next {
         case .freeze(let epoch): guard group.propose(.freeze, shard: shard, epoch: epoch) else { return false }
+        case .split(let split, let epoch, let isRepeat):
+            guard group.propose(.split(split, isRepeat: isRepeat), shard: shard, epoch: epoch) else { return false }
         case .resume(let epoch, let since): group.propose(.resume(since: since), shard: shard, epoch: epoch)
         case .adopt(let arrival):
             let order = ShardOrder.adopt(
@@ -128,14 +138,13 @@ final class ShardMover: @unchecked Sendable {
             group.propose(.release(to: owner), shard: shard, epoch: epoch)
         }
         log.info(
-            "proposed the next step of a shard move",
+            "proposed the next step of a shard move or split",
             metadata: ["shard": "\(shard)", "group": "\(group.id)", "next": "\(next)"]
         )
         return true
     }
 
-    /// Flushes a tablet once before the shard is frozen; returns true when the flush has finished or has taken too
-    /// long.
+    /// Flushes a tablet once before a freeze or a split; returns true when the flush has finished or has taken too long.
     private func isFlushed(_ hosted: HostedTablet, _ group: GroupReplica, ahead epoch: Epoch) -> Bool {
         let step = moving.flushStep(
             hosted.shard,
@@ -188,6 +197,15 @@ final class ShardMover: @unchecked Sendable {
     }
 
     // MARK: Verdicts
+
+    /// Tells group 0 if a leader on this node has applied the planned split; returns whether it has.
+    private func reportSplit(_ map: ShardMap) -> Bool {
+        guard let split = cluster.unreportedSplit, groups[map.owner(of: split.shard).group]?.isLeader == true else {
+            return false
+        }
+        controllerClient.tellController(.shardSplit(cut: split.cut))
+        return true
+    }
 
     /// Decides whether to finish or abort each running move, and reports the shards that have settled.
     private func judgeMoves(_ state: ControllerState, _ map: ShardMap) {

@@ -152,7 +152,7 @@ final class Alarms: @unchecked Sendable {
                 found.append((.cleaningPaused, text))
             }
             if let problem = group.adoptionProblem {
-                let text = "group \(group.id) cannot take over a shard and will retry: \(problem)"
+                let text = "group \(group.id) cannot take over or split a shard and will retry: \(problem)"
                 found.append((.tabletFailing, text))
             }
         }

@@ -164,7 +164,7 @@ final class StatusReporter: @unchecked Sendable {
     /// The group's shards, excluding any that the local replica has not adopted yet.
     private func shards(heldBy group: GroupReplica) -> [ShardID] {
         group.tablets.filter { hosted in
-            let owner = cluster.shardMap.owner(of: hosted.shard)
+            guard let owner = cluster.owner(of: hosted.shard) else { return false }
             return owner.group == group.id && hosted.presentEpoch >= owner.epoch
         }.map(\.shard)
     }

@@ -61,6 +61,12 @@ extension Node: AdminService, AccessAdministration, BackupService, GroupRecovery
         completion: @escaping @Sendable (Result<[ShardReassignment], ServiceError>) -> Void
     ) { shardOrders.place(change, isDryRun: isDryRun, completion: completion) }
 
+    package func split(
+        _ shard: ShardID,
+        isDryRun: Bool,
+        completion: @escaping @Sendable (Result<ShardSplit, ServiceError>) -> Void
+    ) { shardOrders.split(shard, isDryRun: isDryRun, completion: completion) }
+
     package func beginBackup(
         _ consistency: BackupConsistency,
         of wanted: [GroupID]?,

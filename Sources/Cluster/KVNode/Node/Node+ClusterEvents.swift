@@ -1,4 +1,5 @@
 import KVBase
+import KVReplication
 
 // Notifies the node's components when group 0's state or a group's leader changes.
 
@@ -27,11 +28,21 @@ extension Node {
         cluster.followPlacements()
         leaders.announceLeaders()
         if cluster.shardMap != former { waitServer.dismissMisplacedWaiters() }
+        if cluster.shardMap.shardCount != former.shardCount {
+            // Defer this, because an entry is being applied.
+            home.execute { [weak self] in self?.rangesChanged() }
+        }
         guard cluster.routesByPlacement, cluster.shardMap != former else { return }
         for (old, new) in zip(former.owners, cluster.shardMap.owners) where old.group != new.group {
             router.expectRefusals(from: old.group)
         }
         router.retryWaiting()
+    }
+
+    private func rangesChanged() {
+        for group in groups.sorted { group.resumeAfterSplit() }
+        router.retryHeld()
+        turnEnd.ask()
     }
 
     func noteClaims(_ claims: LeaderClaims, of node: NodeID) {

@@ -72,6 +72,13 @@ extension Node: GroupObserver {
 
     package var shardLocator: ShardLocator? { cluster.shardLocator }
 
+    package func shardWasSplit(in group: GroupReplica) {
+        groups.mayHaveMovingShards = true
+        placementsChanged()
+    }
+
+    package func knowsRanges(of group: GroupReplica) -> Bool { cluster.knowsRanges(of: group) }
+
     package var mayHaveRounds: Bool {
         cluster.featureLevel >= FeatureLevel.transactions && controller.state.hasFurtherGroups
     }

@@ -123,7 +123,7 @@ final class Handshakes: @unchecked Sendable {
         let state = controller.state
         var answer = JoinAnswer(
             cluster: identity.cluster,
-            shardCount: cluster.shardMap.shardCount,
+            shardCount: cluster.shardMap.ranges.initialCount,
             state: .unknown,
             text: "",
             members: state.nodes.ordered { $0.key < $1.key }.map {

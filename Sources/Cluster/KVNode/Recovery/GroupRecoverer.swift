@@ -142,16 +142,21 @@ final class GroupRecoverer: @unchecked Sendable {
     private func condition(of group: GroupReplica) -> SurvivingReplica.Condition {
         if group.stopReason != nil { return .stopped }
         if group.isLeader { return .leading }
-        let hasAllShards = cluster.shardMap.shards(of: group.id).allSatisfy { shard in
-            let tablet = group.tablet(of: shard)
-            guard let arrival = controller.state.arrivals[shard], arrival.epoch > tablet?.presentEpoch ?? Epoch(0)
-            else {
-                return tablet?.isReleased == false
-            }
+        let hasAllShards = cluster.shardMap.shards(of: group.id).allSatisfy { hasData(of: $0, in: group) }
+        return hasAllShards && group.quarantine == nil ? .usable : .incomplete
+    }
+
+    private func hasData(of shard: ShardID, in group: GroupReplica) -> Bool {
+        let (state, tablet) = (controller.state, group.tablet(of: shard))
+        if let arrival = state.arrivals[shard], arrival.epoch > tablet?.presentEpoch ?? Epoch(0),
+            cluster.shardMap.owner(of: shard).group == group.id
+        {
             // The replica has yet to adopt the shard, which it can do only from this node's frozen copy.
             if case .ready = shardMover.source(of: shard, arrival.epoch, in: arrival.source) { return true }
             return false
         }
-        return hasAllShards && group.quarantine == nil ? .usable : .incomplete
+        if let tablet { return !tablet.isReleased }
+        // The replica has missed a split, which it can repeat.
+        return state.parent(of: shard, in: group.id).map { hasData(of: $0, in: group) } ?? false
     }
 }

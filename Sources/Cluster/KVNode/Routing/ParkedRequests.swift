@@ -37,10 +37,12 @@ struct ParkedRequests {
         }
     }
 
-    /// Whether any requests are waiting for this shard.
+    /// Whether any writes are waiting for this shard.
     ///
     /// If so, later requests must queue behind them.
     func holds(_ shard: ShardID) -> Bool { heldShards.contains(shard) }
+
+    var holdsAnyShard: Bool { !heldShards.isEmpty }
 
     /// Whether requests wait for the leader of this group.
     func awaitsLeader(of group: GroupID) -> Bool { awaitedGroups.contains(group) }
@@ -56,7 +58,7 @@ struct ParkedRequests {
         until: UInt64
     ) -> Bool {
         guard withQueue(cause, { $0.add(bytes, item: item, origin: origin, until: until) }) else { return false }
-        if cause == .shard { heldShards.insert(shard) }
+        if cause == .shard, item.isWrite { heldShards.insert(shard) }
         if cause == .leader { awaitedGroups.insert(group) }
         return true
     }

@@ -45,12 +45,12 @@ final class RequestParking: @unchecked Sendable {
         return parked.add(bytes, item: item, origin: origin, shard: shard, group: group, for: cause, until: until)
     }
 
-    /// Whether a request must queue behind other requests that are waiting for a shard.
+    /// Whether a request must queue behind writes that are waiting for a shard.
     ///
-    /// If there is only one data group, a request waiting for any shard blocks all shards. This keeps the requests of
+    /// If there is only one data group, a write waiting for any shard blocks all shards. This keeps the requests of
     /// one transaction together.
     func hasQueue(_ shard: ShardID) -> Bool {
-        controller.state.hasFurtherGroups ? parked.holds(shard) : parkedCount(.shard) > 0
+        controller.state.hasFurtherGroups ? parked.holds(shard) : parked.holdsAnyShard
     }
 
     /// Removes and returns all requests in a queue, so that they can be retried.
@@ -134,7 +134,7 @@ final class RequestParking: @unchecked Sendable {
 
 extension ServiceError {
     static func shardIsMoving(_ shard: ShardID) -> ServiceError {
-        ServiceError(.moving, "shard \(shard) is moving to another group; try again")
+        ServiceError(.moving, "shard \(shard) is moving to another group or being split; try again")
     }
 }
 

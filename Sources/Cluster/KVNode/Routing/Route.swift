@@ -58,7 +58,7 @@ enum Route: Equatable {
         var wantsRedirect = false
         /// Whether this node leads the group but cannot serve the shard, because the shard is leaving or arriving.
         var isShardFrozen = false
-        /// Whether earlier requests wait for the same shard.
+        /// Whether earlier writes wait for the same shard.
         var hasShardQueue = false
         /// Whether earlier requests are waiting for a leader; with placement on, only the same group's requests count.
         var hasLeaderQueue = false

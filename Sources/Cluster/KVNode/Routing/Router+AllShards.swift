@@ -35,12 +35,9 @@ extension Router {
         _ request: ShardRequest,
         _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
-        var batch = RequestBatch()
-        for number in 0..<cluster.shardMap.shardCount {
-            let first = cluster.shardMap.slots(of: ShardID(UInt32(number))).lowerBound
-            request.add(to: &batch, Slot(rawValue: UInt16(first)), tag: UInt64(number))
-        }
-        if request.clears { batch.joinLast(cluster.shardMap.shardCount) }
-        route(batch, to: ShardReplies(count: cluster.shardMap.shardCount, completion))
+        var starts = Set(cluster.allShards.map { cluster.shardMap.slots(of: $0).lowerBound })
+        // If the planned split comes first, both halves are still cleared in one entry.
+        if request.clears, let split = controller.state.plannedSplit { starts.insert(split.cut) }
+        SlotCoverage.send(request, toShardsAt: starts.ordered(), through: self, completion)
     }
 }

@@ -332,9 +332,12 @@ final class Router: @unchecked Sendable {
     }
 
     /// Whether the local leader cannot serve one of its group's shards, because the shard is moving.
+    ///
+    /// During a split, the leader keeps the writes itself, so that joined writes stay together.
     func isHeld(_ shard: ShardID, _ epoch: Epoch, _ group: GroupID) -> Bool {
         groups.mayHaveMovingShards && groups.shardMachine(of: group)?.serves(shard, epoch) != true
             && !settings.plantedBugs.contains(.writesFrozenShard)
+            && groups[group].map { $0.isPausedForSplit && !cluster.knowsRanges(of: $0) } != true
     }
 
     /// Retries the requests that wait for a shard.

@@ -94,13 +94,27 @@ final class Scans: @unchecked Sendable {
         censusPrefix: [UInt8]? = nil,
         _ consistency: Consistency,
         in slots: SlotSet?,
+        until deadline: UInt64? = nil,
         _ completion: @escaping FindingsCompletion
     ) {
         home.perform { [self] in
-            let shards = cluster.allShards.filter { slots?.overlaps(cluster.shardMap.slots(of: $0)) ?? true }
-            let query = ShardQuery(scan: scan, consistency: consistency, shards: shards, censusPrefix: censusPrefix)
-            guard cluster.routesByPlacement else { return read(query, pinAllShards, completion) }
-            ScatteredQuery(query, at: self, completion).beginRound()
+            let ranges = cluster.shardMap.ranges
+            let shards = ranges.shards.filter { slots?.overlaps(ranges.slots(of: $0)) ?? true }
+            var query = ShardQuery(scan: scan, consistency: consistency, shards: shards, censusPrefix: censusPrefix)
+            for shard in shards { query.markedSlots[shard] = ranges.markedSlots(of: shard) }
+            let deadline = deadline ?? clock.monotonicNanoseconds + settings.shardWaitNanoseconds
+            // After a split, start over with the new shards.
+            let finish: FindingsCompletion = { [self] result in
+                guard case .failure(let error) = result, error.code == .moving else { return completion(result) }
+                _ = home.schedule(afterNanoseconds: ScatteredQuery.retryNanoseconds) { [self] in
+                    guard clock.monotonicNanoseconds < deadline || cluster.shardMap.shardCount != ranges.count else {
+                        return completion(result)
+                    }
+                    self.query(scan, censusPrefix: censusPrefix, consistency, in: slots, until: deadline, completion)
+                }
+            }
+            guard cluster.routesByPlacement else { return read(query, pinAllShards, finish) }
+            ScatteredQuery(query, at: self, finish).beginRound()
         }
     }
 
@@ -164,6 +178,13 @@ final class Scans: @unchecked Sendable {
         }
     }
 
+    /// Whether a tablet has exactly the slots that the query's sender expects, and is not moving away.
+    private func canAnswer(_ query: ShardQuery, from shard: PinnedShard<Tablet>) -> Bool {
+        !shard.mark.flags.contains(.frozen)
+            && (shard.mark.slots == query.markedSlots[shard.shard]
+                || settings.plantedBugs.contains(.coversByShardNumber))
+    }
+
     // MARK: With placement
 
     /// Pins the requested shards, skipping any that this node cannot serve.
@@ -179,7 +200,7 @@ final class Scans: @unchecked Sendable {
         let pin: ParallelBarriers.Completion = { [self] passed, failure in
             let found = passed.filter(cluster.mayRead).flatMap { group in
                 pinShards(of: group).filter {
-                    wanted.contains($0.shard) && !$0.mark.flags.contains(.frozen)
+                    wanted.contains($0.shard) && canAnswer(query, from: $0)
                         && cluster.shardMap.owner(of: $0.shard) == .init(group: group.id, epoch: $0.mark.epoch)
                 }
             }
@@ -194,11 +215,12 @@ final class Scans: @unchecked Sendable {
     private func pinAllShards(_ query: ShardQuery, _ completion: @escaping @Sendable (Pinned) -> Void) {
         // Wait for a barrier in every data group, because a lagging replica may not know that a shard has moved away.
         groups.barrier(query.consistency == .stale ? [] : groups.data) { [self] error in
-            completion(error.map { .failure($0) } ?? pinNewestTablets(of: Set(query.shards)))
+            completion(error.map { .failure($0) } ?? pinNewestTablets(for: query))
         }
     }
 
-    private func pinNewestTablets(of wanted: Set<ShardID>) -> Pinned {
+    private func pinNewestTablets(for query: ShardQuery) -> Pinned {
+        let wanted = Set(query.shards)
         func rank(_ mark: TabletMark) -> (UInt64, Int) { (mark.epoch.rawValue, mark.flags.contains(.frozen) ? 0 : 1) }
         var newest: [ShardID: PinnedShard<Tablet>] = [:]
         for group in groups.data {
@@ -212,7 +234,7 @@ final class Scans: @unchecked Sendable {
             }
         }
         // Skip frozen tablets. The shard's new group may have newer writes, and its tablet may not be on this node yet.
-        let serving = newest.values.filter { !$0.mark.flags.contains(.frozen) }.ordered { $0.shard < $1.shard }
+        let serving = newest.values.filter { canAnswer(query, from: $0) }.ordered { $0.shard < $1.shard }
         guard serving.count == wanted.count else {
             let text = "node \(settings.node) does not hold every shard now, since some are moving; try again"
             return .failure(ServiceError(.moving, text))

@@ -8,7 +8,7 @@ import KVRequests
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ScatteredQuery: @unchecked Sendable {
-    private static let retryNanoseconds: UInt64 = 10_000_000
+    static let retryNanoseconds: UInt64 = 10_000_000
     /// How long to wait for any response from a node before retrying the request.
     ///
     /// A node that is still working on the request sends a keepalive every second.
@@ -98,6 +98,9 @@ final class ScatteredQuery: @unchecked Sendable {
 
     private func endRound() {
         guard let shard = missing.min() else { return finish() }
+        guard missing.allSatisfy({ scans.cluster.shardMap.ranges.matches(query.markedSlots[$0], of: $0) }) else {
+            return completion(.failure(.shardIsMoving(shard)))
+        }
         let now = scans.clock.monotonicNanoseconds
         let deadline = deadline ?? now + scans.settings.shardWaitNanoseconds
         self.deadline = deadline

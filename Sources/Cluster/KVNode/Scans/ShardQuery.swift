@@ -14,6 +14,8 @@ struct ShardQuery: Sendable, Equatable {
     ///
     /// If nil, the query asks for a single total, which nodes of earlier versions also support.
     var censusPrefix: [UInt8]?
+    /// The slots that the sender expects of those shards that it knows to be split.
+    var markedSlots: [ShardID: Range<Int>] = [:]
 
     /// How long the query may continue to treat an expired key as live, in milliseconds.
     ///
@@ -27,6 +29,7 @@ struct ShardQuery: Sendable, Equatable {
     /// hashing spreads keys evenly.
     func part(_ some: [ShardID], isShortened: Bool) -> ShardQuery {
         var part = ShardQuery(scan: scan, consistency: consistency, shards: some, censusPrefix: censusPrefix)
+        for shard in some { part.markedSlots[shard] = markedSlots[shard] }
         if isShortened { part.scan?.limit = min(limit, limit * some.count / shards.count * 5 / 4 + 32) }
         return part
     }

@@ -19,9 +19,14 @@ extension ShardQuery {
         static let census = Flags(rawValue: 16)
     }
 
+    /// Added to the consistency if `markedSlots` follows the shards.
+    private static let hasSlots: UInt8 = 128
+
     var encoded: [UInt8] {
-        var bytes = [consistency.rawValue]
+        var bytes = [consistency.rawValue | (markedSlots.isEmpty ? 0 : Self.hasSlots)]
         bytes.append(shards: shards)
+        if !markedSlots.isEmpty { bytes.append(shards: markedSlots.keys.ordered()) }
+        for (_, slots) in markedSlots.ordered(by: { $0.key < $1.key }) { bytes.append(slotRange: slots) }
         if let censusPrefix {
             bytes.append(Flags.census.rawValue)
             bytes.append(lengthPrefixed: censusPrefix)
@@ -43,10 +48,14 @@ extension ShardQuery {
     init(decoding payload: [UInt8]) throws(DecodingError) { self = try ByteReader.decode(payload, Self.read) }
 
     private static func read(_ reader: inout ByteReader) throws(DecodingError) -> ShardQuery {
-        guard let consistency = Consistency(rawValue: try reader.readByte()) else {
+        let first = try reader.readByte()
+        guard let consistency = Consistency(rawValue: first & ~hasSlots) else {
             throw .invalid(offset: 0, what: "an unknown consistency")
         }
         var query = ShardQuery(scan: nil, consistency: consistency, shards: try reader.readShards())
+        if first & hasSlots != 0 {
+            for shard in try reader.readShards() { query.markedSlots[shard] = try reader.readSlotRange() }
+        }
         let flags = Flags(rawValue: try reader.readByte())
         if flags == .census { query.censusPrefix = Array(try reader.readLengthPrefixed()) }
         if flags.isEmpty || flags == .census { return query }

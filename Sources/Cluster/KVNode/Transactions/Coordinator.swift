@@ -147,7 +147,9 @@ final class Coordinator {
         let jobs = queue.takeRound(for: work) { $0.deadline > now && canRun($0) }
         guard !jobs.isEmpty else { return }
         id.counter += 1
-        let round = Round(id, jobs, work, host, calls, canRun: canRun) { [weak self] in self?.ended($0, $1) }
+        let round = Round(id, jobs, work, cluster.shardMap.ranges, host, calls, canRun: canRun) { [weak self] in
+            self?.ended($0, $1)
+        }
         (lastRound, phase) = (id, .running(round))
         round.fetch()
     }

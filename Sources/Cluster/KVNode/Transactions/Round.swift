@@ -35,6 +35,7 @@ final class Round: @unchecked Sendable {
     private(set) var deferred: [Job] = []
     private(set) var passCount = 0
     private let isShared: Bool
+    private let ranges: ShardRanges
     private let host: GroupHost
     private let calls: RoundCalls
     private let canRun: (Job) -> Bool
@@ -48,12 +49,14 @@ final class Round: @unchecked Sendable {
         _ id: RoundID,
         _ jobs: [Job],
         _ work: RoundWork,
+        _ ranges: ShardRanges,
         _ host: GroupHost,
         _ calls: RoundCalls,
         canRun: @escaping (Job) -> Bool,
         completion: @escaping (Round, Ending) -> Void
     ) {
         (self.id, self.jobs, self.work, isShared) = (id, jobs, work, jobs.count > 1)
+        self.ranges = ranges
         (self.host, self.calls, self.canRun, self.completion) = (host, calls, canRun, completion)
     }
 
@@ -98,7 +101,9 @@ final class Round: @unchecked Sendable {
     private func ask(_ participant: Participant) {
         guard let question = participant.nextQuestion() else { return }
         call(participant.shard, question) { [self] reply in
-            participant.accept(try (reply.value ?? []).withUnsafeBytes { try Grant($0) })
+            let grant = try (reply.value ?? []).withUnsafeBytes { try Grant($0) }
+            guard grant.isOf(participant.shard, in: ranges) else { return end(.givenUp(silent: [])) }
+            participant.accept(grant)
             if let excess = work.excess { return isShared ? isolate(jobs.indices) : end(.failed(excess, nil)) }
             ask(participant)
             if open.isEmpty { runPass() }

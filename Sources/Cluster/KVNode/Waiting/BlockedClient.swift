@@ -216,11 +216,14 @@ final class BlockedClient: @unchecked Sendable {
     /// Resolves the latest attempt to pop from these keys.
     ///
     /// Each shard either returns the element that was popped, or ensures that the attempt can no longer pop.
+    /// Every slot is asked, because this node may not know of a split that has separated two of them.
     private func settle(_ sources: [BlockingRequest.Source], since began: UInt64) {
         session.beginStep()
-        var (batch, shards) = (RequestBatch(), Set<ShardID>())
-        for slot in sources.map({ Slot(key: $0.key) })
-        where shards.insert(waits.cluster.shardMap.shard(of: slot)).inserted {
+        var (batch, asked) = (RequestBatch(), Set<Int>())
+        let isByShard = waits.settings.plantedBugs.contains(.settlesByShard)
+        for slot in sources.map({ Slot(key: $0.key) }) {
+            let place = isByShard ? Int(waits.cluster.shardMap.shard(of: slot).rawValue) : Int(slot.rawValue)
+            guard asked.insert(place).inserted else { continue }
             batch.settle(claim, as: Reply(.absent), in: slot, tag: UInt64(batch.items.count))
         }
         let sink = GatheringSink(count: batch.items.count) { [self, step = session.step] results in

@@ -150,6 +150,10 @@ package protocol GroupObserver: AnyObject {
     func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource
     /// Whether the local replica of `group` is about to adopt this shard.
     func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking
+    /// The replica has applied a split.
+    func shardWasSplit(in group: GroupReplica)
+    /// Whether the node's map gives the group's shards the slots that their tablets have.
+    func knowsRanges(of group: GroupReplica) -> Bool
     /// Returns a request to the node without executing it, because the request's shard is moving or has moved.
     func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin)
     /// Returns true if a large reply to a read may be delivered now.
@@ -200,6 +204,8 @@ extension GroupObserver {
     package var eventDemand: EventDemand { [] }
     package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {}
     package func historyChanged(_ group: GroupReplica) {}
+    package func shardWasSplit(in group: GroupReplica) {}
+    package func knowsRanges(of group: GroupReplica) -> Bool { true }
     package var mayHaveRounds: Bool { false }
     package func coordinate(_ request: RoutedRequest, origin: Origin) {
         origin.fail(ServiceError(.unavailable, "the leader is still starting"))

@@ -28,6 +28,8 @@ extension GroupReplica {
     package func node(of replica: ReplicaID) -> NodeID? { membership.node(of: replica) }
     /// Whether this node's disk is full.
     package var isOwnDiskFull: Bool { pressure.local.isDiskFull }
+    /// Whether full disks make the group refuse writes.
+    package var refusesWrites: Bool { pressure.isFull }
     /// Whether writes wait because memtables are not flushed fast enough.
     package var isStorageBehind: Bool { pressure.local.isBehind }
     /// The last complete count of the group's keys; nil if there is no count yet or this replica is not the leader.

@@ -48,6 +48,7 @@ package final class GroupReplica: @unchecked Sendable {
     var barriers = Barriers()
     var executor = LeaderExecutor()
     var locks: LockKeeper.State
+    var splitPause = SplitPause()
     var longReplies = LongReplies()
 
     // The log and the tablets.
@@ -129,7 +130,7 @@ package final class GroupReplica: @unchecked Sendable {
         tickQuarantine()
         leaveLeadershipToFitterNode(now)
         if core.role == .leader, mayBeReplaced { expireHeldRequests(at: now) }
-        proposals.expire(at: now, unproposed: pressure.isFull ? diskFullError : nil)
+        proposals.expire(at: now, unproposed: unproposedError)
         reads.expire(at: now)
         executor.expire(at: now)
         if locks.isActive, core.role == .leader { lockKeeper?.tick() }

@@ -66,6 +66,8 @@ extension RequestBatch {
     package func mayChain(from first: Int, in layout: ShardLayout) -> Bool {
         let parts = items[first...]
         if layout.isDivided {
+            // A split could put the slots into two shards, which the leader would refuse.
+            if layout.hasLeaderExecutor { return false }
             let shard = layout.locate(items[first].slot).shard
             guard parts.allSatisfy({ layout.locate($0.slot).shard == shard }) else { return false }
         }

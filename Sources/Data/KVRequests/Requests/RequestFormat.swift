@@ -228,6 +228,9 @@ package enum ShardOrder: Equatable, Sendable {
     ///
     /// A group that has lost a split in a recovery repeats it. A repeat also ends the shard's freeze or locks.
     case split(ShardSplit, isRepeat: Bool)
+
+    /// Whether the order has no effect on a locked shard.
+    package var waitsForLocks: Bool { if case .split(_, let isRepeat) = self { !isRepeat } else { self == .freeze } }
 }
 
 package struct RenameOptions: OptionSet, Sendable {

@@ -2,6 +2,8 @@ package import KVBase
 import Synchronization
 
 /// A request that concerns shards, not keys.
+///
+/// If the shard has been split, the reply's integer is the number of the slot after its last.
 package enum ShardRequest: Sendable, Equatable {
     /// Opens a session, whose id the caller chooses at random.
     case openSession(UInt64, lifeMilliseconds: UInt64)
@@ -29,6 +31,16 @@ package enum ShardRequest: Sendable, Equatable {
     }
 }
 
+extension Operation {
+    /// Whether this is the operation of a `ShardRequest`.
+    package var isForWholeShard: Bool {
+        switch self {
+        case .openSession, .keepSession, .endSession, .clear, .clearDatabases: true
+        default: false
+        }
+    }
+}
+
 /// Waits for the replies of all shards to one `ShardRequest`.
 package final class ShardReplies: ReplySink {
     private struct State {
@@ -46,6 +58,9 @@ package final class ShardReplies: ReplySink {
         state = Mutex(State(missing: count))
         self.completion = completion
     }
+
+    /// Waits for one more reply; call it while a reply is still missing.
+    package func expectAnother() { state.withLock { $0.missing += 1 } }
 
     package func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         let (outcome, error) = (reply.outcome, reply.error)

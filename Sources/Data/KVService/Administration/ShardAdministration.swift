@@ -24,6 +24,16 @@ package protocol ShardAdministration: AnyObject, Sendable {
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<[ShardReassignment], ServiceError>) -> Void
     )
+
+    /// Plans to split a shard at its middle slot, and returns the plan once it is committed, before it is carried out.
+    ///
+    /// A dry run only checks the plan. While the shard is being split, the answer is that split. The split has finished
+    /// once `shards` lists its upper half.
+    func split(
+        _ shard: ShardID,
+        isDryRun: Bool,
+        completion: @escaping @Sendable (Result<ShardSplit, ServiceError>) -> Void
+    )
 }
 
 /// An administrator's request to move shards, with parsed ids.

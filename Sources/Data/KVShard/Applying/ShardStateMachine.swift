@@ -359,6 +359,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             guard var answer = try perform(request) else { return }
             answer.ordinal = command.ordinal
             if wantsReply {
+                if let slots = mark.slots, request.operation.isForWholeShard {
+                    answer.integer = Int64(slots.upperBound)
+                }
                 replies.append(answer)
             } else if request.operation == .transaction || answer.outcome == .result, let value = answer.value,
                 value.upperBound == arena.count

@@ -1,6 +1,7 @@
 package import KVBase
 
 //   varint group · varint index · varint revision · varint time · varint ahead · rows · list of: row key · rows
+//   [· varint first slot · varint slots]
 //   rows   list of: row key · u8 present [· row]
 
 /// A leader's answer to `lock` or `fetch`: the state of the shard, and rows of the locked slots.
@@ -14,11 +15,13 @@ package struct Grant: Sendable {
         /// The group's logged time, and how far it is ahead of real time.
         var time: UInt64
         let millisecondsAhead: UInt64
+        /// The slots in the shard's mark.
+        var slots: Range<Int>?
     }
 
     typealias Row = (key: [UInt8], value: [UInt8]?)
 
-    let stamp: Stamp
+    private(set) var stamp: Stamp
     var rows: [Row] = []
     /// For the query's first stretches, all rows from the lower bound to just before `end`.
     var stretches: [(end: [UInt8], rows: [Row])] = []
@@ -34,8 +37,12 @@ package struct Grant: Sendable {
             bytes.append(lengthPrefixed: stretch.end)
             bytes.append(list: stretch.rows, Self.append)
         }
+        if let slots = stamp.slots { bytes.append(slotRange: slots) }
         return bytes
     }
+
+    /// Whether the shard has the slots that the coordinator expects; otherwise the rows are of no use.
+    package func isOf(_ shard: ShardID, in ranges: ShardRanges) -> Bool { ranges.matches(stamp.slots, of: shard) }
 
     /// The memory that a fetched row takes at the coordinator.
     static func size(of row: Row) -> Int { row.key.count + (row.value?.count ?? 0) + 96 }
@@ -65,6 +72,7 @@ extension Grant {
         stretches = try reader.readList { reader throws(DecodingError) in
             (try reader.readCopy(), try reader.readList(Self.readRow))
         }
+        if !reader.isAtEnd { stamp.slots = try reader.readSlotRange() }
         try reader.requireEnd()
     }
 }

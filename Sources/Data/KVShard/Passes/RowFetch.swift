@@ -31,7 +31,8 @@ package struct RowFetch<Store: RowStore>: Sendable {
             index: machine.mark.appliedIndex,
             revision: machine.mark.revision,
             time: loggedTime,
-            millisecondsAhead: millisecondsAhead
+            millisecondsAhead: millisecondsAhead,
+            slots: machine.mark.slots
         )
     }
 

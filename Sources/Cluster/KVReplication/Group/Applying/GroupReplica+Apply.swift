@@ -11,6 +11,7 @@ extension GroupReplica {
     package func apply() {
         guard stopReason == nil else { return }
         applyCommitted(bytesMax: settings.applyBytesMax - exchange(&pipeline.bytesInRounds, with: 0))
+        if core.role == .leader, splitPause.lasts(in: core.term) { resumeAfterSplit() }
         if locks.hasNews { followLocks() }
         serveReads()
         dropAppliedTrial()
@@ -74,7 +75,10 @@ extension GroupReplica {
                     _ = proposals.takeWaiter(at: entry.index, term: entry.term)
                     return true
                 }
-                if waitsToRelease(order) { return false }
+                if waitsToRelease(order) || waitsForUpperHalf(order, entry) { return false }
+                guard applyCommands(entry) else { return false }
+                if case .split = order.order { observer?.shardWasSplit(in: self) }
+                return true
             }
             return applyCommands(entry)
         }

@@ -69,7 +69,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         for machine in applier.shards { machine.plantedBugs = bugs }
     }
 
-    /// Adds a tablet from another group, replacing any earlier tablet of its shard; call between entries.
+    /// Adds a tablet from a move or a split, replacing any earlier tablet of its shard; call between entries.
     func take(_ arrived: HostedTablet) {
         let position = tablets.firstIndex { $0.shard >= arrived.shard } ?? tablets.count
         if position < tablets.count, tablets[position].shard == arrived.shard {
@@ -77,6 +77,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         } else {
             tablets.insert(arrived, at: position)
         }
+        if plantedBugs.contains(.splitLosesSessions) { Self.dropSessions(of: arrived.tablet) }
         let machine = Self.machine(over: arrived)
         machine.plantedBugs = plantedBugs
         applier.take(machine)

@@ -129,6 +129,19 @@ struct LockQueue {
         return exchange(&waiters, with: [])
     }
 
+    /// Moves the requests and the locked slots to the shards that have them now.
+    mutating func relocate(by locate: ShardLocator) {
+        func moved(_ place: Place) -> Place { place.slot.map { Place(shard: locate($0).shard, slot: $0) } ?? place }
+        unapplied = unapplied.mapValues { ($0.round, $0.places.map(moved)) }
+        unappliedPlaces = Dictionary(unappliedPlaces.map { (moved($0.key), $0.value) }, uniquingKeysWith: +)
+        for var waiter in takeWaiters() {
+            waiter.requests = waiter.requests.map { $0.relocated(by: locate) }
+            let cleared = waiter.requests.filter { $0.item.operation.lockScope == .shard }
+            waiter.places = waiter.places.map(moved) + cleared.map { Place(shard: $0.shard, slot: nil) }
+            add(waiter)
+        }
+    }
+
     /// When the longest wait began; nil if nothing waits.
     var oldestSince: UInt64? { waiters.first?.since }
 

@@ -72,17 +72,18 @@ extension GroupReplica {
     }
 
     private func take(_ frozen: HostedTablet, as arrival: ShardOrderEntry, _ entry: Entry) {
-        let name = GroupManifestState.TabletName(
-            shard: arrival.shard,
-            epoch: arrival.epoch,
-            number: store.state.nextNumber
-        )
         var mark = frozen.tablet.mark
         mark.appliedIndex = entry.index
         mark.appliedTerm = entry.term
         mark.epoch = arrival.epoch
         mark.loggedTime = max(mark.loggedTime, entry.time)
         mark.flags.remove(.frozen)
+        link(frozen, as: arrival.shard, mark)
+    }
+
+    /// Links a tablet's tables into a new tablet of this group, and pauses applying meanwhile.
+    func link(_ source: HostedTablet, as shard: ShardID, _ mark: TabletMark) {
+        let name = GroupManifestState.TabletName(shard: shard, epoch: mark.epoch, number: store.state.nextNumber)
         let (path, openTablet, home) = (store.path(name.directory), openTablet, host.home)
         handover.beginLinking()
         block { resume in
@@ -96,9 +97,9 @@ extension GroupReplica {
                 home.execute { [weak self] in self?.adopted(opened, resume) }
             }
             if settings.plantedBugs.contains(.moveLosesLastWrites) {
-                frozen.tablet.checkpoint(frozen.tablet.ticketOfTables, into: path, as: mark, finish)
+                source.tablet.checkpoint(source.tablet.ticketOfTables, into: path, as: mark, finish)
             } else {
-                frozen.tablet.checkpoint(into: path, as: mark, finish)
+                source.tablet.checkpoint(into: path, as: mark, finish)
             }
         }
     }
@@ -151,10 +152,10 @@ extension GroupReplica {
         return true
     }
 
-    /// Whether another group's tables are being linked into a new tablet.
+    /// Whether the tables of a moving or splitting shard are being linked into a new tablet.
     package var isTakingOver: Bool { handover.isLinking }
 
-    /// Why an arriving shard cannot be adopted yet; nil if nothing is wrong.
+    /// Why those tables cannot be linked yet; nil if nothing is wrong.
     package var adoptionProblem: String? { handover.problem }
 
     /// A shard's tablet as of the last applied entry; nil if the group never had the shard.
@@ -176,14 +177,15 @@ extension GroupReplica {
             .compactMap { membership.node(of: $0) }
     }
 
-    /// As leader: proposes a step of a shard move; returns false if the step must first wait for the shard's locks.
+    /// As leader: proposes a split or a step of a move; returns false if it must first wait for the shard's locks.
     @discardableResult
     package func propose(_ order: ShardOrder, shard: ShardID, epoch: Epoch) -> Bool {
         var entry = EntryBuilder()
         entry.append(order, shard: shard, epoch: epoch)
-        let heedsLocks = order == .freeze && locks.isActive && !settings.plantedBugs.contains(.freezesLockedShard)
+        let heedsLocks = order.waitsForLocks && locks.isActive && !settings.plantedBugs.contains(.freezesLockedShard)
         if heedsLocks, lockKeeper?.holds(.order(order, shard, epoch), payload: entry.payload) == true { return false }
         proposeControl(entry.take())
+        if case .split = order { splitPause.splitProposed(at: core.lastIndex, term: core.term) }
         return true
     }
 

@@ -7,7 +7,7 @@ struct ShardHandover {
     /// After that, the data is released and the lagging replica needs a snapshot.
     private static let releaseWaitNanosecondsMax: UInt64 = 3_000_000_000
 
-    /// Whether another group's tables are being linked into a new tablet.
+    /// Whether the tables of a moving or splitting shard are being linked into a new tablet.
     private(set) var isLinking = false
     /// Why the arriving shard cannot be adopted yet.
     private(set) var problem: String?

@@ -67,6 +67,8 @@ struct LeaderExecutor {
         return taken
     }
 
+    mutating func relocate(by locate: ShardLocator) { waiting = waiting.map { $0.relocated(by: locate) } }
+
     mutating func beginRound() { isRunning = true }
 
     /// Ends the round, requeues the unfinished programs at the front, and returns the postponed entries.

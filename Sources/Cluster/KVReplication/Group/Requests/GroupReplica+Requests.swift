@@ -102,6 +102,9 @@ extension GroupReplica {
     var takesWrites: Bool {
         // If flushes have fallen behind, writes wait in the bounded proposal queue instead of piling up in memtables.
         guard !isStorageBehind, !isQuarantined, !host.log.takesNoEntries(proposals.bytes) else { return false }
+        guard !splitPause.lasts(in: core.term) || settings.plantedBugs.contains(.splitsWithinRequest) else {
+            return false
+        }
         // Writes wait during a leadership transfer. Afterwards they go to the new leader, or are proposed here if the
         // transfer failed.
         return core.transferTarget == nil

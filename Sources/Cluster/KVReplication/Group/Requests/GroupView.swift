@@ -31,7 +31,7 @@ struct GroupView: Sendable {
 
     private let bytes: [UInt8]
     private var reads: [Read] = []
-    private var shards: [ShardID: (reader: ShardReader<Tablet>, epoch: Epoch)] = [:]
+    private var shards: [ShardID: ShardReader<Tablet>] = [:]
     private let loggedTime: UInt64
 
     /// Creates a view of the group's current state.
@@ -59,7 +59,7 @@ struct GroupView: Sendable {
             guard let rows = machine.reader(of: shard, epoch) else {
                 throw ServiceError(.moving, "shard \(shard) is moving or has moved; try again")
             }
-            shards[shard] = (rows, epoch)
+            shards[shard] = rows
         }
     }
 
@@ -74,16 +74,18 @@ struct GroupView: Sendable {
     /// Takes a snapshot of each shard, so that the view stays valid and any thread may read it.
     mutating func pin() {
         for index in shards.indices {
-            let moment = shards.values[index].reader.store.snapshot()
-            shards.values[index].reader.moment = moment
+            let moment = shards.values[index].store.snapshot()
+            shards.values[index].moment = moment
         }
     }
 
     /// Whether `machine` still serves all shards of this view.
     ///
-    /// If a shard was frozen after the view was created, the shard's rows may be gone.
+    /// If a shard was frozen after the view was created, the shard's rows may be gone. A split leaves snapshots whole.
     func isServed(by machine: ShardGroupMachine) -> Bool {
-        shards.allSatisfy { machine.serves($0.key, $0.value.epoch) }
+        shards.allSatisfy { shard, reader in
+            machine.machine(of: shard).map { $0.store === reader.store && $0.serves($0.mark.epoch) } == true
+        }
     }
 
     /// Answers reads from memory, up to the home scheduler's limits.
@@ -132,7 +134,7 @@ struct GroupView: Sendable {
         memoryOnly: Bool,
         _ body: (borrowing Reply) -> Void
     ) throws -> ShardReader<Tablet>.Progress {
-        guard let reader = shards[read.shard]?.reader else { preconditionFailure("each read has its shard") }
+        guard let reader = shards[read.shard] else { preconditionFailure("each read has its shard") }
         return try bytes.withUnsafeBytes { bytes in
             let request = try Request(UnsafeRawBufferPointer(rebasing: bytes[read.range]), from: .logged)
             let wallTime = now ?? loggedTime

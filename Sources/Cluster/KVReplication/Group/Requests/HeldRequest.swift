@@ -1,12 +1,13 @@
 import KVBase
 import KVRequests
+import KVShard
 
 /// A read or a program that is kept for later; it owns a copy of the request's bytes.
 struct HeldRequest: Sendable {
     let bytes: [UInt8]
     private(set) var item: RequestBatch.Item
-    let shard: ShardID
-    let epoch: Epoch
+    private(set) var shard: ShardID
+    private(set) var epoch: Epoch
     let origin: Origin
 
     init(_ request: RoutedRequest, _ origin: Origin) {
@@ -25,6 +26,13 @@ struct HeldRequest: Sendable {
         var judged = self
         judged.item.hasWaitedForTime = item.operation != .get && item.operation != .head
         return judged
+    }
+
+    /// The same request, for the shard that has its slot now.
+    func relocated(by locate: ShardLocator) -> HeldRequest {
+        var moved = self
+        (moved.shard, _, moved.epoch) = locate(item.slot)
+        return moved
     }
 
     var mayReadManyRows: Bool {

@@ -171,6 +171,18 @@ struct Proposals {
         }
     }
 
+    /// Addresses the writes that are not logged yet to the shards that have their slots now.
+    mutating func relocate(by locate: ShardLocator) {
+        for position in filling.indices {
+            filling[position].entry.take().withUnsafeBytes { payload in
+                for request in filling[position].requests(in: payload) {
+                    let (shard, _, epoch) = locate(request.item.slot)
+                    filling[position].entry.append(request.bytes, shard: shard, epoch: epoch)
+                }
+            }
+        }
+    }
+
     /// Starts a new entry if this write would push the current entry past `entryWeightMax`.
     ///
     /// The caller must then add the write with `add(_:origin:)`.

@@ -1,0 +1,50 @@
+import KVBase
+import KVRaft
+import KVRequests
+import KVShard
+import KVStorage
+
+// Splits a shard within its group. docs/design/splits.md
+//
+// 1. The shard's tables are linked into a tablet for the upper half, which one synced edit adds to the manifest.
+// 2. Only then is the entry applied, which narrows the old tablet. After a crash in between, replay finds the upper
+//    half in the manifest, and only narrows.
+
+extension GroupReplica {
+    /// Starts making the tablet of a split's upper half; returns true if the entry must wait for that.
+    func waitsForUpperHalf(_ order: ShardOrderEntry, _ entry: Entry) -> Bool {
+        guard let whole = tablet(of: order.shard), let upper = order.upperHalf(of: whole.tablet.mark, at: entry),
+            tablet(of: upper.shard) == nil
+        else { return false }
+        if settings.plantedBugs.contains(.narrowsBeforeManifest) {
+            _ = try? machine.apply(entry, wantsReplies: false) { _, _ in }
+        }
+        link(whole, as: upper.shard, upper.mark)
+        return true
+    }
+
+    /// Whether this replica leads, but keeps writes out of the log because a shard may be splitting.
+    package var isPausedForSplit: Bool { splitPause.lasts(in: core.term) && isLeader }
+
+    /// Ends the pause if possible, and addresses the waiting requests to their present shards.
+    package func resumeAfterSplit() {
+        guard isPausedForSplit, hasAppliedItsTerm, !executor.isRunning,
+            !splitPause.isSplitInFlight(in: core.term, applied: core.log.applied),
+            observer?.knowsRanges(of: self) != false
+        else { return }
+        splitPause.end(in: core.term)
+        host.turnEnd.ask()
+        guard id != .controller, let locate = observer?.shardLocator else { return }
+        proposals.relocate(by: locate)
+        executor.relocate(by: locate)
+        locks.queue.relocate(by: locate)
+    }
+
+    /// The error for writes that time out before they are logged; nil if storage is merely behind.
+    var unproposedError: ServiceError? {
+        if pressure.isFull { return diskFullError }
+        guard isPausedForSplit else { return nil }
+        let cause = hasAppliedItsTerm ? "is splitting a shard" : "has a new leader, which is still catching up"
+        return ServiceError(.overloaded, "group \(id) \(cause), so nothing was done; try again")
+    }
+}
