@@ -13,6 +13,7 @@ final class FaultDriver: @unchecked Sendable {
     private var wiped: Set<NodeID> = []
     private lazy var members = MemberDriver(world, cluster)
     private lazy var shards = ShardDriver(world, cluster, groups: options.groups)
+    private lazy var splits = SplitDriver(cluster)
     private lazy var disks = DiskFaultDriver(world, cluster, options)
 
     init(_ world: SimulatedWorld, _ cluster: SimulatedCluster, _ options: SimulationOptions) {
@@ -32,6 +33,7 @@ final class FaultDriver: @unchecked Sendable {
         cluster.rounds?.onStep = { [unowned self] in strike(afterStepAt: $0) }
         if options.faults.contains(.membership) { members.begin() }
         if options.faults.contains(.moves) { shards.begin() }
+        if options.splits { beginSplits() }
         if !options.faults.isDisjoint(with: .disk) { disks.begin() }
     }
 
@@ -40,6 +42,7 @@ final class FaultDriver: @unchecked Sendable {
         isStopped = true
         members.end()
         if options.faults.contains(.moves) { shards.end() }
+        if options.splits { endSplits() }
         let network = cluster.network
         network.lossProbability = 0
         network.duplicateProbability = 0
@@ -54,6 +57,22 @@ final class FaultDriver: @unchecked Sendable {
             host.logNanosecondsMax = 400_000
             cluster.start(host)
         }
+    }
+
+    private func beginSplits() {
+        if options.faults.isDisjoint(with: [.moves, .placement]) {
+            shards.scanner.anchor()
+            shards.scanner.scan()
+        }
+        splits.begin { [self] in
+            guard randomness.chance(0.3) else { return }
+            world.after(UInt64(randomness.below(50_000_000))) { [self] in if !isStopped { strike() } }
+        }
+    }
+
+    private func endSplits() {
+        splits.end()
+        shards.scanner.isStopped = true
     }
 
     private func later() {
@@ -215,14 +234,14 @@ final class FaultDriver: @unchecked Sendable {
     /// The last observed membership, for failure reports.
     var memberSummary: String { options.faults.contains(.membership) ? members.lastSeen : "" }
 
-    /// Whether all accepted membership changes and shard moves have finished.
+    /// Whether all accepted membership changes, shard moves and splits have finished.
     var isSteady: Bool {
         (!options.faults.contains(.membership) || members.isSteady)
-            && (!options.faults.contains(.moves) || shards.isSteady)
+            && (!options.faults.contains(.moves) || shards.isSteady) && (!options.splits || splits.isSteady)
     }
 
     /// Describes a scan that missed or repeated a key, if any.
-    var lostAnchors: String? { options.faults.contains(.moves) ? shards.scanner.violation : nil }
+    var lostAnchors: String? { options.faults.contains(.moves) || options.splits ? shards.scanner.violation : nil }
 
     /// The hosts that are not expected to catch up: non-members, and wiped hosts, which the cluster must refuse.
     var absentHosts: Set<NodeID> {
@@ -239,6 +258,7 @@ final class FaultDriver: @unchecked Sendable {
         all.memberChanges = members.changes
         all.memberChangesDone = members.changesDone
         all.transfers = members.transfers
+        if options.splits { all.splits = splits.count }
         if options.faults.contains(.moves) {
             all.groupsAdded = shards.groupsAdded
             all.moves = shards.moved

@@ -133,6 +133,16 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case remembersWithoutSlot = "remembers-without-slot"
     /// A write set is stored although its round does not hold all of its slots.
     case finishesUnheldSlot = "finishes-unheld-slot"
+    /// The lower half is narrowed before the group's manifest lists the upper half.
+    case narrowsBeforeManifest = "narrows-before-manifest"
+    /// A node with an old map takes the lower half's answer for the whole shard.
+    case coversByShardNumber = "covers-by-shard-number"
+    /// Such a node settles a claim in only one half.
+    case settlesByShard = "settles-by-shard"
+    /// The upper half starts without the shard's sessions.
+    case splitLosesSessions = "split-loses-sessions"
+    /// Writes enter the log behind a split.
+    case splitsWithinRequest = "splits-within-request"
 
     /// Enables the bug, and the faults needed to expose it.
     package func plant(in options: inout SimulationOptions) {
@@ -233,6 +243,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .admitsHalfAnMSET: options.plant(.admitsHalfAnMSET, in: .halfLockedMSET)
         case .remembersWithoutSlot: options.plant(.remembersWithoutSlot, in: .equalCollectionIDs)
         case .finishesUnheldSlot: options.plant(.finishesUnheldSlot, in: .lostSecondLock)
+        case .narrowsBeforeManifest: options.plant(.narrowsBeforeManifest, around: .powerLoss)
+        case .coversByShardNumber: options.plant(.coversByShardNumber, around: .scanByOldMap)
+        case .settlesByShard: options.plant(.settlesByShard, around: .claimByOldMap)
+        case .splitLosesSessions: options.plant(.splitLosesSessions, around: .retriedWrite)
+        case .splitsWithinRequest: options.plant(.splitsWithinRequest, around: .joinedWrites)
         }
     }
 }
@@ -242,6 +257,12 @@ extension SimulationOptions {
     fileprivate mutating func plant(_ bug: PlantedBugs, in race: TransactionRace) {
         bugs.insert(bug)
         if !transactions { self.race = race }
+    }
+
+    /// If the run uses random splits, they must find the bug instead of the race.
+    fileprivate mutating func plant(_ bug: PlantedBugs, around race: SplitRace) {
+        bugs.insert(bug)
+        if !splits { splitRace = splitRace ?? race }
     }
 
     fileprivate mutating func plantWithPlacement(_ bug: PlantedBugs) {

@@ -96,7 +96,7 @@ final class ShardDriver: @unchecked Sendable {
                 groupsAdded = max(groupsAdded, found.groups.count - 1)
                 for shard in found.shards {
                     let id = ShardID(reported: shard.shard)
-                    if let before = known[id], before.epoch < shard.epoch {
+                    if let before = known[id], before.epoch < shard.epoch, before.lastSlot == shard.lastSlot {
                         if before.group != shard.group { moved += 1 } else { givenUp += 1 }
                     }
                     // Ignore older epochs, which a newly elected leader may still report.

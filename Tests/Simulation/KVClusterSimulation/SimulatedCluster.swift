@@ -130,7 +130,7 @@ final class SimulatedCluster: @unchecked Sendable {
         settings.loopWorkMin = 1
         if options.usesLoops { (settings.sleepingGroupsMin, settings.group.ticksBeforeSleep) = (1, 5) }
         settings.group.asksQuickestForReads = options.usesLoops
-        if options.faults.contains(.moves), !options.collections, !options.changes, !options.eviction {
+        if options.faults.contains(.moves), !options.collections, !options.changes, !options.eviction, !options.splits {
             settings.featureLevel = 2
         }
         if options.transactions {

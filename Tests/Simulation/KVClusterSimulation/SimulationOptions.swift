@@ -59,10 +59,12 @@ package struct SimulationOptions: Sendable {
         if checksAtomicity { return "--atomicity" + (usesLoops ? " --loops" : "") }
         if upgrades { return "--nodes \(nodes) --upgrade" }
         if let race { return "--race \(race.rawValue)" }
+        if let splitRace { return "--split-race \(splitRace.rawValue)" }
         return faultArguments
             + (transactions
                 ? " --transactions" : applications ? " --applications" : collections ? " --collections" : "")
             + (changes ? " --changes" : "") + (eviction ? " --eviction" : "") + (usesLoops ? " --loops" : "")
+            + (splits ? " --splits" : "")
     }
 
     private var faultArguments: String {
@@ -123,6 +125,9 @@ package struct SimulationOptions: Sendable {
     package private(set) var transactions = false
     /// If set, the run is this fixed sequence of steps, without random faults.
     package var race: TransactionRace?
+    package var splitRace: SplitRace?
+    /// Whether an administrator splits shards throughout the run.
+    package var splits = false
     /// Whether the change stream is on, with consumers that follow it.
     package var changes = false
     /// Whether clients overfill caches while an operator changes the eviction rules.

@@ -48,6 +48,7 @@ package struct SimulationTotals: Sendable {
     package var movesGivenUp = 0
     /// Successful scans by `ScanningClient`.
     package var scans = 0
+    package var splits = 0
     /// Leaderships that were handed over.
     package var transfers = 0
     package var delivered = 0
@@ -124,6 +125,7 @@ package struct SimulationTotals: Sendable {
         moves += other.moves
         movesGivenUp += other.movesGivenUp
         scans += other.scans
+        splits += other.splits
         transfers += other.transfers
         delivered += other.delivered
         dropped += other.dropped
@@ -255,6 +257,7 @@ package struct SimulationTotals: Sendable {
             ("slow disks", slowDisks),
             ("wipes", wipes), ("member changes", memberChanges), ("member changes done", memberChangesDone),
             ("groups added", groupsAdded), ("shards moved", moves), ("moves given up", movesGivenUp), ("scans", scans),
+            ("shards split", splits),
             ("transfers", transfers), ("messages delivered", delivered), ("dropped", dropped),
             ("duplicated", duplicated),
             ("reordered", reordered), ("damaged", damaged), ("sectors torn", tornSectors),

@@ -2,6 +2,7 @@ import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
+import KVReplication
 import KVRequests
 import Testing
 
@@ -73,6 +74,20 @@ extension PlacedCluster {
 }
 
 @Suite struct `a placed cluster that loses a majority` {
+    @Test func `repeats the splits that the survivor has missed`() throws {
+        let disaster = try Disaster(seed: 1)
+        let placed = disaster.placed
+        placed.deafen(disaster.survivor, to: disaster.group, for: .seconds(2))
+        let shard = try #require(placed.state.shardMap?.shards(of: disaster.group).first)
+        for half in [shard, ShardID(4), shard] { try placed.splitNow(half) }
+        for id in disaster.lost { placed.crash(id) }
+        #expect(try placed.node(disaster.survivor).hostedReplica(of: disaster.group)?.tablet(of: ShardID(4)) == nil)
+        try placed.recoverGroups(lost: disaster.lost)
+        try placed.waitForTakeovers()
+        try disaster.expectEverywhere("old")
+        try placed.checkReplicas()
+    }
+
     enum Loss: CaseIterable { case crash, partition, pause }
 
     @Test(arguments: Loss.allCases)

@@ -9,7 +9,7 @@ struct ShortSimulationTests {
     /// The options of `scripts/simulate`.
     enum Kind: CaseIterable {
         case usual, wipe, membership, moves, leases, loops, stuckDisk, disk, placement, collections, applications,
-            changes, eviction
+            changes, eviction, splits
 
         var options: SimulationOptions {
             var options = SimulationOptions()
@@ -27,6 +27,7 @@ struct ShortSimulationTests {
             case .applications: options.useApplications()
             case .changes: options.changes = true
             case .eviction: options.useEviction()
+            case .splits: options.splits = true
             }
             return options
         }

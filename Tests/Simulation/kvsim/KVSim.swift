@@ -60,6 +60,12 @@ struct KVSim: ParsableCommand {
     @Option(help: "Run one race of a transaction across groups, without random faults.")
     var race: TransactionRace?
 
+    @Flag(help: "Split shards, often without one node hearing of it. Combine it with any scenario.")
+    var splits = false
+
+    @Option(help: "Run one race around a split, without random faults.")
+    var splitRace: SplitRace?
+
     @Flag(help: "Follow the change stream with consumers that reconnect anywhere. Combine it with any scenario.")
     var changes = false
 
@@ -112,8 +118,8 @@ struct KVSim: ParsableCommand {
         if atomicity, hasOtherScenario || placement || collections || applications || changes || eviction || upgrade {
             throw ValidationError("--atomicity makes its own faults; leave out the other scenarios")
         }
-        if race != nil, hasOtherScenario || placement || transactions || eviction || upgrade || atomicity {
-            throw ValidationError("--race makes its own faults; leave out the other scenarios")
+        if isRace, splits || hasOtherScenario || placement || transactions || eviction || upgrade || atomicity {
+            throw ValidationError("a race makes its own faults; leave out the other scenarios")
         }
         if transactions, upgrade || atomicity || nodes < 2 {
             throw ValidationError("--transactions needs at least two nodes, and excludes --upgrade and --atomicity")
@@ -125,7 +131,9 @@ struct KVSim: ParsableCommand {
     }
 
     /// Whether each seed chooses its own scenario.
-    private var isVaried: Bool { !(hasOtherScenario || placement || upgrade || atomicity || race != nil || bug != nil) }
+    private var isVaried: Bool { !(hasOtherScenario || placement || upgrade || atomicity || isRace || bug != nil) }
+
+    private var isRace: Bool { race != nil || splitRace != nil }
 
     private var hasOtherScenario: Bool { usual || wipe || membership || moves || stuckDisk || leases || disk || kept }
 
@@ -156,6 +164,7 @@ struct KVSim: ParsableCommand {
         if transactions { options.useTransactions() }
         if eviction { options.useEviction() }
         options.race = race
+        (options.splits, options.splitRace) = (splits, splitRace)
         options.changes = changes
         options.usesLoops = loops
         options.upgrades = upgrade
@@ -208,10 +217,11 @@ struct KVSim: ParsableCommand {
             throw ExitCode(1)
         }
         if isVaried { for kind in 0..<UInt64(12) { faults.formUnion(varied(options, by: kind).faults) } }
-        var missing = upgrade || atomicity || race != nil ? [] : totals.missing(of: faults)
+        var missing = upgrade || atomicity || isRace ? [] : totals.missing(of: faults)
         if options.collections { missing += totals.missingOfCollections }
         if transactions { missing += totals.missingOfRounds(with: isVaried ? .moves : faults) }
         if options.applications { missing += totals.missingOfApplications(with: faults) }
+        if splits, totals.splits == 0 { missing.append("shard split") }
         if changes { missing += totals.missingOfChanges }
         if eviction { missing += totals.missingOfEviction }
         if !missing.isEmpty, seeds >= (isVaried || placement ? 240 : 20) {
@@ -222,4 +232,6 @@ struct KVSim: ParsableCommand {
 }
 
 extension TransactionRace: ExpressibleByArgument {}
+
+extension SplitRace: ExpressibleByArgument {}
 extension PlantedBug: ExpressibleByArgument {}

@@ -24,6 +24,7 @@ extension PlacedCluster {
     /// Describes a change that is still under way; nil if there is none.
     private var unrest: String? {
         if let shard = state.moves.keys.min() ?? state.unsettledShards.min() { return "shard \(shard) is moving" }
+        if let split = state.plannedSplit { return "shard \(split.shard) is being split" }
         for group in state.groups.keys.sorted() {
             guard cluster.leader(of: group) != nil else { return "group \(group) has no leader" }
             guard !state.isChanging(group) else { return "group \(group) is changing" }

@@ -71,7 +71,9 @@ final class RoundLedger: @unchecked Sendable {
             else { continue }
             touched.insert(shard)
             let request = try Request(bytes, from: .logged)
-            if let command = RoundCommand(request: bytes) {
+            if case .shardOrder(.split(let split, _)) = request.body, locks[split.upper] == nil {
+                locks[split.upper] = Lock(round: locks[shard]?.round ?? RoundID())
+            } else if let command = RoundCommand(request: bytes) {
                 steps.append((command, request.slot))
                 try follow(command, in: shard, of: replica)
             } else if let lock = locks[shard], lock.isHeld, request.operation != .shardOrder {
