@@ -12,7 +12,7 @@ public struct ClusterShards: Sendable, Equatable, Codable {
         public var lastSlot: Int
         /// The group that owns the shard.
         public var group: String
-        /// The ownership epoch, which starts at 1 and increases with every attempt to move the shard.
+        /// The ownership epoch, which starts at 1 and increases with every split and every attempt to move the shard.
         public var epoch: UInt64
         /// The destination group; nil if the shard is not moving.
         public var movingTo: String?
@@ -35,7 +35,7 @@ public struct ClusterShards: Sendable, Equatable, Codable {
     ///
     /// Numbers of removed groups are not reused.
     public var nextGroup: String?
-    /// All shards, sorted by shard number.
+    /// All shards, sorted by shard number; after a split, that is not the order of their slots.
     public var shards: [Shard]
 
     package init(leader: NodeID?, groups: [GroupID], shards: [Shard]) {
@@ -64,5 +64,24 @@ public struct ShardMove: Sendable, Equatable, Codable {
         self.shard = shard.description
         self.from = from.description
         self.to = to.description
+    }
+}
+
+/// The division of a shard's slots into two halves.
+public struct ShardHalves: Sendable, Equatable, Codable {
+    /// The shard that is split, and keeps the slots below `cut`.
+    public var shard: String
+    /// The shard that takes the other slots, in the same group.
+    public var newShard: String
+    /// The first slot of the lower half.
+    public var firstSlot: Int
+    /// The first slot of the upper half.
+    public var cut: Int
+    /// The last slot of the upper half.
+    public var lastSlot: Int
+
+    package init(_ split: ShardSplit) {
+        (shard, newShard) = (split.shard.description, split.upper.description)
+        (firstSlot, cut, lastSlot) = (split.slots.lowerBound, split.cut, split.slots.upperBound - 1)
     }
 }

@@ -30,6 +30,7 @@ enum Endpoint: String, CaseIterable {
     case member = "/admin/v1/members/{id}"
     case shards = "/admin/v1/shards"
     case shardMoves = "/admin/v1/shards/moves"
+    case shardSplits = "/admin/v1/shards/splits"
     case groups = "/admin/v1/groups"
     case groupRecovery = "/admin/v1/groups/recovery"
     case leadership = "/admin/v1/leadership"

@@ -170,7 +170,8 @@ struct HTTPServerContext: HTTPResponder {
             return text(.ok, scrapes.text(format), contentType: format.contentType)
         case .overview, .traffic, .events, .browse, .login,
             .key, .increment, .batch, .session, .openapi, .query, .members, .member, .leadership, .stop, .users, .user,
-            .shards, .shardMoves, .groups, .groupRecovery, .authentication, .unknown, .logLevel, .slowRequests,
+            .shards, .shardMoves, .shardSplits, .groups, .groupRecovery, .authentication, .unknown, .logLevel,
+            .slowRequests,
             .snapshots, .snapshot, .clusterState, .changes, .changePage, .retention, .backups, .backupSchedule,
             .console, .commands, .log, .config, .compact, .placement, .placementPlan, .collection, .collectionByQuery:
             throw HTTPFailure(.notFound, "not_found", "unknown path '\(target.path)'")

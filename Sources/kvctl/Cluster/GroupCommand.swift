@@ -194,10 +194,10 @@ private struct GroupAdd: AsyncParsableCommand {
 struct ShardCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "shard",
-        abstract: "Show shards, or move them between groups.",
+        abstract: "Show shards, split them, or move them between groups.",
         subcommands: [
             ShardList.self, ShardShow.self, ShardMoveCommand.self, ShardRebalanceCommand.self, ShardJoinCommand.self,
-            ShardLeaveCommand.self,
+            ShardLeaveCommand.self, ShardSplitCommand.self,
         ],
         defaultSubcommand: ShardList.self
     )
@@ -211,22 +211,27 @@ private struct ShardView: Encodable {
     let nodes: [String]
     /// The destination group; nil if the shard is not moving.
     let movingTo: String?
+    /// The first and last slot; nil without the shard map.
+    let slots: [Int]?
 
-    private init(_ shard: String, in group: String, _ groups: [GroupView], movingTo: String? = nil) {
+    private init(_ shard: String, in group: String, _ groups: [GroupView], mapped: ClusterShards.Shard? = nil) {
         let owner = groups.first { $0.id == group }
         self.shard = shard
         self.group = group
         leader = owner?.leader
         nodes = owner?.replicas.map(\.node) ?? []
-        self.movingTo = movingTo
+        movingTo = mapped?.movingTo
+        slots = mapped.map { [$0.firstSlot, $0.lastSlot] }
     }
 
     /// Lists the shards from the shard map if it is available, or else from the nodes' status.
-    static func all(_ groups: [GroupView], _ placement: ClusterShards?) -> [ShardView] {
+    static func all(_ groups: [GroupView], isComplete: Bool, _ client: KVClient) async -> [ShardView] {
+        // Older nodes do not serve the shard map. With one data group, it is not worth a second wait for a silent node.
+        let placement = isComplete || groups.count > 2 ? try? await client.shards() : nil
         // Prefer the shard map, because during a handover neither group reports the shard.
         let shards: [ShardView] =
             if let placement {
-                placement.shards.map { ShardView($0.shard, in: $0.group, groups, movingTo: $0.movingTo) }
+                placement.shards.map { ShardView($0.shard, in: $0.group, groups, mapped: $0) }
             } else {
                 groups.flatMap { group in group.shards.map { ShardView($0, in: group.id, groups) } }
             }
@@ -235,6 +240,7 @@ private struct ShardView: Encodable {
 
     var line: String {
         "shard \(shard): group \(group), node \(leader ?? "?") leads, on nodes \(nodes.joined(separator: " "))"
+            + (slots.map { ", slots \($0[0])-\($0[1])" } ?? "")
             + (movingTo.map { ", moving to group \($0)" } ?? "") + "\n"
     }
 }
@@ -246,8 +252,7 @@ private struct ShardList: AsyncParsableCommand {
     func run() async throws {
         try await global.perform { session in
             let (groups, missing) = try await GroupView.ask(session)
-            // Older nodes do not serve the shard map, but they cannot move shards either.
-            let shards = ShardView.all(groups, groups.count > 2 ? try? await session.client.shards() : nil)
+            let shards = await ShardView.all(groups, isComplete: missing == nil, session.client)
             switch global.output {
             case .json:
                 try writeJSON(shards, ok: missing == nil, error: missing.map { .init(code: "partial", message: $0) })
@@ -270,10 +275,9 @@ private struct ShardShow: AsyncParsableCommand {
 
     func run() async throws {
         try await global.perform { session in
-            let (groups, _) = try await GroupView.ask(session)
-            // Older nodes do not serve the shard map, but they cannot move shards either.
-            let placement = groups.count > 2 ? try? await session.client.shards() : nil
-            guard let found = ShardView.all(groups, placement).first(where: { $0.shard == shard }) else {
+            let (groups, missing) = try await GroupView.ask(session)
+            let shards = await ShardView.all(groups, isComplete: missing == nil, session.client)
+            guard let found = shards.first(where: { $0.shard == shard }) else {
                 throw CtlFailure(.notFound, "not_found", "there is no shard \(shard)")
             }
             switch global.output {

@@ -196,6 +196,8 @@ private enum Script {
         ("shard list", ""), ("shard show 1", ""), ("shard show 1 -o json", ""), ("shard show 99", ""),
         ("group add", ""), ("group add -o json", ""), ("shard join 2 --dry-run", ""), ("shard move 1 --to 2", ""),
         ("shard move 1 --to 2 -o json", ""), ("shard rebalance --plan -o yaml", ""), ("shard leave 1", ""),
+        ("shard split 0 --dry-run", ""), ("shard split 0", ""), ("shard split 0 -o json", ""),
+        ("shard split 0 --wait --wait-timeout 200ms", ""),
         ("member list", ""), ("member list -o json", ""), ("member transfer-leader", ""), ("member stop 9", ""),
         ("user list", ""), ("user list -o json", ""), ("user token app", ""), ("user remove nobody", ""),
         ("user set app on ~app:* +@read", ""), ("user import -", "user app on ~app:* +@read\n"),
@@ -309,6 +311,10 @@ private enum Script {
         pages["POST /admin/v1/groups"] = page(#"{"group":"3"}"#, status: 202)
         pages["POST /admin/v1/shards/moves"] = page(
             #"{"changed":true,"moves":[{"shard":"1","from":"1","to":"2"}]}"#,
+            status: 202
+        )
+        pages["POST /admin/v1/shards/splits"] = page(
+            #"{"shard":"0","newShard":"2","firstSlot":0,"cut":4096,"lastSlot":8191}"#,
             status: 202
         )
         pages["POST /admin/v1/leadership"] = page(#"{"transfers":[{"group":"1","target":"2","leader":"2"}]}"#)

@@ -77,6 +77,15 @@ struct EventFinderTests {
         }
     }
 
+    @Test mutating func `a split is told once, and not as a move`() throws {
+        let split = try #require(ShardSplit(ShardID(0), 0..<8_192, at: 4_096, upper: ShardID(2)))
+        expect(["Shard 0 was split, and shard 2 took slots 4096 to 8191."]) {
+            $0.layout.owners.append(GroupID(1))
+            $0.layout.splits = [split]
+        }
+        expect(["Shard 2 moved from group 1 to group 2."]) { $0.layout.owners[2] = GroupID(2) }
+    }
+
     @Test mutating func `the changes that a starting node replays are not events`() {
         finder = EventFinder(node: NodeID(1))
         expect([]) { $0.isReady = false }

@@ -78,6 +78,24 @@ extension KVClient {
         }
     }
 
+    /// Starts splitting a shard at its middle slot, and returns the halves once the plan is recorded.
+    ///
+    /// A dry run changes nothing. The split has finished when `shards()` lists the new shard.
+    /// - Throws: `ClientError`; `.httpStatus(409, …)` if the shard cannot be split now.
+    public func splitShard(_ shard: String, isDryRun: Bool = false) async throws(ClientError) -> ShardHalves {
+        let plan = try await orderSplit(["shard": shard, "dryRun": "true"])
+        if isDryRun { return plan }
+        // Name the cut, so that a retry does not split the lower half again.
+        return try await orderSplit(["shard": shard, "cut": String(plan.cut)])
+    }
+
+    private func orderSplit(_ body: [String: String]) async throws(ClientError) -> ShardHalves {
+        let answer = try await order("POST", "/admin/v1/shards/splits", body).answer
+        do { return try JSONDecoder().decode(ShardHalves.self, from: Data(answer)) } catch {
+            throw .unavailable("cannot parse the node's response to the split: \(error)")
+        }
+    }
+
     /// Whether every shard has arrived at the leader of its destination group.
     public func haveArrived(_ moves: [ShardMove]) async -> Bool {
         let leaders = await groupLeaders()

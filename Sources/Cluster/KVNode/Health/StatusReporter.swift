@@ -113,11 +113,11 @@ final class StatusReporter: @unchecked Sendable {
         }
     }
 
-    /// The group of each slot range; adjacent ranges of one group are merged.
+    /// The group of each slot range, in the order of slots; adjacent ranges of one group are merged.
     private var slotRanges: [NodeStatus.SlotRange] {
         var ranges: [NodeStatus.SlotRange] = []
-        for number in 0..<cluster.shardMap.shardCount {
-            let shard = ShardID(UInt32(number))
+        while case let next = (ranges.last?.last ?? -1) + 1, next < Slot.count {
+            let shard = cluster.shardMap.shard(of: Slot(rawValue: UInt16(next)))
             let (slots, group) = (cluster.shardMap.slots(of: shard), cluster.shardMap.owner(of: shard).group)
             if let last = ranges.indices.last, ranges[last].group == group {
                 ranges[last].last = slots.upperBound - 1

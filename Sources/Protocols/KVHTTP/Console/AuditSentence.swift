@@ -91,6 +91,7 @@ private struct AdminChange {
         case ("shards/moves", "join"): "asked to move shards into \(group)"
         case ("shards/moves", "leave"): "asked to move all shards out of \(group)"
         case ("shards/moves", "rebalance"): "asked to rebalance the shards"
+        case ("shards/splits", _): "asked to split shard \(field("shard") ?? "?")"
         case ("placement", "on"): "turned placement on" + (field("replicas").map { ", with \($0) replicas" } ?? "")
         case ("placement", "pause"): "paused placement"
         case ("placement", "resume"): "resumed placement"

@@ -31,6 +31,7 @@ extension HTTPServerContext {
         case "/admin/v1/members": return .members
         case "/admin/v1/shards": return .shards
         case "/admin/v1/shards/moves": return .shardMoves
+        case "/admin/v1/shards/splits": return .shardSplits
         case "/admin/v1/groups": return .groups
         case "/admin/v1/groups/recovery": return .groupRecovery
         case "/admin/v1/leadership": return .leadership
@@ -68,7 +69,7 @@ extension HTTPServerContext {
             )
         case (.member, let method):
             return try await administer(member: target.path, method, request, context, admin)
-        case (.shards, .get), (.shards, .head), (.shardMoves, .post), (.groups, .post):
+        case (.shards, .get), (.shards, .head), (.shardMoves, .post), (.shardSplits, .post), (.groups, .post):
             return try await administer(shards: endpoint, request, context, admin)
         case (.groupRecovery, .post): return try await recoverGroup(request, context, admin)
         case (.leadership, .post):
@@ -130,6 +131,7 @@ extension HTTPServerContext {
         var force: Bool?
         var change: String?
         var shard: Name?
+        var cut: Name?
         var dryRun: Flag?
         var acceptDataLoss: Flag?
         var from: Name?
@@ -144,7 +146,7 @@ extension HTTPServerContext {
             let fields: KeyValuePairs<CodingKeys, String?> = [
                 .change: change, .id: id?.text, .node: node?.text, .shard: shard?.text, .group: group?.text,
                 .like: like?.text, .from: from?.text, .to: to?.text, .by: by?.text, .role: role,
-                .replicas: replicas?.text, .force: force?.description,
+                .replicas: replicas?.text, .cut: cut?.text, .force: force?.description,
                 .acceptDataLoss: acceptDataLoss?.isSet.description, .peer: peer,
             ]
             return fields.compactMap { key, value in value.map { "\(key.rawValue)=\($0)" } }.joined(separator: " ")
@@ -152,6 +154,7 @@ extension HTTPServerContext {
 
         enum CodingKeys: String, CodingKey {
             case id, by, to, group, peer, role, force, change, shard, dryRun, acceptDataLoss, from, like, node, replicas
+            case cut
         }
     }
 

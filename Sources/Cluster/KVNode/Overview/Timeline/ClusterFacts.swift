@@ -20,6 +20,7 @@ struct ClusterFacts {
         var groups: [GroupID: Holders] = [:]
         /// The group of each shard.
         var owners: [GroupID] = []
+        var splits: [ShardSplit] = []
     }
 
     var isReady = false
@@ -55,5 +56,6 @@ extension ClusterFacts.Layout {
             )
         }
         owners = state.shardMap?.owners.map(\.group) ?? []
+        splits = state.shardMap?.ranges.splits ?? []
     }
 }

@@ -31,6 +31,7 @@ struct EventFinder {
         var shared = contacts(facts, before: old.members)
         if facts.layout != old {
             shared += Self.members(old.members, facts.layout.members) + groups(old.groups, facts.layout.groups)
+            shared += Self.splits(facts.layout.splits.dropFirst(old.splits.count))
             shared += Self.shards(old.owners, facts.layout.owners)
             layout = facts.layout
         }
@@ -135,6 +136,14 @@ struct EventFinder {
         case (true, false): "gained a replica on \(named("node", joined))"
         case (false, true): "left \(named("node", left))"
         case (true, true): "stays on \(named("node", new))"
+        }
+    }
+
+    private static func splits(_ new: ArraySlice<ShardSplit>) -> [Timeline.Event] {
+        new.suffix(Timeline.eventsPerKindMax).map { split in
+            let slots = "slots \(split.cut) to \(split.slots.upperBound - 1)"
+            return Timeline.Event(.move, "Shard \(split.shard) was split, and shard \(split.upper) took \(slots).")
+                .about("split \(split.upper)", "done")
         }
     }
 

@@ -1,0 +1,51 @@
+import ArgumentParser
+import KVClient
+
+struct ShardSplitCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "split",
+        abstract: "Split a shard's slots into two halves.",
+        discussion: "The upper half becomes a new shard in the same group. A split cannot be cancelled or undone."
+    )
+    @OptionGroup var global: GlobalOptions
+    @OptionGroup var waiting: WaitOptions
+    @Argument(help: "Split the shard with this number.") var shard: String
+    @Flag(name: .long, help: "Show the planned halves without splitting.") var dryRun = false
+
+    func run() async throws {
+        try await global.perform(changing: dryRun ? nil : .administration) { session in
+            try session.requireHTTP()
+            let halves = try await session.client.splitShard(shard, isDryRun: dryRun)
+            if waiting.wait, !dryRun { try await wait(for: halves, session.client) }
+            switch global.output {
+            case .json: try writeJSON(halves)
+            case .table:
+                write("shard \(halves.shard): keeps slots \(halves.firstSlot)-\(halves.cut - 1)\n")
+                write("shard \(halves.newShard): takes slots \(halves.cut)-\(halves.lastSlot)\n")
+                if dryRun {
+                    write("dry run: nothing was changed\n")
+                } else {
+                    write(waiting.wait ? "done\n" : "accepted; 'kvctl shard list' shows the new shard when it exists\n")
+                }
+            }
+            return .ok
+        }
+    }
+
+    private func wait(for halves: ShardHalves, _ client: KVClient) async throws {
+        let limit = waiting.limit(global)
+        let deadline = ContinuousClock.now + limit
+        while ContinuousClock.now < deadline {
+            // The split continues without kvctl, so a failed poll is simply repeated.
+            if let known = try? await client.shards(), known.shards.contains(where: { $0.shard == halves.newShard }) {
+                return
+            }
+            try await Task.sleep(for: .milliseconds(50))
+        }
+        throw CtlFailure(
+            .partial,
+            "timeout",
+            "shard \(halves.shard) was not split within \(limit); the split continues, so do not repeat it, but check 'kvctl status'"
+        )
+    }
+}
