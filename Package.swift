@@ -492,7 +492,10 @@ let tree: [[Module]] = [
         Module(
             "EndToEndTests",
             .test,
-            ["KVClient", "KVHistoryClient", "KVLinearizability", "KVPeer", "KVTestSupport", "NIOCore"]
+            [
+                "KVBase", "KVClient", "KVHistoryClient", "KVLinearizability", "KVPeer", "KVRequests", "KVTestSupport",
+                "NIOCore",
+            ]
         ),
         Module("kvchaos", .executable, ["KVHistoryClient", "KVLinearizability", "ArgumentParser"]),
         // Writes to a real tablet until it is killed, and prints what was acknowledged.

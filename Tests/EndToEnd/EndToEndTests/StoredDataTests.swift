@@ -55,12 +55,19 @@ extension EndToEnd {
         }
 
         @Test(.thorough, needsArchives, arguments: archives)
-        func `opens with every key, and so does its backup`(_ file: URL) throws {
+        func `opens with every key, also after splits, and so does its backup`(_ file: URL) throws {
             try StoredArchive.unpack(file, nodeCount: 3) { archive in
                 let expected = try Data(contentsOf: archive.folder.file("expected.jsonl"))
                 try archive.serveData { endpoints in
                     let exported = try endpoints.export()
                     #expect(exported == expected)
+                    try endpoints.splitShards()
+                    let split = try endpoints.export()
+                    #expect(split == expected)
+                }
+                try archive.serveData { endpoints in
+                    let reopened = try endpoints.export()
+                    #expect(reopened == expected)
                 }
                 try archive.serveBackup(nodeCount: 1) { endpoints in
                     let restored = try endpoints.export()

@@ -7,7 +7,7 @@ extension EndToEnd {
     /// releases.
     struct `the data types of earlier releases` {
         @Test(StoredArchive.needed(in: "stored-types"), arguments: StoredArchive.all(in: "stored-types"))
-        func `give the stored answers, and so does their backup`(_ file: URL) throws {
+        func `give the stored answers, also after splits, and so does their backup`(_ file: URL) throws {
             try StoredArchive.unpack(file, nodeCount: 4) { archive in
                 let answers = try String(contentsOf: archive.folder.file("answers.jsonl"), encoding: .utf8)
                     .split(separator: "\n").map(StoredAnswer.init)
@@ -17,6 +17,8 @@ extension EndToEnd {
                     try Self.expect(answers, from: endpoints)
                     let users = try endpoints.kvctl("user", "list").successfulText()
                     #expect(users.split(whereSeparator: \.isWhitespace).contains("app"), "\(users)")
+                    try endpoints.splitShards()
+                    try Self.expect(answers, from: endpoints)
                 }
                 try archive.serveBackup(nodeCount: 3) { endpoints in
                     // A backup does not hold the history of changes.

@@ -27,9 +27,15 @@ private struct WatchedCluster {
     let followers: [NodeID]
     let outsiders: [NodeID]
 
-    init(nodes: Int = 3, shardsPerGroup: Int = 0, _ retention: ChangeRetention? = .standard) throws {
+    init(
+        nodes: Int = 3,
+        shardsPerGroup: Int = 0,
+        bugs: PlantedBugs = [],
+        _ retention: ChangeRetention? = .standard
+    ) throws {
         placed = try PlacedCluster(seed: 1, nodes: nodes, spares: 0) { settings in
             settings.zone = ""
+            settings.plantedBugs = bugs
             settings.placement.shardsPerGroup = shardsPerGroup
         }
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
@@ -67,6 +73,21 @@ private struct WatchedCluster {
     }
 
     func now() throws -> ChangeQuery.Start { .after(try page(from: .now, at: leader).position) }
+
+    /// Splits the shard that has the key `k`; the first split puts the key into the upper half.
+    func split() throws {
+        let map = try #require(placed.state.shardMap)
+        try placed.order { $0.split(map.shard(of: Slot(key: Array("k".utf8))), isDryRun: false, completion: $1) }
+        try placed.wait("the shard is split") { placed.state.shardMap?.shardCount == map.shardCount + 1 }
+    }
+
+    /// Keeps the shard map of one node old for a while.
+    func nodeWithOldMap(for duration: Duration) throws -> NodeID {
+        let controller = try placed.leader(of: .controller)
+        let node = try #require(followers.first { $0 != controller })
+        placed.deafen(node, to: .controller, for: duration)
+        return node
+    }
 
     func counts(at id: NodeID) throws -> ChangeCounts { try placed.ask(id) { $0.measure(completion: $1) }.changes }
 }
@@ -212,5 +233,76 @@ private struct WatchedCluster {
         try placed.node(node).stop {}
         try cluster.finish(watches[0])
         #expect(watches.allSatisfy { $0.failure?.error.code == .unavailable })
+    }
+}
+
+@Suite struct WatchSplitTests {
+    @Test func `waiting watches follow splits at every node, and quiet ones read nothing`() throws {
+        let cluster = try WatchedCluster(nodes: 5, ChangeRetention(milliseconds: 1_000, bytes: 1 << 20))
+        let (placed, start, exact) = (cluster.placed, try cluster.now(), Watch())
+        let watches = try placed.running.map { try cluster.begin("{k}new", from: start, at: $0) } + [exact]
+        let query = ChangeQuery(ChangeFilter(keys: [Array("{k}new".utf8)]), from: start, waitMilliseconds: 60_000)
+        try placed.node(cluster.outsiders[0]).changes(query) { exact.result = $0 }
+        try placed.run(for: .seconds(1))
+        let reads = try placed.running.map { try cluster.counts(at: $0).reads }
+        for _ in 0..<2 {
+            try placed.put("{k}other", "v", at: cluster.leader)
+            try placed.run(for: .seconds(3))
+            try cluster.split()
+        }
+        try placed.run(for: .seconds(1))
+        #expect(try placed.running.map { try cluster.counts(at: $0).reads } == reads)
+        try placed.put("{k}new", "v", at: cluster.leader)
+        try placed.run(for: .milliseconds(50))
+        for watch in watches { #expect(watch.keys == ["{k}new"]) }
+    }
+
+    @Test func `a position from before splits gets each change once, and a flush for each slot`() throws {
+        let cluster = try WatchedCluster()
+        let (placed, start) = (cluster.placed, try cluster.now())
+        let keys = (0..<80).map { "key\($0)" }
+        for key in keys[..<40] { try placed.put(key, "v", at: cluster.leader) }
+        try placed.order { $0.submit(.clearDatabases(DatabaseSet(.first)), completion: $1) }
+        try cluster.split()
+        for key in keys[40...] { try placed.put(key, "v", at: cluster.leader) }
+        try placed.run(for: .seconds(3))
+        try cluster.split()
+        let events = try cluster.page(from: start, at: cluster.followers[0]).events
+        #expect(
+            events.filter { $0.kind == .set }.map { String(decoding: $0.key, as: UTF8.self) }.sorted() == keys.sorted()
+        )
+        #expect(events.filter { $0.database == .first }.compactMap(\.slots).joined().sorted() == Array(0..<Slot.count))
+    }
+
+    @Test(arguments: [false, true])
+    func `a node with an old map skips the upper half's changes only with the planted bug`(hasBug: Bool) throws {
+        let cluster = try WatchedCluster(bugs: hasBug ? .readsHistoryByOldRange : [])
+        let (placed, start) = (cluster.placed, try cluster.now())
+        try placed.put("k", "v", at: cluster.leader)
+        let node = try cluster.nodeWithOldMap(for: .seconds(2))
+        try cluster.split()
+        try #require(try placed.node(node).controllerState.shardMap?.shardCount == 8)
+        let first = try cluster.page(from: start, at: node)
+        let second = try cluster.page(from: .after(first.position), at: cluster.leader)
+        #expect((first.events + second.events).map(\.key) == (hasBug ? [] : [Array("k".utf8)]))
+    }
+
+    @Test(arguments: [2, 60])
+    func `a node catches up with a wider position, or fails retryably`(deafSeconds: Int) throws {
+        let cluster = try WatchedCluster()
+        let node = try cluster.nodeWithOldMap(for: .seconds(deafSeconds))
+        try cluster.split()
+        let start = try cluster.now()
+        try cluster.placed.put("k", "v", at: cluster.leader)
+        let watch = try cluster.finish(cluster.begin(from: start, at: node))
+        #expect(deafSeconds == 2 ? watch.keys == ["k"] : watch.failure?.error.isRetryable == true)
+    }
+
+    @Test func `a position with a shard that never existed is refused`() throws {
+        let cluster = try WatchedCluster()
+        var position = try cluster.page(from: .now, at: cluster.leader).position
+        position.revisions.append(0)
+        let watch = try cluster.begin(from: .after(position), at: cluster.followers[0])
+        #expect(try cluster.finish(watch).failure?.error.code == .badPosition)
     }
 }

@@ -127,6 +127,17 @@ extension StoredArchive {
                 && kvctl("status").code == 0
         }
 
+        /// Splits some shards, one of them twice, and waits until the replicas agree.
+        func splitShards() throws {
+            for shard in ["0", "1", "3", "0"] {
+                // A split is refused while the shard is being cleaned, or a member has not told its version yet.
+                _ = try Poll.until(waitSecondsMax) { try kvctl("shard", "split", shard, "--dry-run").code == 0 }
+                try kvctl("shard", "split", shard, "--wait").successfulText()
+            }
+            if try Poll.until(waitSecondsMax, { try kvctl("digest").code == 0 }) { return }
+            try kvctl("digest").successfulText()
+        }
+
         /// The output of `kvctl export`, which must succeed.
         func export() throws -> Data {
             let export = try kvctl("export")
