@@ -79,6 +79,7 @@ final class FakeAdmin: AdminService, ShardAdministration {
 
     func split(
         _ shard: ShardID,
+        at cut: Int?,
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<ShardSplit, ServiceError>) -> Void
     ) {

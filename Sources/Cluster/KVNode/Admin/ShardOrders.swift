@@ -159,6 +159,7 @@ final class ShardOrders: @unchecked Sendable {
 
     func split(
         _ shard: ShardID,
+        at cut: Int?,
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<ShardSplit, ServiceError>) -> Void
     ) {
@@ -166,6 +167,7 @@ final class ShardOrders: @unchecked Sendable {
             do throws(ServiceError) {
                 let (control, state) = (try controllerClient.controllerForOrders(), controller.state)
                 try requireKnown(shard)
+                if let cut, let done = try finishedSplit(of: shard, at: cut) { return completion(.success(done)) }
                 if let split = state.plannedSplit, split.shard == shard { return completion(.success(split)) }
                 let refusal = state.refusalOfSplit(shard)
                 guard refusal == nil, let split = state.middleSplit(of: shard) else {
@@ -186,6 +188,17 @@ final class ShardOrders: @unchecked Sendable {
                 completion(.failure(error))
             }
         }
+    }
+
+    /// The split that a repeated request means; nil if `cut` is the shard's present middle, so that it is still due.
+    private func finishedSplit(of shard: ShardID, at cut: Int) throws(ServiceError) -> ShardSplit? {
+        let state = controller.state
+        if let done = state.shardMap?.ranges.splits.first(where: { $0.shard == shard && $0.cut == cut }) { return done }
+        guard let middle = state.middleSplit(of: shard), middle.cut != cut else { return nil }
+        throw ServiceError(
+            .conflict,
+            "shard \(shard) can be split only at its middle slot \(middle.cut), not at \(cut)"
+        )
     }
 
     private func requireKnown(_ shard: ShardID) throws(ServiceError) {

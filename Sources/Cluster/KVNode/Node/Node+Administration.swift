@@ -63,9 +63,10 @@ extension Node: AdminService, AccessAdministration, BackupService, GroupRecovery
 
     package func split(
         _ shard: ShardID,
+        at cut: Int? = nil,
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<ShardSplit, ServiceError>) -> Void
-    ) { shardOrders.split(shard, isDryRun: isDryRun, completion: completion) }
+    ) { shardOrders.split(shard, at: cut, isDryRun: isDryRun, completion: completion) }
 
     package func beginBackup(
         _ consistency: BackupConsistency,

@@ -29,8 +29,11 @@ package protocol ShardAdministration: AnyObject, Sendable {
     ///
     /// A dry run only checks the plan. While the shard is being split, the answer is that split. The split has finished
     /// once `shards` lists its upper half.
+    ///
+    /// To make retries safe, pass the `cut` of a dry run. If the shard was already split there, that split is returned.
     func split(
         _ shard: ShardID,
+        at cut: Int?,
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<ShardSplit, ServiceError>) -> Void
     )
