@@ -125,10 +125,10 @@ extension EndToEnd {
         }
 
         private func finishScan(_ first: [RESPConnection.Answer], _ redis: RESPConnection) throws -> [String] {
-            var (page, keys) = (first, first[1].parts)
+            var (page, keys) = (first, try first[1].parts)
             while page[0].plain != "0" {
                 page = try redis.ask("SCAN", page[0].plain, "MATCH", "user:*", "COUNT", "7").parts
-                keys += page[1].parts
+                keys += try page[1].parts
             }
             return keys.map(\.plain).sorted()
         }
