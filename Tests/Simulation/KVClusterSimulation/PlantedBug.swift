@@ -143,6 +143,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case splitLosesSessions = "split-loses-sessions"
     /// Writes enter the log behind a split.
     case splitsWithinRequest = "splits-within-request"
+    /// A node with an old map reads the lower half's changes as those of the whole shard.
+    case readsHistoryByOldRange = "reads-history-by-old-range"
 
     /// Enables the bug, and the faults needed to expose it.
     package func plant(in options: inout SimulationOptions) {
@@ -220,6 +222,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .trimOvertakesReader:
             options.bugs.insert(.trimOvertakesReader)
             options.changes = true
+        case .readsHistoryByOldRange:
+            options.bugs.insert(.readsHistoryByOldRange)
+            (options.changes, options.splits) = (true, true)
         case .evictsProtectedDatabase: options.plantWithEviction(.evictsProtectedDatabase)
         case .evictsKeyWithoutExpiry: options.plantWithEviction(.evictsKeyWithoutExpiry)
         case .logsCollectionsEarly:

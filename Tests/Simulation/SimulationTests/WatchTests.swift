@@ -35,7 +35,7 @@ private struct WatchedCluster {
     ) throws {
         placed = try PlacedCluster(seed: 1, nodes: nodes, spares: 0) { settings in
             settings.zone = ""
-            settings.plantedBugs = bugs
+            settings.group.plantedBugs = bugs
             settings.placement.shardsPerGroup = shardsPerGroup
         }
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
