@@ -1,5 +1,6 @@
 import KVBackup
 import KVBase
+import KVController
 import KVInspection
 import KVNode
 import KVRequests
@@ -12,6 +13,8 @@ import KVSimulation
 struct RestoreAudit {
     let backup: SimulatedBackup
     let seed: UInt64
+    /// Whether the restored cluster splits its last shard before it is read.
+    var splitsAgain = false
     private var bank: TransferBank { backup.bank }
 
     /// `subject` starts the name of a broken invariant.
@@ -73,8 +76,18 @@ struct RestoreAudit {
         try calm.requireReady()
         let node = try calm.leader(of: .controller).node
         // Check the level first, because a request could raise it.
-        guard try backup.folder.manifest().rounds == nil || node.clusterFeatureLevel == 8 else {
+        let count = node.controllerState.shardMap?.shardCount ?? 0
+        guard try backup.folder.manifest().rounds == nil || node.clusterFeatureLevel == (count > 8 ? 11 : 8) else {
             throw SimulationViolation("a restored cluster can finish its transactions", node.summary)
+        }
+        if splitsAgain {
+            for _ in 0..<20 where node.controllerState.shardMap?.shardCount == count {
+                node.split(ShardID(UInt32(count - 1)), isDryRun: false) { _ in }
+                calm.world.run(for: .milliseconds(500))
+            }
+            guard node.controllerState.shardMap?.shardCount == count + 1 else {
+                throw SimulationViolation("a restored cluster can split", node.summary)
+            }
         }
         return try Values(of: keys, at: node, calm.world).numbers
     }

@@ -66,6 +66,8 @@ final class TransferBank: ReplySink, @unchecked Sendable {
 
     var groups: [GroupID] { placed.state.groups.keys.filter { $0 != .controller }.sorted() }
 
+    var shardCount: Int { placed.state.shardMap?.shardCount ?? 0 }
+
     func owner(of shard: ShardID) -> GroupID { placed.state.shardMap?.owner(of: shard).group ?? GroupID(1) }
 
     func waitForTransfers(_ count: Int) throws {
@@ -96,12 +98,23 @@ final class TransferBank: ReplySink, @unchecked Sendable {
         return group
     }
 
-    /// Moves shard 0, which has the coordinator, or a random shard.
-    func startMoving(to target: GroupID? = nil) throws {
-        let shard = ShardID(random.chance(0.4) ? 0 : UInt32(random.below(8)))
+    /// By default, moves shard 0, which has the coordinator, or a random shard.
+    func startMoving(_ chosen: ShardID? = nil, to target: GroupID? = nil) throws {
+        let shard = chosen ?? ShardID(random.chance(0.4) ? 0 : UInt32(random.below(shardCount)))
         guard let target = target ?? random.pick(groups.filter { $0 != owner(of: shard) }) else { return }
         try order { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
     }
+
+    /// Splits shard 0, the newest shard or a random one.
+    @discardableResult
+    func startSplitting() throws -> ShardID {
+        try waitForSplit()
+        let shard = ShardID(UInt32(random.pick([0, shardCount - 1, random.below(shardCount)]) ?? 0))
+        try order { $0.split(shard, isDryRun: false, completion: $1) }
+        return shard
+    }
+
+    func waitForSplit() throws { try placed.wait("the split ends") { placed.state.plannedSplit == nil } }
 
     func restartLeader(of shard: ShardID) throws {
         let id = try placed.leader(of: owner(of: shard))
