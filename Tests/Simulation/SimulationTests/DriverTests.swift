@@ -3,8 +3,10 @@ import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
+import KVReplication
 import KVRequests
 import KVService
+import KVStorage
 import KVTestSupport
 import Testing
 
@@ -147,6 +149,33 @@ import Testing
             try cluster.run(for: .seconds(1))
         }
         #expect(try Set(busy.map(cluster.leader)).count == 2)
+    }
+
+    @Test(arguments: [PlacementSettings.Replicas.three, .all])
+    func `an operator's split needs room and finished cleaning at a follower`(
+        replicas: PlacementSettings.Replicas
+    ) throws {
+        let cluster = try PlacedCluster(seed: 10, nodes: 3) { ($0.shardCount, $0.placement.replicas) = (1, replicas) }
+        func split() throws {
+            try cluster.wait(for: cluster.order { $0.split(ShardID(0), isDryRun: false, completion: $1) })
+        }
+        func refusal() -> String { #expect(throws: ServiceError.self) { try split() }?.message ?? "" }
+        try cluster.write(keys: 50)
+        let leaders = try [GroupID.controller, GroupID(1)].map(cluster.leader)
+        let id = try #require(cluster.running.first { !leaders.contains($0) })
+        var small = PlacementSettings()
+        small.capacityBytes = 100
+        try cluster.ask(id) { [small] node, done in done(node.setPlacementSettings(small)) }
+        #expect(refusal().hasPrefix("node \(id) needs"))
+        try cluster.ask(id) { node, done in done(node.setPlacementSettings(PlacementSettings())) }
+        // A snapshot from before the split keeps the follower from cleaning.
+        try withExtendedLifetime(cluster.node(id).hostedReplica(of: GroupID(1))?.tablets.first?.tablet.snapshot()) {
+            try split()
+            try cluster.run(for: .seconds(3))
+            #expect(refusal().contains("left on node \(id); try again"))
+        }
+        try cluster.run(for: .seconds(3))
+        try split()
     }
 
     @Test func `a leader that an operator chose stays`() throws {

@@ -163,7 +163,7 @@ final class ShardOrders: @unchecked Sendable {
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<ShardSplit, ServiceError>) -> Void
     ) {
-        whenReadyForShardOrder { [self] in
+        whenReadyForShardOrder(needsReports: true) { [self] in
             do throws(ServiceError) {
                 let (control, state) = (try controllerClient.controllerForOrders(), controller.state)
                 try requireKnown(shard)
@@ -176,6 +176,7 @@ final class ShardOrders: @unchecked Sendable {
                 // A plan cannot be cancelled, and holds up all other splits.
                 let group = cluster.shardMap.owner(of: shard).group
                 guard leaders.reachableLeader(of: group) != nil else { throw leaders.noLeaderError(of: group) }
+                if let reason = reports.refusalOfSplit(shard) { throw ServiceError(.conflict, reason) }
                 let level = UInt32(FeatureLevel.splits)
                 let rise = state.featureLevel < level ? try cluster.rise(to: level, for: "splitting shards") : nil
                 guard !isDryRun else { return completion(.success(split)) }
@@ -208,10 +209,12 @@ final class ShardOrders: @unchecked Sendable {
     }
 
     /// Runs `body` on the home scheduler, after refreshing the reports about groups with no replica on this node.
-    private func whenReadyForShardOrder(_ body: @escaping @Sendable () -> Void) {
+    ///
+    /// With `needsReports`, the reports are refreshed even if placement is off.
+    private func whenReadyForShardOrder(needsReports: Bool = false, _ body: @escaping @Sendable () -> Void) {
         home.perform { [self] in
-            guard controller.state.placement != nil else { return body() }
-            reports.refreshReports { [self] in controllerClient.whenControllerIsIdle(body) }
+            guard controller.state.placement != nil || needsReports else { return body() }
+            reports.collectReports { [self] in controllerClient.whenControllerIsIdle(body) }
         }
     }
 

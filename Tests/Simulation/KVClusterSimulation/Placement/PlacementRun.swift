@@ -43,6 +43,8 @@ struct PlacementRun {
         placed = try PlacedCluster(seed: seed, options) {
             $0.shardCount = shardCount
             $0.placement.divide = divide
+            // Larger clusters would get dozens of groups, which makes a seed slow.
+            if options.splits, options.nodes <= 5 { $0.placement.splitBytes = PlacementSettings().splitBytes }
             $0.placement.replicas = replicas
             $0.placement.shardsPerGroup = shardsPerGroup
             $0.placement.repairAfterNanoseconds = repairSeconds * 1_000_000_000

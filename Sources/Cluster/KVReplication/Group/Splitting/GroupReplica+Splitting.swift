@@ -33,7 +33,7 @@ extension GroupReplica {
             observer?.knowsRanges(of: self) != false
         else { return }
         splitPause.end(in: core.term)
-        host.turnEnd.ask()
+        askForTurn()
         guard id != .controller, let locate = observer?.shardLocator else { return }
         proposals.relocate(by: locate)
         executor.relocate(by: locate)
