@@ -148,11 +148,9 @@ package final class GroupReplica: @unchecked Sendable {
     /// This queries every tablet, so it runs once per tick or flush instead of once per write.
     func noteStorage() {
         let tablets = machine.activeTablets
-        let highest = tablets.reduce(0) { max($0, $1.tablet.pressure) }
-        pressure.pace.measured(pressure: highest)
         let local = StoragePressure.Local(
             isDiskFull: host.log.isDiskFull || tablets.contains { $0.tablet.isDiskFull },
-            isBehind: highest >= 1 || Tablet.oweSpace(tablets.lazy.map(\.tablet)),
+            isBehind: tablets.contains { $0.tablet.pressure >= 1 } || Tablet.oweSpace(tablets.lazy.map(\.tablet)),
             isReadOnly: tablets.contains { if case .readOnly = $0.tablet.state { true } else { false } }
         )
         pressure.measured(local, in: core.peek { $0.configuration })

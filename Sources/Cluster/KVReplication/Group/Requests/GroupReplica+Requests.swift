@@ -117,11 +117,7 @@ extension GroupReplica {
         guard !proposals.filling.isEmpty, takesWrites else { return }
         let mayWrite = isUrgent || durability.writesInFlight < settings.logWritesInFlightMax
         while mayWrite || proposals.filling.count > 1 {
-            // Paced writes are proposed in a later turn, at the next tick if nothing else happens.
-            guard isUrgent || pressure.pace.allowsWrite(at: host.clock.monotonicNanoseconds),
-                let filled = proposals.takeFilled()
-            else { return }
-            pressure.pace.wrote(bytes: filled.bytes, at: host.clock.monotonicNanoseconds)
+            guard let filled = proposals.takeFilled() else { return }
             let payload = addingAllowance(to: payload(of: filled), of: filled)
             guard payload.count <= EntryFormat.payloadBytesMax else {
                 // Fail the requests. An entry this large would not fit in any message, so it would block all later

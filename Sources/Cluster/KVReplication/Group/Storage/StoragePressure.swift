@@ -20,7 +20,6 @@ struct StoragePressure {
     /// The replicas that last reported a full disk; used only on the leader.
     private(set) var fullReplicas: Set<ReplicaID> = []
     private var didRefuseLastWrite = false
-    var pace = WritePace()
 
     /// Records the local storage state and recomputes `isFull`.
     ///
