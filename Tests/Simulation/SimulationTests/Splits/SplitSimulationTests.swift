@@ -6,7 +6,7 @@ import Testing
 @Suite("Splits in simulation")
 struct SplitSimulationTests {
     private static let bugs: [(PlantedBug, SplitRace, SplitInvariant)] = [
-        (.narrowsBeforeManifest, .powerLoss, .oneTablet),
+        (.narrowsBeforeManifest, .powerLoss, .digestsAgree),
         (.coversByShardNumber, .scanByOldMap, .covered),
         (.coversByShardNumber, .flushByOldMap, .covered),
         (.coversByShardNumber, .sessionByOldMap, .covered),
