@@ -57,7 +57,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var records: [[UInt8]: [UInt8]?] = [:]
     var missing: [[UInt8]] = []
     /// The keys of the missing rows for which only the row header must be fetched, not the value.
-    private(set) var missingHeads: Set<[UInt8]> = []
+    var missingHeads: Set<[UInt8]> = []
     var fetched = FetchedRows()
     /// The changes that this node's leader executor has computed for coming entries, oldest first.
     var computed: [ComputedChanges] = []
@@ -549,62 +549,5 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     func note(_ fault: ServiceError) -> Int {
         faults.append(fault)
         return faults.count - 1
-    }
-
-    // MARK: Present rows
-
-    /// Returns a key's row, including the changes made by this entry.
-    ///
-    /// If the row must be fetched first, this method adds the key to the `missing` list and returns nil.
-    func present(_ key: UnsafeRawBufferPointer) throws(ApplyError) -> KnownRow? {
-        var needsValue = true
-        if let row = known[BorrowedKey(key)] {
-            if row.state != .unread { return row.state == .missing ? nil : row }
-            needsValue = row.needsValue
-        }
-        let bytesMax = needsValue ? Int.max : TabletRows.headerBytesMax
-        let start = arena.count
-        if !fetched.isEmpty, let row = fetched.rows[TabletRows.key(key)] {
-            guard let row else { return remember(key, .absent) }
-            arena.append(contentsOf: row)
-        } else {
-            let presence = try reader.withRow(key, !isOnWorker) { row in
-                arena.append(contentsOf: UnsafeRawBufferPointer(rebasing: row.prefix(bytesMax)))
-            }
-            switch presence {
-            case .found: break
-            case .absent: return remember(key, .absent)
-            case .needsDisk:
-                let rowKey = TabletRows.key(key)
-                missing.append(rowKey)
-                if !needsValue { missingHeads.insert(rowKey) }
-                _ = remember(key, .missing)
-                return nil
-            }
-        }
-        return remember(key, try parseRow(from: start))
-    }
-
-    func remember(_ key: UnsafeRawBufferPointer, _ row: KnownRow) -> KnownRow {
-        known[BorrowedKey(key)] = row
-        return row
-    }
-
-    /// Decodes the row that occupies the arena from offset `start` to the end.
-    private func parseRow(from start: Int) throws(ApplyError) -> KnownRow {
-        do {
-            return try arena.withUnsafeBufferPointer { (arena) throws(DecodingError) in
-                let row = UnsafeRawBufferPointer(UnsafeBufferPointer(rebasing: arena[start...]))
-                let stored = try StoredValue(row)
-                return KnownRow(
-                    version: stored.version,
-                    expiresAt: stored.expiresAt,
-                    bytes: arena.count - stored.bytes.count..<arena.count,
-                    kind: stored.kind
-                )
-            }
-        } catch {
-            throw .damagedRow(shard, error)
-        }
     }
 }
