@@ -4,7 +4,7 @@ import Synchronization
 // A split only narrows the mark's range of slots. Iterators hide the foreign rows from then on, and compactions drop
 // them. *Cleaning* rewrites the tables that no compaction touches. See docs/design/core.md.
 
-/// What a tablet knows about its splits; part of `BackgroundState`.
+/// The state of a tablet's splits; part of `BackgroundState`.
 struct CleaningState: Sendable {
     enum Turn {
         case notHeld
