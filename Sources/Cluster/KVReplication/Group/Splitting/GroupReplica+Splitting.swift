@@ -28,7 +28,8 @@ extension GroupReplica {
 
     /// Ends the pause if possible, and addresses the waiting requests to their present shards.
     package func resumeAfterSplit() {
-        guard isPausedForSplit, hasAppliedItsTerm, !executor.isRunning,
+        guard isPausedForSplit, hasAppliedItsTerm,
+            !executor.isRunning || settings.plantedBugs.contains(.proposesRoundInLaterTerm),
             !splitPause.isSplitInFlight(in: core.term, applied: core.log.applied),
             observer?.knowsRanges(of: self) != false
         else { return }
