@@ -46,6 +46,15 @@ package struct ShardMap: Sendable, Equatable {
     /// - Complexity: O(1).
     package func shard(of slot: Slot) -> ShardID { ranges.shard(of: slot) }
 
+    /// The shard of a slot, and that shard's owner.
+    ///
+    /// Reading a map from a class retains each of its arrays, so loops over requests should read it once.
+    package func locate(_ slot: Slot) -> (shard: ShardID, group: GroupID, epoch: Epoch) {
+        let shard = shard(of: slot)
+        let owner = owner(of: shard)
+        return (shard, owner.group, owner.epoch)
+    }
+
     /// The owner of a shard.
     ///
     /// - Precondition: `shard` is below `shardCount`.

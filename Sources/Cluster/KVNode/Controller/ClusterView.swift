@@ -159,7 +159,7 @@ final class ClusterView: @unchecked Sendable {
 
     var allShards: [ShardID] { shardMap.ranges.shards }
 
-    func group(of key: [UInt8]) -> GroupID { shardMap.owner(of: shardMap.shard(of: Slot(key: key))).group }
+    func group(of key: [UInt8]) -> GroupID { shardMap.locate(Slot(key: key)).group }
 
     /// The nodes that vote in the group.
     func voterNodes(in group: GroupReplica) -> [NodeID] {
@@ -202,7 +202,7 @@ final class ClusterView: @unchecked Sendable {
     func shareLayout() {
         var layout = ShardLayout()
         layout.locate = { [map = controller.state.shardMap ?? shardMap] slot in
-            (map.shard(of: slot), map.owner(of: map.shard(of: slot)).group)
+            (map.shard(of: slot), map.locate(slot).group)
         }
         layout.isDivided = controller.state.hasFurtherGroups
         layout.hasLeaderExecutor = connected.values.allSatisfy { $0.featureLevel >= FeatureLevel.applications }
@@ -211,12 +211,7 @@ final class ClusterView: @unchecked Sendable {
         sharedLayout.withLock { $0 = layout }
     }
 
-    var shardLocator: ShardLocator {
-        { [map = shardMap] slot in
-            let shard = map.shard(of: slot)
-            return (shard, map.owner(of: shard).group, map.owner(of: shard).epoch)
-        }
-    }
+    var shardLocator: ShardLocator { shardMap.locate }
 
     // MARK: Feature levels
 

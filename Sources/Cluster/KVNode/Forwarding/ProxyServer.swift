@@ -84,7 +84,7 @@ final class ProxyServer: @unchecked Sendable {
 
     private func serve(_ batch: borrowing RequestBatch, for proxy: IncomingProxy) {
         let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
-        let (items, isPlaced) = (batch.items, cluster.routesByPlacement)
+        let (items, isPlaced, map) = (batch.items, cluster.routesByPlacement, cluster.shardMap)
         let first = router.takeArrivals(items.count)
         let leading = groups[proxy.group].flatMap { $0.isLeader && !lifecycle.isStopping ? $0 : nil }
         let isCalm =
@@ -95,17 +95,15 @@ final class ProxyServer: @unchecked Sendable {
                 let origin = Origin(sink: proxy, tag: item.tag, deadline: deadline, arrival: arrival)
                 let start = Int(item.offset)
                 let view = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
-                let shard = cluster.shardMap.shard(of: item.slot)
-                let owner = cluster.shardMap.owner(of: shard)
-                let group = owner.group == proxy.group ? leading : nil
+                let (request, owner) = map.address(view, item)
+                let group = owner == proxy.group ? leading : nil
                 if isPlaced, group == nil || !isCalm || item.consistency == .stale {
                     router.route(view, item: item, origin: origin)
-                } else if let group, !router.isHeld(shard, owner.epoch, group.id) {
-                    let request = RoutedRequest(bytes: view, item: item, shard: shard, epoch: owner.epoch)
+                } else if let group, !router.isHeld(request.shard, request.epoch, group.id) {
                     group.servedCost &+= router.slotLoad.count(item)
                     group.submit(request, origin: origin)
                 } else {
-                    origin.fail(group == nil ? leaders.notLeaderError(of: proxy.group) : .shardIsMoving(shard))
+                    origin.fail(group == nil ? leaders.notLeaderError(of: proxy.group) : .shardIsMoving(request.shard))
                 }
             }
         }

@@ -37,7 +37,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
         {
             for index in reads.indices { reads[index].joinsPrevious = false }
         } else if router.controller.state.hasFurtherGroups {
-            reads.joinByGroup { router.cluster.shardMap.owner(of: router.cluster.shardMap.shard(of: $0)).group }
+            reads.joinByGroup { router.cluster.shardMap.locate($0).group }
         }
         var rest = reads[...]
         while let first = rest.first {

@@ -75,7 +75,7 @@ final class RequestParking: @unchecked Sendable {
     func expireParked(at now: UInt64) {
         var errors: [GroupID: ServiceError] = [:]
         while let request = parked.takeExpired(at: now) {
-            let group = cluster.shardMap.owner(of: cluster.shardMap.shard(of: request.item.slot)).group
+            let group = cluster.shardMap.locate(request.item.slot).group
             let error = errors[group] ?? leaders.noLeaderError(of: group)
             errors[group] = error
             request.origin.fail(error)

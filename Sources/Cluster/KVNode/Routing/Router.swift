@@ -121,16 +121,15 @@ final class Router: @unchecked Sendable {
         let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
         if batch.joins { countMultiSlotRequests(in: batch.items) }
         var items = batch.items
-        if batch.joins, controller.state.hasFurtherGroups {
-            items.joinByGroup { cluster.shardMap.owner(of: cluster.shardMap.shard(of: $0)).group }
-        }
+        let map = cluster.shardMap
+        if batch.joins, controller.state.hasFurtherGroups { items.joinByGroup { map.locate($0).group } }
         let first = takeArrivals(items.count)
         batch.bytes.withUnsafeBytes { bytes in
             // Retaining a replica is slow, because it has weak references, so consecutive requests share one lookup.
             var (id, group) = (GroupID?.none, GroupReplica?.none)
             for (arrival, item) in zip(first..., items) {
                 let start = Int(item.offset)
-                let (request, owner) = locate(.init(rebasing: bytes[start..<(start + Int(item.length))]), item)
+                let (request, owner) = map.address(.init(rebasing: bytes[start..<(start + Int(item.length))]), item)
                 if owner != id { (id, group) = (owner, groups[owner]) }
                 let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: arrival)
                 route(request, to: owner, group, origin: origin, isRetry: false)
@@ -142,22 +141,15 @@ final class Router: @unchecked Sendable {
     /// Counts atomic multi-slot requests; if another node leads the group, that node counts them instead.
     func countMultiSlotRequests(in items: [RequestBatch.Item]) {
         for slot in items.firstSlotsOfMultiSlotRuns {
-            let group = cluster.shardMap.owner(of: cluster.shardMap.shard(of: slot)).group
+            let group = cluster.shardMap.locate(slot).group
             if leaders.leader(of: group) ?? settings.node == settings.node { multiSlotRequests[group, default: 0] += 1 }
         }
     }
 
     /// Routes one request; the caller must then call `turnEnd.ask()`.
     func route(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, isRetry: Bool = false) {
-        let (request, owner) = locate(bytes, item)
+        let (request, owner) = cluster.shardMap.address(bytes, item)
         route(request, to: owner, groups[owner], origin: origin, isRetry: isRetry)
-    }
-
-    @inline(__always)
-    private func locate(_ bytes: UnsafeRawBufferPointer, _ item: RequestBatch.Item) -> (RoutedRequest, GroupID) {
-        let shard = cluster.shardMap.shard(of: item.slot)
-        let owner = cluster.shardMap.owner(of: shard)
-        return (RoutedRequest(bytes: bytes, item: item, shard: shard, epoch: owner.epoch), owner.group)
     }
 
     /// Routes a request to a group; `group` is this node's replica of it, if any.
@@ -308,8 +300,7 @@ final class Router: @unchecked Sendable {
         guard parking.parkedCount(.leader) > 0 else { return }
         let now = clock.monotonicNanoseconds
         for (bytes, item, origin, until) in parking.takeInOrder(.leader) {
-            let shard = cluster.shardMap.shard(of: item.slot)
-            let group = cluster.shardMap.owner(of: shard).group
+            let (shard, group, _) = cluster.shardMap.locate(item.slot)
             bytes.withUnsafeBytes { bytes in
                 if until <= now {
                     origin.fail(leaders.noLeaderError(of: group))
@@ -533,5 +524,14 @@ final class Router: @unchecked Sendable {
     func noteNewLeaders(of changed: [GroupID]) {
         if cluster.routesByPlacement { sendForwarded() }
         for group in changed { proxies.leaderChanged(of: group, to: leaders.leader(of: group)) }
+    }
+}
+
+extension ShardMap {
+    /// Addresses a request to its shard, and returns it with the group that owns the shard.
+    @inline(__always)
+    func address(_ bytes: UnsafeRawBufferPointer, _ item: RequestBatch.Item) -> (RoutedRequest, GroupID) {
+        let (shard, group, epoch) = locate(item.slot)
+        return (RoutedRequest(bytes: bytes, item: item, shard: shard, epoch: epoch), group)
     }
 }

@@ -206,7 +206,7 @@ extension ClusterView {
             guard case .across(let inner) = try? Request(bytes, from: .logged).body,
                 let request = try? Request(inner, from: .logged), case .collection(let move) = request.body
             else { return false }
-            func owner(_ slot: Slot) -> GroupID { shardMap.owner(of: shardMap.shard(of: slot)).group }
+            func owner(_ slot: Slot) -> GroupID { shardMap.locate(slot).group }
             var arguments = ByteReader(move.encodedArguments)
             guard (try? arguments.readLengthPrefixed()) != nil, let destination = try? arguments.readLengthPrefixed()
             else { return false }
