@@ -10,7 +10,7 @@ import time
 from local_cluster import ClusterError, fetch_json
 
 SLOTS = 16384
-Group = collections.namedtuple("Group", "id leader nodes shards")
+Group = collections.namedtuple("Group", "id leader nodes shards slots")
 Layout = collections.namedtuple("Layout", "is_at_rest groups")
 
 
@@ -20,9 +20,12 @@ def layout(cluster, timeout=30):
     while time.monotonic() < deadline:
         for node in cluster.nodes:
             found = node.pid and fetch_json(node.http, "/admin/v1/placement", 5)
-            if found:
+            listed = found and fetch_json(node.http, "/admin/v1/shards", 5)
+            if listed:
+                slots = {int(one["shard"]): range(one["firstSlot"], one["lastSlot"] + 1) for one in listed["shards"]}
                 groups = [Group(int(group["id"]), int(group.get("leader") or 0), sorted(map(int, group["nodes"])),
-                                list(map(int, group["shards"]))) for group in found["groups"] if group["shards"]]
+                                list(map(int, group["shards"])), [slots.get(int(shard), ()) for shard in group["shards"]])
+                          for group in found["groups"] if group["shards"]]
                 return Layout(found["atRest"], groups)
         time.sleep(0.2)
     raise ClusterError(f"no node reported the placement within {timeout} s")
@@ -53,23 +56,22 @@ def coordinator(cluster, timeout=30):
     raise ClusterError(f"shard 0 has no leader after {timeout} s")
 
 
-def shard_of(key, shards):
-    """The shard of a key without a {tag}."""
-    return ((binascii.crc_hqx(key, 0) % SLOTS + 1) * shards - 1) // SLOTS
+def slot_of(key):
+    """The slot of a key without a {tag}."""
+    return binascii.crc_hqx(key, 0) % SLOTS
 
 
 def group_of(groups, key):
-    shard = shard_of(key, sum(len(group.shards) for group in groups))
-    return next(group for group in groups if shard in group.shards)
+    return next(group for group in groups if any(slot_of(key) in slots for slots in group.slots))
 
 
 def keys_by_group(groups, count):
     """The first `count` keys of a fixed ascending sequence, by the id of their group."""
-    owners = {shard: group.id for group in groups for shard in group.shards}
+    owners = {slot: group.id for group in groups for slots in group.slots for slot in slots}
     found = {group.id: [] for group in groups}
     for number in range(count):
         key = b"key:%012d" % number
-        found[owners[shard_of(key, len(owners))]].append(key)
+        found[owners[slot_of(key)]].append(key)
     return found
 
 
