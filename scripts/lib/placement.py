@@ -22,7 +22,9 @@ def layout(cluster, timeout=30):
             found = node.pid and fetch_json(node.http, "/admin/v1/placement", 5)
             listed = found and fetch_json(node.http, "/admin/v1/shards", 5)
             if listed:
-                slots = {int(one["shard"]): range(one["firstSlot"], one["lastSlot"] + 1) for one in listed["shards"]}
+                # The earlier releases of upgrade tests do not list slots.
+                slots = {int(one["shard"]): range(one["firstSlot"], one["lastSlot"] + 1)
+                         for one in listed["shards"] if "firstSlot" in one}
                 groups = [Group(int(group["id"]), int(group.get("leader") or 0), sorted(map(int, group["nodes"])),
                                 list(map(int, group["shards"])), [slots.get(int(shard), ()) for shard in group["shards"]])
                           for group in found["groups"] if group["shards"]]
