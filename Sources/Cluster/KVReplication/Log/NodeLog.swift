@@ -212,9 +212,11 @@ package final class NodeLog: @unchecked Sendable {
         guard isDiskFull else { return false }
         let smallCount = segments.smallCount(options.segmentBytes)
         if isStuck || smallCount > NodeLogOptions.smallSegmentsMax || areOrdinary && smallCount > 0 { return true }
-        var left = segments.bytesLeftInNewest
-        if !areOrdinary, smallCount < NodeLogOptions.smallSegmentsMax, preparer.hasSpare { left += options.spareBytes }
-        let kept = (segments.segments.last?.capacity ?? 0) / 8
+        var (left, kept) = (segments.bytesLeftInNewest, (segments.segments.last?.capacity ?? 0) / 8)
+        if !areOrdinary, smallCount < NodeLogOptions.smallSegmentsMax, preparer.hasSpare {
+            // Entries must be able to reach the spare, because the newest segment can never be dropped.
+            (left, kept) = (left + options.spareBytes, min(kept, options.spareBytes / 2))
+        }
         return UInt64(queuedBytes + bytes) + kept > left
     }
 

@@ -78,7 +78,8 @@ import Testing
     }
 
     @Test(.thorough) func `can be set on a full disk, where eviction lets writes resume`() throws {
-        let cache = try CacheCluster(diskBytes: 3 << 20)
+        // This is the smallest segment that can be configured. An entry of evictions exceeds the simulator's usual one.
+        let cache = try CacheCluster(diskBytes: 6 << 20) { $0.logSegmentBytes = 1 << 20 }
         let (placed, random) = (cache.placed, SeededRandomness(seed: 1))
         try placed.write(keys: 20)
         func isRefused(_ name: String) throws -> Bool {

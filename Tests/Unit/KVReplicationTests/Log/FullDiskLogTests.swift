@@ -8,9 +8,9 @@ import Testing
 
 /// On a full disk the log continues in small segments, and acknowledges only durable data.
 struct FullDiskLogTests {
-    private func makeNode(_ seed: UInt64) throws -> LogNode {
+    private func makeNode(_ seed: UInt64, segmentBytes: UInt64 = 64 << 10) throws -> LogNode {
         let node = LogNode(seed: seed)
-        node.options.segmentBytes = 64 << 10
+        node.options.segmentBytes = segmentBytes
         try node.start()
         node.run()
         return node
@@ -50,6 +50,19 @@ struct FullDiskLogTests {
         node.onHome { isRefused = $0.takesNoEntries(600) }
         pass(node, 1)
         #expect(!isRefused)
+    }
+
+    @Test func `entries reach a spare that is a sixteenth of a segment, as it is by default`() throws {
+        let node = try makeNode(36, segmentBytes: 256 << 10)
+        node.disk.faults.capacityBytes = node.disk.usedBytes + 40_000
+        var (isRefused, segmentCount) = (false, 0)
+        for round in 0..<1_000 as Range<LogIndex> where !isRefused {
+            node.append(1, (round * 20 + 1)...(round * 20 + 20))
+            pass(node, 1)
+            node.onHome { (isRefused, segmentCount) = ($0.takesNoEntries(1_200), $0.segmentCount) }
+            pass(node, 1)
+        }
+        #expect(isRefused && segmentCount > 2)
     }
 
     @Test func `a log starts on a full disk, as often as it is killed`() throws {
