@@ -50,7 +50,7 @@ final class LockResolver {
     }
 
     private func resolve(_ round: RoundID, in shard: ShardID) {
-        guard !context.settings.plantedBugs.contains(.neverResolves) else { return }
+        guard calls.canAddress(shard), !context.settings.plantedBugs.contains(.neverResolves) else { return }
         send(RoundCommand(round, .resolve(shard)), to: .ofCoordinator, for: shard) { [self] reply in
             let writes = try reply.value?.withUnsafeBytes { try RoundRows.decode($0).writes }
             send(RoundCommand(round, .finish(writes)), to: shard, for: shard) { [self] _ in resolvedCount += 1 }

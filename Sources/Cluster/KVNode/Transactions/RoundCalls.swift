@@ -35,7 +35,12 @@ final class RoundCalls: @unchecked Sendable {
 
     var isIdle: Bool { open.isEmpty }
 
+    /// Whether this node's map has the shard; a local replica may already have a split that the map lacks.
+    func canAddress(_ shard: ShardID) -> Bool { cluster.owner(of: shard) != nil }
+
     /// Sends a step, and returns an id for `cancel`; `completion` never runs within this call.
+    ///
+    /// - Precondition: `canAddress(shard)`.
     @discardableResult
     func send(
         _ command: RoundCommand,

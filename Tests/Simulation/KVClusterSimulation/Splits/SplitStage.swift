@@ -33,7 +33,7 @@ final class SplitStage: @unchecked Sendable {
         try placed.write(keys: Self.keyCount)
     }
 
-    private static func key(in slots: Range<Int>) -> String {
+    static func key(in slots: Range<Int>) -> String {
         (0...).lazy.map { "{key-\($0)}" }.first { slots.contains(Int(Slot(key: Array($0.utf8)).rawValue)) } ?? ""
     }
 
