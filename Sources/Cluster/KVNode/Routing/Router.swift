@@ -324,11 +324,12 @@ final class Router: @unchecked Sendable {
 
     /// Whether the local leader cannot serve one of its group's shards, because the shard is moving.
     ///
-    /// During a split, the leader keeps the writes itself, so that joined writes stay together.
+    /// If the map and the tablets disagree about a split, the leader takes all writes, so that joined writes stay
+    /// together. Such a leader is paused for the split, or has been deposed and can commit nothing.
     func isHeld(_ shard: ShardID, _ epoch: Epoch, _ group: GroupID) -> Bool {
         groups.mayHaveMovingShards && groups.shardMachine(of: group)?.serves(shard, epoch) != true
             && !settings.plantedBugs.contains(.writesFrozenShard)
-            && groups[group].map { $0.isPausedForSplit && !cluster.knowsRanges(of: $0) } != true
+            && groups[group].map(cluster.knowsRanges) != false
     }
 
     /// Retries the requests that wait for a shard.

@@ -24,7 +24,7 @@ extension GroupReplica {
     }
 
     /// Whether this replica leads, but keeps writes out of the log because a shard may be splitting.
-    package var isPausedForSplit: Bool { splitPause.lasts(in: core.term) && isLeader }
+    private var isPausedForSplit: Bool { splitPause.lasts(in: core.term) && isLeader }
 
     /// Ends the pause if possible, and addresses the waiting requests to their present shards.
     package func resumeAfterSplit() {
