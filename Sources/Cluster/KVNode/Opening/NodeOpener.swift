@@ -138,8 +138,8 @@ struct NodeOpener {
             throw missingManifest(of: GroupID(1))
         }
         noteList(controller.state)
-        if controller.state.shardMap == nil, let held = stores[GroupID(1)]?.state.tablets.count {
-            try checkShardCount(held)
+        if controller.state.shardMap == nil, let tablets = stores[GroupID(1)]?.state.tablets {
+            try checkShardCount(of: tablets)
         }
         return NodeParts(
             locks: locks,
@@ -179,7 +179,10 @@ struct NodeOpener {
     /// Throws if the configured shard count differs from the number of shards in the data directory.
     ///
     /// A restored directory needs this check, because its group 0 has no shard map yet.
-    private func checkShardCount(_ held: Int) throws(NodeError) {
+    private func checkShardCount(of tablets: [GroupManifestState.TabletName]) throws(NodeError) {
+        // A replica may apply a split before group 0 has reached its node.
+        guard tablets.allSatisfy({ $0.epoch == Epoch(1) }) else { return }
+        let held = tablets.count
         guard held > 0, settings.join == nil, held != settings.shardCount else { return }
         throw NodeError(
             "data directory \(settings.dataDirectory) has \(held) shards, but the configuration says \(settings.shardCount). Set"
