@@ -60,6 +60,19 @@ extension EndToEnd {
             }
         }
 
+        @Test func `the client library keeps writing and reading without an error`() throws {
+            try TestCluster.run(settings: ["cluster.shards=1"]) { cluster in
+                let load = ClientLoad(users: 2, ports: cluster.nodes.map(\.resp), httpPorts: cluster.nodes.map(\.http))
+                defer { load.stop() }
+                for shard in [nil, "0", "1"] {
+                    if let shard { try split(shard, of: cluster) }
+                    let before = load.requests
+                    #expect(Poll.until(30) { load.requests > before + 100 })
+                }
+                #expect(load.failures == [])
+            }
+        }
+
         @Test func `a repeated request splits once, and impossible splits are refused`() throws {
             try TestCluster.run(nodes: 1, settings: ["cluster.shards=16"]) { cluster in
                 func post(_ body: String) throws -> HTTPExchange {

@@ -41,6 +41,7 @@ enum RecordTargets {
             consume(try? state.takeShards(rest))
             state = RecordSeeds.placedState
             consume(try? state.takePlacement(rest))
+            readSplits(rest)
         case 9:
             var reader = ByteReader(rest)
             consume(try? ShardMap(&reader))
@@ -48,6 +49,16 @@ enum RecordTargets {
         case 11: consume(try? SnapshotManifest(decoding: Array(rest)))
         default: consume(try? StoredValue(rest).isExpired(at: 9))
         }
+    }
+
+    /// Decodes group 0's row of splits, which must round-trip, and finishes its planned split.
+    private static func readSplits(_ row: UnsafeRawBufferPointer) {
+        var (state, again) = (RecordSeeds.placedState, RecordSeeds.placedState)
+        guard (try? state.takeSplits(row)) != nil else { return }
+        try? state.rows.first { $0.row == .splits }?.bytes.withUnsafeBytes { try again.takeSplits($0) }
+        require(again == state, "the splits do not round-trip")
+        guard let split = state.plannedSplit else { return }
+        require(state.apply(.shardSplit(cut: split.cut)) == .applied, "the planned split cannot finish")
     }
 
     /// Decodes the input as an `AccessCommand` and as an `AccessState`; both must round-trip.

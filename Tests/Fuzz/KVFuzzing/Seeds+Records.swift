@@ -110,6 +110,9 @@ enum RecordSeeds {
         var entry = EntryBuilder()
         _ = entry.appendAdvanceTime(shard: ShardID(1), epoch: Epoch(1))
         _ = entry.appendSweep([1, 2, 3], version: 9, shard: ShardID(1), epoch: Epoch(1))
+        if let split = ShardSplit(ShardID(1), 10..<90, at: 50, upper: ShardID(4)) {
+            entry.append(.split(split, isRepeat: false), shard: split.shard, epoch: Epoch(2))
+        }
         let snapshot = SnapshotManifest(index: 5, term: 2, membership: [1], parts: [])
         var requests = [UInt8](repeating: 0, count: 24)
         requests[0] = 1
@@ -118,6 +121,7 @@ enum RecordSeeds {
             [6] + batch.bytes, [7, 1, 0, 0], [8] + ControllerState().encoded, [9, 1, 2, 3, 4],
             [4, 7, 1, 0, 1, 1, 0, 0, 0, 1, 1, 2, 1, 9, 1], [4, 0, 1, 9, 1],
             [7, 19, 1, 1, 2], [8] + (placedState.encodedPlacement ?? []),
+            [7] + ControllerCommand.splitPlanned(ShardID(1), cut: 5_000).encoded, [8, 1, 2, 100, 1, 2, 50, 1, 3, 70],
             [10] + Array("format = 1\ncluster = 1\nnode = 1\n".utf8), [11] + snapshot.encoded, [12, 1, 2, 3, 4, 5, 6],
         ]
     }

@@ -4,7 +4,7 @@ import Testing
 
 /// Tests adding groups, and moving shards between groups.
 struct ShardMoveTests {
-    private static func cluster(shards: Int = 4, groups: UInt32 = 2) throws -> ControllerState {
+    static func cluster(shards: Int = 4, groups: UInt32 = 2) throws -> ControllerState {
         let nodes = (1...3).map { NodeID($0) }
         let replicas = Dictionary(uniqueKeysWithValues: nodes.map { (ReplicaID($0.rawValue), $0) })
         var state = ControllerState()

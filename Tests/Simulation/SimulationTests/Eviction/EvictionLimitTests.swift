@@ -35,6 +35,21 @@ import Testing
         try placed.checkReplicas()
     }
 
+    @Test func `costs no key while the shards of a nearly full cache split, and holds afterwards`() throws {
+        let (cache, names) = (try CacheCluster { $0.shardCount = 1 }, CacheCluster.names("early", 37))
+        try cache.set(.allKeysLRU)
+        try cache.write(names)
+        for shard: UInt32 in [0, 1, 0, 2] {
+            try cache.placed.splitNow(ShardID(shard))
+            if shard == 1 { try cache.makeLeader(cache.placed.nodeWithoutLeaders(), of: source) }
+            try cache.placed.run(for: .milliseconds(500))
+        }
+        #expect(try cache.names() == names)
+        try cache.write(CacheCluster.names("late", 30))
+        try cache.expectFull(slack: 4)
+        try cache.placed.checkReplicas()
+    }
+
     /// The moving shard has no key to evict, so its new group need not wait for an exchange of sizes.
     @Test func `is not exceeded by a shard that both its old and its new group have reported`() throws {
         let cache = try CacheCluster()

@@ -1,9 +1,11 @@
+import KVAdminModel
 import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
 import KVReplication
 import KVRequests
+import KVService
 import KVSimulation
 import Testing
 
@@ -70,6 +72,21 @@ import Testing
         try placed.write(keys: 24)
         #expect(placed.state.plannedSplit == split)
         try placed.wait(for: split)
+        try placed.verify(keys: 24)
+    }
+
+    @Test func `a moving half is refused, and cluster clients then get its slots under the new group`() throws {
+        let placed = try PlacedCluster(seed: 6, nodes: 3, spares: 0) { $0.shardCount = 2 }
+        try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
+        try placed.order { $0.changePlacement(.addGroup(like: GroupID(1)), isDryRun: false, completion: $1) }
+        try placed.write(keys: 24)
+        try placed.splitNow(shard)
+        try placed.run(for: .seconds(2))
+        try placed.order { $0.place(.move(ShardID(2), to: GroupID(2)), isDryRun: false, completion: $1) }
+        #expect(refusal(of: ShardID(2), in: placed).contains("shard 2 is moving"))
+        try placed.wait("the move settles") { !placed.state.isMovingShards(GroupID(1)) }
+        let ranges = try placed.ask(NodeID(1)) { $0.status(completion: $1) }.slotRanges
+        #expect(ranges.map { "\($0.first)-\($0.last) \($0.group)" } == ["0-4095 1", "4096-8191 2", "8192-16383 1"])
         try placed.verify(keys: 24)
     }
 }

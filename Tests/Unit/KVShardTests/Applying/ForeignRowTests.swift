@@ -1,6 +1,7 @@
 import KVBase
 import KVCollections
 import KVRequests
+import KVSimulation
 import KVStorage
 import Testing
 
@@ -86,6 +87,29 @@ struct ForeignRowTests {
         let before = bench.tablet.lastSequence
         try bench.applying.apply(entry.take())
         #expect((bench.tablet.lastSequence == before) == bugs.isEmpty)
+    }
+
+    @Test(arguments: [[], PlantedBugs.sweepsForeignRow])
+    func `replicas agree whether they clean before or after the sweep of a foreign row`(bugs: PlantedBugs) throws {
+        let marks = try [true, false].map { try Self().markAfterForeignSweep(cleansFirst: $0, bugs) }
+        #expect((marks[0].chainedHash == marks[1].chainedHash) == bugs.isEmpty)
+        #expect((marks[0].revision == marks[1].revision) == bugs.isEmpty)
+    }
+
+    private func markAfterForeignSweep(cleansFirst: Bool, _ bugs: PlantedBugs) throws -> TabletMark {
+        func clean() {
+            bench.tablet.flush()
+            _ = bench.world.runUntilIdle()
+            #expect(bench.tablet.foreignBytes == 0)
+        }
+        try split()
+        if cleansFirst { clean() }
+        var entry = EntryBuilder()
+        entry.appendSweep(Array("{a}s".utf8), version: 1, shard: shard, epoch: epoch)
+        (bench.applying.time, bench.applying.applier.shards[0].plantedBugs) = (9_000, bugs)
+        try bench.applying.apply(entry.take())
+        clean()
+        return bench.tablet.mark
     }
 
     @Test func `a census that a split interrupts starts the shard again`() throws {

@@ -7,6 +7,8 @@ import KVStorage
 
 /// Plays the leader of one shard: it applies requests to a real tablet, and runs an `Evictor` on it.
 final class EvictionBench {
+    /// Runs the tablet's flushes and compactions.
+    let world = SimulatedWorld(seed: 1)
     let tablet: Tablet
     let applying: ApplyBench<Tablet>
     var rules = EvictionRules()
@@ -19,7 +21,7 @@ final class EvictionBench {
 
     /// A higher `shardCount` makes the sample smaller.
     init(shardCount: Int = 1) throws {
-        tablet = try SweepBench(MemoryRowStore()).tablet
+        tablet = try SweepBench(MemoryRowStore(), in: world).tablet
         (applying, self.shardCount) = (ApplyBench([tablet]), shardCount)
         evictor = Evictor(tablet.options.shared.accesses, shardCount: shardCount)
         changes.databases = .all

@@ -10,8 +10,7 @@ struct SweepBench {
     let tablet: Tablet
     private var sweeper: Sweeper?
 
-    init(_ store: MemoryRowStore) throws {
-        let world = SimulatedWorld(seed: 1)
+    init(_ store: MemoryRowStore, in world: SimulatedWorld = SimulatedWorld(seed: 1)) throws {
         var options = TabletOptions(
             fileSystem: SimulatedFileSystem(seed: 1),
             directory: "t",
