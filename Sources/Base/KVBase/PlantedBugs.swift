@@ -197,4 +197,11 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let splitsWithinRequest = PlantedBugs(rawValue: 1 << 73)
     /// The placement driver moves leaders after every change in load.
     package static let chasesLoad = PlantedBugs(rawValue: 1 << 74)
+
+    // MARK: Sleeping groups
+
+    /// A sleeping follower ignores both a missing heartbeat and group 0's notice that its leader is silent.
+    package static let sleepsThroughDeath = PlantedBugs(rawValue: 1 << 75)
+    /// A leader takes a follower that has accepted sleep for responsive, however long that follower stays silent.
+    package static let countsSleepAsAnswer = PlantedBugs(rawValue: 1 << 76)
 }

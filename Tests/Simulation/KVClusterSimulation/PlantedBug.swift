@@ -145,6 +145,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case splitsWithinRequest = "splits-within-request"
     /// A node with an old map reads the lower half's changes as those of the whole shard.
     case readsHistoryByOldRange = "reads-history-by-old-range"
+    /// A sleeping follower does not notice that its leader is silent.
+    case sleepsThroughDeath = "sleeps-through-death"
+    /// A leader takes a follower that has accepted sleep for responsive.
+    case countsSleepAsAnswer = "counts-sleep-as-answer"
 
     /// Enables the bug, and the faults needed to expose it.
     package func plant(in options: inout SimulationOptions) {
@@ -253,6 +257,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .settlesByShard: options.plant(.settlesByShard, around: .claimByOldMap)
         case .splitLosesSessions: options.plant(.splitLosesSessions, around: .retriedWrite)
         case .splitsWithinRequest: options.plant(.splitsWithinRequest, around: .joinedWrites)
+        case .sleepsThroughDeath: options.plant(.sleepsThroughDeath, during: .frozenLeader)
+        case .countsSleepAsAnswer: options.plant(.countsSleepAsAnswer, during: .lostReplicas)
         }
     }
 }
@@ -268,6 +274,11 @@ extension SimulationOptions {
     fileprivate mutating func plant(_ bug: PlantedBugs, around race: SplitRace) {
         bugs.insert(bug)
         if !splits { splitRace = splitRace ?? race }
+    }
+
+    fileprivate mutating func plant(_ bug: PlantedBugs, during race: SleepRace) {
+        bugs.insert(bug)
+        sleepRace = sleepRace ?? race
     }
 
     fileprivate mutating func plantWithPlacement(_ bug: PlantedBugs) {

@@ -60,6 +60,7 @@ package struct SimulationOptions: Sendable {
         if upgrades { return "--nodes \(nodes) --upgrade" }
         if let race { return "--race \(race.rawValue)" }
         if let splitRace { return "--split-race \(splitRace.rawValue)" }
+        if let sleepRace { return "--sleep-race \(sleepRace.rawValue)" }
         return faultArguments
             + (transactions
                 ? " --transactions" : applications ? " --applications" : collections ? " --collections" : "")
@@ -126,6 +127,7 @@ package struct SimulationOptions: Sendable {
     /// If set, the run is this fixed sequence of steps, without random faults.
     package var race: TransactionRace?
     package var splitRace: SplitRace?
+    package var sleepRace: SleepRace?
     /// Whether an administrator splits shards throughout the run.
     package var splits = false
     /// Whether the change stream is on, with consumers that follow it.

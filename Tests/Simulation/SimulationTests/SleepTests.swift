@@ -4,6 +4,7 @@ import KVNode
 import KVReplication
 import KVRequests
 import KVService
+import KVStorage
 import Testing
 
 @Suite struct `sleeping groups` {
@@ -87,6 +88,12 @@ import Testing
         try placed.wait("another node leads", seconds: 4) { others.contains(where: \.isLeader) }
     }
 
+    @Test func `notice missing heartbeats although all connections stay open`() throws {
+        let follower = try #require(replicas(on: [NodeID(1)]).first { !$0.isLeader })
+        placed.deafen(NodeID(1), to: follower.id, for: .seconds(10))
+        try placed.wait("the follower gives up on its leader", seconds: 4) { follower.leaderNode == nil }
+    }
+
     @Test func `wake if their leader's replica stops`() throws {
         let leader = try #require(replicas().first { $0.isLeader })
         try placed.ask(try #require(leader.leaderNode)) { _, done in done(leader.stop("a test stops it")) }
@@ -129,11 +136,63 @@ import Testing
         #expect(try listener.heard() == ["a"])
     }
 
+    @Test func `split a shard, clean both halves, and sleep again`() throws {
+        let began = placed.world.now
+        try placed.splitNow(ShardID(0))
+        #expect(placed.world.now - began < 500_000_000)
+        try placed.waitForRest()
+        try waitForSleep()
+        #expect(replicas().allSatisfy { !$0.isPausedForSplit && $0.tablets.allSatisfy { $0.tablet.foreignBytes == 0 } })
+        try placed.verify(keys: 20)
+    }
+
+    @Test func `leave a node that is drained`() throws {
+        try placed.order { $0.changePlacement(.drain(NodeID(4)), isDryRun: false, completion: $1) }
+        try placed.wait("node 4 is empty", seconds: 5) { replicas(on: [NodeID(4)]).isEmpty }
+        try waitForSleep()
+        try placed.verify(keys: 20)
+    }
+
     @Test func `wake and step down on nodes that are cut off`() throws {
         placed.isolate([NodeID(1), NodeID(2)])
         placed.cut(NodeID(1), NodeID(2))
         placed.cut(NodeID(3), NodeID(4))
         try placed.run(for: .seconds(1))
         #expect(replicas().allSatisfy { !$0.isAsleep && !$0.isLeader })
+    }
+}
+
+@Suite struct `races in sleeping groups` {
+    private static let bugs: [(PlantedBug, SleepInvariant)] = [
+        (.sleepsThroughDeath, .findsLeader), (.countsSleepAsAnswer, .servesNothing),
+    ]
+
+    @Test(arguments: SleepRace.allCases)
+    func `break no invariant`(race: SleepRace) throws {
+        var options = SimulationOptions()
+        options.sleepRace = race
+        _ = try Seeds.run([1], options)
+    }
+
+    @Test(arguments: bugs)
+    func `reveal a planted bug`(bug: PlantedBug, invariant: SleepInvariant) {
+        var options = SimulationOptions()
+        bug.plant(in: &options)
+        let violation = #expect(throws: SimulationViolation.self) { try Simulation.run(seed: 1, options) }
+        #expect(violation?.invariant == invariant.rawValue)
+    }
+}
+
+@Suite struct `a cache in sleeping groups` {
+    @Test func `shrinks to a lower limit, and sleeps again`() throws {
+        let cache = try CacheCluster { ($0.placement.shardsPerGroup, $0.sleepingGroupsMin) = (4, 1) }
+        let placed = cache.placed
+        let replicas = try placed.running.flatMap { try placed.node($0).hostedReplicas }.filter { $0.id != .controller }
+        try cache.set(.allKeysLRU, limit: 4 * CacheCluster.limit)
+        try cache.write(CacheCluster.names("key", 80))
+        try placed.wait("the groups sleep", seconds: 10) { replicas.allSatisfy(\.isAsleep) }
+        try cache.set(.allKeysLRU)
+        try cache.expectFull(slack: 3)
+        try placed.wait("the groups sleep again", seconds: 10) { replicas.allSatisfy(\.isAsleep) }
     }
 }

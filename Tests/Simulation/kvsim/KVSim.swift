@@ -66,6 +66,9 @@ struct KVSim: ParsableCommand {
     @Option(help: "Run one race around a split, without random faults.")
     var splitRace: SplitRace?
 
+    @Option(help: "Run one race in a sleeping group, without random faults.")
+    var sleepRace: SleepRace?
+
     @Flag(help: "Follow the change stream with consumers that reconnect anywhere. Combine it with any scenario.")
     var changes = false
 
@@ -133,7 +136,7 @@ struct KVSim: ParsableCommand {
     /// Whether each seed chooses its own scenario.
     private var isVaried: Bool { !(hasOtherScenario || placement || upgrade || atomicity || isRace || bug != nil) }
 
-    private var isRace: Bool { race != nil || splitRace != nil }
+    private var isRace: Bool { race != nil || splitRace != nil || sleepRace != nil }
 
     private var hasOtherScenario: Bool { usual || wipe || membership || moves || stuckDisk || leases || disk || kept }
 
@@ -163,7 +166,7 @@ struct KVSim: ParsableCommand {
         if applications { options.useApplications() }
         if transactions { options.useTransactions() }
         if eviction { options.useEviction() }
-        options.race = race
+        (options.race, options.sleepRace) = (race, sleepRace)
         (options.splits, options.splitRace) = (splits, splitRace)
         options.changes = changes
         options.usesLoops = loops
@@ -232,6 +235,6 @@ struct KVSim: ParsableCommand {
 }
 
 extension TransactionRace: ExpressibleByArgument {}
-
 extension SplitRace: ExpressibleByArgument {}
+extension SleepRace: ExpressibleByArgument {}
 extension PlantedBug: ExpressibleByArgument {}

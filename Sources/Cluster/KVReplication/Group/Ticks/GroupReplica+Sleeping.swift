@@ -86,6 +86,7 @@ extension GroupReplica {
 
     /// Called at `sleepEnd`: a leader renews its offer, and a follower asks for the missing heartbeat.
     package func endSleep() {
+        if sleepsThroughDeath { return }
         guard core.role == .leader, maySleep else { return wakeGroup() }
         resumeTimers()
         offerSleep()
@@ -96,7 +97,7 @@ extension GroupReplica {
     ///
     /// If that node leads, part of its silence counts toward the election timeout. The rest lets a live leader answer.
     package func suspect(_ node: NodeID) {
-        guard sleep.state != .awake, membership.replica(on: node) != nil else { return }
+        guard sleep.state != .awake, membership.replica(on: node) != nil, !sleepsThroughDeath else { return }
         let now = host.clock.monotonicNanoseconds
         let slept = isAsleep ? Int(sleep.excusedNanoseconds(at: now) / settings.tickNanoseconds) : 0
         wakeGroup()
@@ -106,12 +107,15 @@ extension GroupReplica {
         for _ in 0..<min(slept, settings.electionTicks * 3 / 5) { core.tick() }
     }
 
+    private var sleepsThroughDeath: Bool { settings.plantedBugs.contains(.sleepsThroughDeath) && !isLeader }
+
     private func resumeTimers() {
         let now = host.clock.monotonicNanoseconds
         ticks.skip(to: host.pace.passed(at: now))
         noteShift()
         if core.role == .leader {
             standings.excuseSilence(of: sleep.excusedNanoseconds(at: now))
+            if settings.plantedBugs.contains(.countsSleepAsAnswer) { standings.excuseSilence(of: 3_600_000_000_000) }
             judgeStandings()
         }
         isListed = true
