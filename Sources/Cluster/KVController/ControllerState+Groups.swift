@@ -15,7 +15,7 @@ extension ControllerState {
     /// Why no group can be added now; nil if one can.
     package var refusalOfGroup: String? {
         guard let shardMap else { return "the cluster is not initialized yet" }
-        guard dataGroups.count < shardMap.shardCount, groups.count < ControllerFormat.groupsMax else {
+        guard groups.count - 1 < shardMap.shardCount, groups.count < ControllerFormat.groupsMax else {
             return "cannot add a group: there are already \(dataGroups.count) groups for \(shardMap.shardCount) shards"
         }
         return placement == nil ? refusalWhileMembersChange : nil

@@ -47,6 +47,17 @@ extension ModelCluster {
         try grow(through: [(4, 10), (7, 50), (10, 200), (14, 600)])
     }
 
+    @Test func `many groups are divided a few at a time`() throws {
+        var cluster = try ModelCluster("---", shards: 512, perGroup: 8)
+        cluster.settle()
+        cluster.settings.shardsPerGroup = 4
+        for _ in 0..<8 {
+            cluster.round()
+            #expect(cluster.last.commands.count <= 32 && cluster.state.moves.count <= 128)
+        }
+        #expect(cluster.status.groups.map(\.shards.count) == Array(repeating: 4, count: 128))
+    }
+
     @Test(.long) func `growing to 100 nodes and 30 TB sends little more than the new nodes need`() throws {
         try grow(through: [
             (4, 10), (5, 30), (7, 100), (12, 300), (20, 1_000), (21, 2_000), (35, 4_000), (50, 8_000), (75, 16_000),

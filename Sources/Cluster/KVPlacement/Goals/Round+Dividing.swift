@@ -31,6 +31,11 @@ extension Round {
 
     /// The approximate limit on shard moves per batch; the group cannot be repaired until the batch is done.
     private static let batchShardsMax = 48
+    /// No further division begins once a round has this many commands, or this many shard moves are planned.
+    ///
+    /// Each command takes time for every group and planned move, and only a few moves run together anyway.
+    private static let dividingCommandsMax = 32
+    private static let plannedMovesMax = 128
 
     mutating func divide() {
         if !state.moves.isEmpty || !state.unsettledShards.isEmpty { division = .underWay }
@@ -95,6 +100,12 @@ extension Round {
             // Further splits must wait, or the group might not be clean for a long time.
             (awaitsSmallerGroups, layout.groups[index].isBusy) = (true, true)
             return wait(.bytes, "\(step.action): \(Self.splittingText)")
+        }
+        if limitsTransfers,
+            decision.commands.count >= Self.dividingCommandsMax || state.moves.count >= Self.plannedMovesMax
+        {
+            (division, layout.groups[index].isBusy) = (.underWay, true)
+            return wait(.bytes, "\(step.action): other steps come first")
         }
         let (links, lacking) = distribute(index, bound, &sizes)
         if links.isEmpty, let reason = state.refusalOfGroup { return block(.bytes, "\(step.action): \(reason)") }
