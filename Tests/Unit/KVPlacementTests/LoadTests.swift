@@ -30,22 +30,20 @@ import Testing
     }
 
     /// The loads of the busiest node and the busiest group, as multiples of the nodes' mean.
-    ///
-    /// `trio` is the least that one of three nodes must lead, because of the groups that only those three hold.
-    private func peaks(_ cluster: ModelCluster) -> (node: Double, group: Double, trio: Double) {
+    private func peaks(_ cluster: ModelCluster) -> (node: Double, group: Double) {
         let mean = cluster.shardLoads.values.reduce(0, +) / Double(cluster.hosts.count)
         let groups = Dictionary(cluster.shardLoads.map { (cluster.group(of: $0), $1 / mean) }, uniquingKeysWith: +)
         let nodes = Dictionary(groups.map { (cluster.leaders[$0], $1) }, uniquingKeysWith: +)
-        let trios = Dictionary(groups.map { (cluster.state.nodes(of: $0), $1 / 3) }, uniquingKeysWith: +)
-        return (nodes.values.max() ?? 0, groups.values.max() ?? 0, trios.values.max() ?? 0)
+        return (nodes.values.max() ?? 0, groups.values.max() ?? 0)
     }
 
-    @Test(arguments: [4, 5, 6, 7], UInt64(1)...6)
+    /// On six nodes, seeds 2 and 22 need overlapping sets of replicas, and 34 and 95 need new figures after dividing.
+    @Test(arguments: [4, 5, 6, 7], [UInt64(1), 2, 3, 22, 34, 95])
     func `skewed load is even after five minutes, and no leader returns when it ends`(nodes: Int, seed: UInt64) throws {
         var cluster = try skewed(nodes: nodes, seed: seed)
         run(&cluster, minutes: 5, noise: 0.05)
         let peak = peaks(cluster)
-        #expect(peak.node <= max(1.25, max(peak.group, peak.trio) * 1.02), "\(cluster.explanations)")
+        #expect(peak.node <= max(1.25, peak.group * 1.02), "\(cluster.explanations)")
         #expect(cluster.sentBytes == 0)
         (cluster.shardLoads, cluster.steps) = ([:], [])
         for _ in 0..<7 { cluster.round(after: 600 * second) }
@@ -63,6 +61,12 @@ import Testing
         }
         // Dividing, balancing and one correction are needed at most.
         #expect((activeMinutes.count > 4) == hasBug, "\(activeMinutes)")
+    }
+
+    @Test func `the only group of a busy cluster is not reported as hot`() throws {
+        var cluster = try skewed(nodes: 3, seed: 1)
+        run(&cluster, minutes: 2)
+        #expect(cluster.steps.isEmpty && !cluster.explanations.contains("kvctl hot"))
     }
 
     @Test func `light load and short bursts move nothing`() throws {

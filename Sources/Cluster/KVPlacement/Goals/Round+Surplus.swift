@@ -34,12 +34,16 @@ extension Round {
             for host in groups[index].voters { assignment.loads[host] -= groups[index].weight }
         }
         let order = surplus.ordered { groups[$0].weight > groups[$1].weight }
+        // If the nodes divide evenly into sets of replicas, choosing by load alone repeats the same disjoint sets.
+        // No transfer of leadership could then shift load between the sets, so prefer nodes that share few groups.
+        let mixesSets = layout.holders.count.isMultiple(of: situation.replicas)
+        var sharedGroups = hosts.map { _ in hosts.map { _ in 0 } }
         for group in order.map({ groups[$0] }) {
             var kept: [Int] = []
-            func rank(_ host: Int) -> (Int, Double, Int) {
+            func rank(_ host: Int) -> (Int, Double, Int, Int) {
                 (
                     layout.crowd(at: host, among: kept, without: nil), assignment.loads[host],
-                    host == group.leader ? 0 : 1
+                    kept.reduce(0) { $0 + sharedGroups[host][$1] }, host == group.leader ? 0 : 1
                 )
             }
             while kept.count < situation.replicas,
@@ -47,6 +51,9 @@ extension Round {
             {
                 kept.append(best)
                 assignment.loads[best] += group.weight
+            }
+            for host in kept where mixesSets {
+                for other in kept { sharedGroups[host][other] += 1 }
             }
             assignment.items.append(Assignment.Item(weight: group.weight, chosen: kept, candidates: group.voters))
         }

@@ -20,7 +20,8 @@ struct LoadWeights: Sendable {
         if layout.groups.contains(where: { parts[$0.id] == nil && !$0.shards.isEmpty }) { parts = [:] }
         let isChasing = plantedBugs.contains(.chasesLoad)
         let periods = loads.periods.suffix(isChasing ? 1 : GroupLoads.periodsMax)
-        guard loads.periods.count == GroupLoads.periodsMax else { return }
+        // A single group always has all the load, which says nothing about hot keys.
+        guard layout.groups.count > 1, loads.periods.count == GroupLoads.periodsMax else { return }
         let nodeCount = Double(layout.holders.count { layout.hosts[$0].isUp })
         var measured: [GroupID: Double] = [:]
         // For each host, its load in each period as a multiple of the mean.

@@ -18,10 +18,14 @@ struct GroupLoads: Sendable {
     /// The loads in the latest periods, oldest first.
     private(set) var periods: [[GroupID: Double]] = []
     private var meters: [GroupID: Meter] = [:]
+    private var shardCounts: [GroupID: Int] = [:]
     private var notedAt: UInt64 = 0
     private var periodStart: UInt64 = 0
 
     mutating func note(_ reports: [GroupID: GroupReport], now: UInt64) {
+        // A shard takes its load to another group, so the figures from before its move would mislead.
+        if reports.contains(where: { $1.shardBytes.count < shardCounts[$0] ?? 0 }) { (periods, meters) = ([], [:]) }
+        shardCounts = reports.mapValues(\.shardBytes.count)
         if meters.isEmpty { periodStart = now }
         let seconds = Double(now - notedAt) / 1e9
         meters = reports.mapValues { report in
