@@ -44,7 +44,7 @@ package struct GroupID: Hashable, Comparable, Sendable, RawRepresentable, Custom
     package static let controller = GroupID(0)
 }
 
-/// Identifies a shard, which is a fixed, contiguous range of slots.
+/// Identifies a shard, which is a contiguous range of slots.
 ///
 /// Shards are numbered from 0.
 @usableFromInline
