@@ -60,7 +60,9 @@ final class SimulationRun: @unchecked Sendable {
         }
         workload.begin(cluster) { [unowned self] in invariants.report($0, $1) }
         faults.begin()
-        try advance(cluster, seconds: 600, "clients get answers") { [self] _ in
+        // Without a majority, each request waits for its timeout, so fewer clients need more time.
+        let seconds = max(600, 4 * options.operations / max(1, options.clients))
+        try advance(cluster, seconds: UInt64(seconds), "clients get answers") { [self] _ in
             workload.finished >= options.operations
         }
         faults.end()

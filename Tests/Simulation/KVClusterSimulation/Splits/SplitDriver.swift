@@ -26,7 +26,9 @@ final class SplitDriver: @unchecked Sendable {
 
     /// Starts splitting; `onOrder` is called just before a split is likely to happen.
     func begin(onOrder: @escaping @Sendable () -> Void) {
-        cluster.world.after(20_000_000 + UInt64(randomness.below(700_000_000))) { [self] in
+        // Runs of transactions are short.
+        let pauseMax = cluster.options.transactions ? 60_000_000 : 700_000_000
+        cluster.world.after(20_000_000 + UInt64(randomness.below(pauseMax))) { [self] in
             guard ended == nil, count < Self.splitsMax else { return }
             if let host = cluster.leader(of: .controller), let node = host.node {
                 host.home?.execute { [self] in order(at: node) }
