@@ -80,6 +80,9 @@ enum HostProcess {
     }
 
     static var openDescriptors: Int {
+        // From Linux 6.2 on, the directory's size is the count, which spares listing thousands of open tables.
+        var status = stat()
+        if stat("/proc/self/fd", &status) == 0, status.st_size > 0 { return Int(status.st_size) }
         guard let directory = opendir("/proc/self/fd") else {
             // Listing the open descriptors needs one more descriptor. EMFILE therefore means that all descriptors are
             // in use.

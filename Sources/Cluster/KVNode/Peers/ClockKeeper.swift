@@ -14,6 +14,8 @@ final class ClockKeeper: @unchecked Sendable {
     private let cluster: ClusterView
 
     private var clocks: ClockWatch
+    /// The latest time in any replica's log; a sleeping replica logs nothing, so it need not be asked again.
+    private var loggedTime: UInt64 = 0
 
     init(_ context: NodeContext, _ host: GroupHost, _ groups: HostedGroups, _ cluster: ClusterView) {
         settings = context.settings
@@ -42,8 +44,9 @@ final class ClockKeeper: @unchecked Sendable {
     /// Compares the clocks of the connected members, and passes the result on to the groups.
     func compareClocks() {
         let (members, now) = (cluster.members, clock.monotonicNanoseconds)
-        let logged = groups.sorted.reduce(0) { max($0, $1.lastLoggedTime) }
-        clocks.compare(own: host.clock.hostOffset, logged: logged, memberCount: members.count, now: now) {
+        let awake = groups.roster.awake
+        loggedTime = awake.reduce(awake.count < groups.count ? loggedTime : 0) { max($0, $1.lastLoggedTime) }
+        clocks.compare(own: host.clock.hostOffset, logged: loggedTime, memberCount: members.count, now: now) {
             members[$0] != nil && cluster.isConnected($0)
         }
         host.clock.set(clocks.offset)

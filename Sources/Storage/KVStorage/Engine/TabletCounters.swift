@@ -56,6 +56,7 @@ extension Tablet {
     /// Any thread may read this property.
     package var statistics: TabletStatistics {
         let (version, sealed, foreign) = background.withLock { ($0.version, $0.sealed.count, foreignBytes($0)) }
+        // Key paths would be interpreted at run time here, for every tablet of an idle node.
         return TabletStatistics(
             flushes: counters.flushes.load(ordering: .relaxed),
             flushedBytes: counters.flushedBytes.load(ordering: .relaxed),
@@ -65,8 +66,8 @@ extension Tablet {
             compactionBytesWritten: counters.compactionBytesWritten.load(ordering: .relaxed),
             stalls: counters.stalls.load(ordering: .relaxed),
             failures: counters.failures.load(ordering: .relaxed),
-            tablesPerLevel: version.levels.map(\.files.count),
-            bytesPerLevel: version.levels.map(\.bytes),
+            tablesPerLevel: version.levels.map { $0.files.count },
+            bytesPerLevel: version.levels.map { $0.bytes },
             sealedMemtables: sealed,
             activeMemtableBytes: activeBytes.load(ordering: .relaxed),
             foreignBytes: foreign
