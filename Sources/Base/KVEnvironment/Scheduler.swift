@@ -31,4 +31,11 @@ extension Scheduler {
 package protocol WorkerPool: AnyObject, Sendable {
     /// Runs `job` on one of the pool's threads. Thread-safe.
     func submit(_ job: @escaping @Sendable () -> Void)
+    /// Lets the calling job sleep, unless other jobs wait for a thread.
+    func rest(nanoseconds: UInt64)
+}
+
+extension WorkerPool {
+    /// A pool without threads of its own cannot sleep.
+    package func rest(nanoseconds: UInt64) {}
 }

@@ -77,6 +77,13 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
         gate.signal()
     }
 
+    package func rest(nanoseconds: UInt64) {
+        gate.lock()
+        let isNeeded = isStopping || takenCount < jobs.count
+        gate.unlock()
+        if !isNeeded { usleep(UInt32(clamping: nanoseconds / 1_000)) }
+    }
+
     /// Lets the jobs submitted so far finish, ends the threads and waits for them.
     ///
     /// Jobs submitted later are dropped. Idempotent.

@@ -201,6 +201,22 @@ struct CleaningTests {
         #expect(turns == 200)
     }
 
+    @Test(arguments: [(true, 4), (false, 20)])
+    func `a rewrite rests after each step, and only its work counts`(mayRest: Bool, lastMilliseconds: UInt64) {
+        let world = SimulatedWorld(seed: 1)
+        var rests: [UInt64] = []
+        let pace = WorkPace(timeShare: 5, SimulatedClock(world)) { nanoseconds in
+            rests.append(nanoseconds)
+            if mayRest { world.run(until: world.now + nanoseconds) }
+        }
+        for _ in 0..<20 {
+            world.run(until: world.now + 500_000)
+            pace.wrote(bytes: WorkPace.stepBytes / 2)
+        }
+        #expect(rests.count == 10 && rests.last == lastMilliseconds * 1_000_000)
+        #expect(pace.work.count == 10_000_000)
+    }
+
     @Test func `a split's checkpoint does not wait for the compaction pool`() throws {
         let bench = try SplitBench {
             ($0.flushWorkers, $0.urgentWorkers, $0.workers) = ($0.workers, $0.workers, StepPool())

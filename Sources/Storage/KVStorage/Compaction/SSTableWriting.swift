@@ -24,6 +24,8 @@ struct SSTableWriting {
     var slotCount: Int?
     /// The rows to leave out; nil if the inputs have none outside those slots.
     var foreign: ForeignRows?
+    /// Nil to write at full speed.
+    var pace: WorkPace?
     /// An optional pool whose idle threads help to compress blocks.
     var helpers: (any WorkerPool)?
     /// Returns true if writing must stop early because the tablet is closing.
@@ -101,6 +103,7 @@ struct SSTableWriting {
                     grandparentBytes = 0
                 }
                 try builder?.add(key, merge.tag, merge.value)
+                pace?.wrote(bytes: key.count + merge.value.count)
             }
             sinceCheck += 1
             if sinceCheck == 1024 {

@@ -1,4 +1,5 @@
 import KVBase
+import KVEnvironment
 import Synchronization
 
 // A split only narrows the mark's range of slots. Iterators hide the foreign rows from then on, and compactions drop
@@ -131,15 +132,19 @@ extension Tablet {
             return (planCleaning(state), state.version, state.nextJob)
         }
         guard let (plan, version, job) = work else { return false }
-        let start = options.clock.monotonicNanoseconds
+        let pace = WorkPace(timeShare: CleaningQueue.timeShare, options.clock) { [self] nanoseconds in
+            // The tablet's next compaction has to wait for this job. Skipped rests are made up after the turn.
+            let isAwaited = background.withLock { $0.compactsAll || $0.isClosing || self.plan($0) != nil }
+            if !isAwaited, !options.shared.isRoomWanted { options.workers.rest(nanoseconds: nanoseconds) }
+        }
         if let plan {
             if options.shared.isRoomWanted { options.shared.reserve?.lend(plan.bytesWrittenMax) }
-            carryOut(plan, version, job)
+            carryOut(plan, version, job, pace: pace)
             // The next turn may begin immediately, and must know how much space this one took.
             lookAtDisk()
         }
         background.withLock { $0.cleaning.turn = .notHeld }
-        options.shared.cleaning.endTurn(work: start..<max(start, options.clock.monotonicNanoseconds))
+        options.shared.cleaning.endTurn(work: pace.work)
         reviewCleaning()
         passCleaningTurn()
         return plan != nil

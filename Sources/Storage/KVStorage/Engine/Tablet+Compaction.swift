@@ -21,14 +21,14 @@ extension Tablet {
         carryOut(plan, version, job)
     }
 
-    func carryOut(_ plan: CompactionPlan, _ version: Version, _ job: UInt64) {
+    func carryOut(_ plan: CompactionPlan, _ version: Version, _ job: UInt64, pace: WorkPace? = nil) {
         do throws(StorageError) {
             if plan.isTrivialMove {
                 move(plan)
             } else if !plan.shadowing.isEmpty {
                 try reclaim(plan, version, job)
             } else {
-                let tables = try rewrite(plan, version, job)
+                let tables = try rewrite(plan, version, job, pace)
                 install(plan, tables)
             }
         } catch {
@@ -151,7 +151,8 @@ extension Tablet {
     private func rewrite(
         _ plan: CompactionPlan,
         _ version: Version,
-        _ job: UInt64
+        _ job: UInt64,
+        _ pace: WorkPace?
     ) throws(StorageError) -> [SSTableMetadata] {
         var runs: [SSTableRun] = []
         if plan.inputLevel == 0 {
@@ -170,6 +171,7 @@ extension Tablet {
         let isWithinZero = plan.outputLevel == 0
         let below = isWithinZero ? nil : Array(version.levels[(plan.outputLevel + 1)...])
         var writing = makeWriting(plan, job, isBottom: below?.allSatisfy { $0.files.isEmpty } ?? false)
+        writing.pace = pace
         if isWithinZero {
             writing.tableBytesMax = nil
             options.shared.reserve?.lend(plan.bytesWrittenMax + plan.bytesWrittenMax / 8)

@@ -1,0 +1,33 @@
+import KVEnvironment
+
+/// Spreads one background job over time, because a burst of table writes would delay the log's syncs.
+final class WorkPace {
+    static let stepBytes = OutputFile.pieceBytes
+    /// Bounds how long more urgent work waits for a rest to end.
+    private static let restNanosecondsMax: UInt64 = 20_000_000
+
+    private let timeShare: UInt64
+    private let clock: any Clock
+    private let rest: (_ nanoseconds: UInt64) -> Void
+    private let start: UInt64
+    private var restedNanoseconds: UInt64 = 0
+    private var bytesSinceRest = 0
+
+    /// The job works for one part in `timeShare` of the time, unless `rest` returns early.
+    init(timeShare: UInt64, _ clock: any Clock, rest: @escaping (_ nanoseconds: UInt64) -> Void) {
+        (self.timeShare, self.clock, self.rest, start) = (timeShare, clock, rest, clock.monotonicNanoseconds)
+    }
+
+    /// The monotonic time that the job would have taken so far without rests.
+    var work: Range<UInt64> { start..<max(start, clock.monotonicNanoseconds - restedNanoseconds) }
+
+    func wrote(bytes: Int) {
+        bytesSinceRest += bytes
+        guard bytesSinceRest >= Self.stepBytes else { return }
+        bytesSinceRest = 0
+        let (now, due) = (clock.monotonicNanoseconds, start + timeShare * UInt64(work.count))
+        guard now < due else { return }
+        rest(min(due - now, Self.restNanosecondsMax))
+        restedNanoseconds += clock.monotonicNanoseconds - now
+    }
+}
