@@ -62,6 +62,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     private var writtenCount = -1
     private var preparedIndex: LogIndex = 0
     private var prefetch = WritePrefetch()
+    private var readPrefetch = ReadPrefetch()
     /// Commands for shards that this group does not have.
     private var strays: [EntryCommand] = []
 
@@ -235,7 +236,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     /// Gives each shard its commands, and returns the entry's allowance.
     private func distribute(_ payload: UnsafeRawBufferPointer, _ wantsReplies: Bool) throws(DecodingError) -> Allowance
     {
-        var (reader, allowance) = (EntryReader(payload), Allowance())
+        var (reader, allowance, editsCollections) = (EntryReader(payload), Allowance(), false)
         while let command = try reader.next() {
             if let logged = try Allowance(logged: command.request(in: payload)) {
                 allowance = logged
@@ -247,8 +248,21 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             }
             if machine.commands.isEmpty { touched.append(machine) }
             machine.commands.append(command)
+            if command.request(in: payload).first == Operation.collectionWrite.rawValue { editsCollections = true }
         }
+        if editsCollections, touched.count > 1 { prefetchCollections(payload) }
         return allowance
+    }
+
+    /// Overlaps the CPU cache misses of shards that have too few commands to prefetch their rows by themselves.
+    private func prefetchCollections(_ payload: UnsafeRawBufferPointer) {
+        for machine in touched where machine.commands.count < ShardStateMachine<Store>.announcedReadsMin {
+            for command in machine.commands {
+                guard let key = Request.key(ofCollectionWrite: command.request(in: payload)) else { continue }
+                TabletRows.withRowKey(of: key) { machine.store.announceRead($0, to: &readPrefetch) }
+            }
+        }
+        readPrefetch.run()
     }
 }
 
@@ -282,5 +296,15 @@ package struct MissingRows<Store: RowStore>: Sendable {
             fetched.rows.updateValue(row, forKey: key)
         }
         return fetched
+    }
+}
+
+extension Request {
+    /// Reads the first key without decoding the command; nil for any other operation, or a malformed request.
+    fileprivate static func key(ofCollectionWrite bytes: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+        var reader = ByteReader(bytes)
+        // The operation, the flags and the slot precede the key.
+        guard (try? reader.readBytes(4))?.first == Operation.collectionWrite.rawValue else { return nil }
+        return try? reader.readLengthPrefixed()
     }
 }

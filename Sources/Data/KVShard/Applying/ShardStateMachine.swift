@@ -79,7 +79,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// The largest arena to reuse for the next entry; larger arenas are freed.
     private static var arenaBytesKept: Int { 1 << 20 }
     /// The minimum number of keys worth prefetching, since prefetching looks up each key a second time.
-    private static var announcedReadsMin: Int { 6 }
+    static var announcedReadsMin: Int { 6 }
     package var plantedBugs: PlantedBugs = []
     /// The kinds of events to collect in `events` for this entry.
     var demand: EventDemand = []

@@ -45,6 +45,9 @@ package protocol RowStore: AnyObject, Sendable {
     /// Home scheduler only.
     func announceReads(_ prefix: UInt8, _ keys: [UnsafeRawBufferPointer])
 
+    /// Hints that the row with this key is read soon, together with rows of other stores.
+    func announceRead(_ key: UnsafeRawBufferPointer, to prefetch: inout ReadPrefetch)
+
     /// Caches a value, or removes it from the cache if `value` is nil.
     ///
     /// Home scheduler only.
@@ -85,6 +88,8 @@ extension RowStore {
     package func announce(_ batch: borrowing WriteBatch, to prefetch: inout WritePrefetch) {}
 
     package func announceReads(_ prefix: UInt8, _ keys: [UnsafeRawBufferPointer]) {}
+
+    package func announceRead(_ key: UnsafeRawBufferPointer, to prefetch: inout ReadPrefetch) {}
 
     package func remember(_ value: [UInt8]?, as key: RememberedKey) {}
 

@@ -21,6 +21,7 @@ final class MemoryRowStore: RowStore {
         var writes = 0
         var reads = 0
         var diskReads = 0
+        var announced: [[UInt8]] = []
         /// The values cached by `remember`; nil disables this cache.
         var remembered: [RememberedKey: [UInt8]]?
         /// The state that survives a crash.
@@ -91,6 +92,11 @@ final class MemoryRowStore: RowStore {
             return nil
         }
         if let failure { throw failure }
+    }
+
+    func announceRead(_ key: UnsafeRawBufferPointer, to prefetch: inout ReadPrefetch) {
+        let key = [UInt8](key)
+        state.withLock { $0.announced.append(key) }
     }
 
     func remember(_ value: [UInt8]?, as key: RememberedKey) { state.withLock { $0.remembered?[key] = value } }
