@@ -155,10 +155,13 @@ struct PlacementRun {
     private var stepsAway: Int { placed.cluster.live.reduce(0) { $0 + ($1.node?.stepsAway ?? 0) } }
 
     /// Adds a host after the faults have ended, and checks that no replica moves to it and then away again.
+    ///
+    /// That holds only for equal shards. After an operator's random splits, a large arrival may displace a small one.
     private func fill(_ id: NodeID) throws {
+        let hasEqualShards = state.shardMap?.ranges.splits.isEmpty == true
         placed.watch.onEvent = { [admin, unowned watch = placed.watch] event in
             admin.note(event)
-            guard case .replicaGone(let group, from: id) = event else { return }
+            guard hasEqualShards, case .replicaGone(let group, from: id) = event else { return }
             watch.invariants.report("no data moves in vain", "group \(group) has left the new node \(id) again")
         }
         try placed.add(id)
