@@ -233,7 +233,7 @@ package final class RESPShared: Sendable {
     /// The interval for `refreshClusterMap`.
     ///
     /// A status costs time for each replica. Without redirections, only INFO in scripts needs it, so it may be older.
-    package var refreshSeconds: Int { settings.isRedirecting ? 1 : min(5, 1 + (latestStatus?.groups.count ?? 0) / 50) }
+    package var refreshSeconds: Int { settings.isRedirecting ? 1 : min(15, 1 + (latestStatus?.groups.count ?? 0) / 20) }
 
     package func refreshClusterMap() { service.status { [self] in note($0) } }
 

@@ -47,7 +47,10 @@ extension Node {
     }
 
     /// The interval at which periodic upkeep also visits the sleeping replicas, in ticks.
-    private static let fullUpkeepTicks: UInt64 = 200
+    ///
+    /// It is at most four seconds, because a sleeping leader looks five seconds ahead for expiries. It is a multiple of
+    /// 100, so that all kinds of upkeep are due.
+    private var fullUpkeepTicks: UInt64 { max(1, 4_000_000_000 / settings.group.tickNanoseconds / 100) * 100 }
 
     private func tick(_ count: Int) {
         let now = clock.monotonicNanoseconds
@@ -57,7 +60,7 @@ extension Node {
         assert(groups.roster.overlooked(among: groups.sorted) == [], "a replica got work without a call of wake()")
         groups.roster.beginTick(at: now)
         let awake = groups.roster.awake
-        let isFullUpkeep = awake.count < groups.count && span.isDue(every: Self.fullUpkeepTicks)
+        let isFullUpkeep = awake.count < groups.count && span.isDue(every: fullUpkeepTicks)
         let visited = isFullUpkeep ? groups.sorted : awake
         // Some checks cover all groups, but only confirm what events have reported. They are rarer while groups sleep.
         let stretch: UInt64 = awake.count < groups.count ? 5 : 1
