@@ -48,7 +48,8 @@ import Testing
         try stage.audit()
     }
 
-    @Test func `a new leader frees a locked half that its map lacks`() throws {
+    /// Locks `upper` after a split, and then hands the group to node 2, which has not heard of that split.
+    private func leadLockedHalfWithOldMap() throws {
         try stage.lead(stage.participant, at: NodeID(3))
         placed.deafen(NodeID(2), to: .controller, for: .seconds(3))
         try placed.wait(for: orderSplit())
@@ -57,6 +58,24 @@ import Testing
         try stage.heldStep()
         try stage.lead(stage.participant, at: NodeID(2))
         try #require(placed.node(NodeID(2)).controllerState.shardMap?.shardCount == 4)
+    }
+
+    @Test func `a write waits for a locked half that the leader's map lacks`() throws {
+        try leadLockedHalfWithOldMap()
+        clients.node = NodeID(2)
+        let write = clients.send(RequestBatch([.set(upper + "x", to: "1")]))
+        try stage.run(milliseconds: 10)
+        placed.deafen(NodeID(2), to: .controller, for: .zero)
+        try stage.run(milliseconds: 300)
+        try #require(placed.node(NodeID(2)).controllerState.shardMap?.shardCount == 5)
+        #expect(write.result == nil)
+        stage.release()
+        try clients.reply(to: write)
+        try stage.audit()
+    }
+
+    @Test func `a new leader frees a locked half that its map lacks`() throws {
+        try leadLockedHalfWithOldMap()
         stage.release { _ in false }
         try stage.run(milliseconds: 3_000)
         try stage.audit()

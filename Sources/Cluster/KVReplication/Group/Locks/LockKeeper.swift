@@ -38,6 +38,10 @@ struct LockKeeper {
     }
 
     func mustWait(_ kind: LockQueue.Waiter.Kind, at places: some Sequence<LockQueue.Place>) -> Bool {
+        // Until the pause ends, a write may name the lower half of a split, and would miss the upper half's locks.
+        if kind == .write, group.isPausedForSplit, shards.hasLocks || group.observer?.mayHaveRounds == true {
+            return true
+        }
         let applied = LockQueue.Applied { [shards] in
             shards.isLocked($0)
         } isHeld: { [shards] round in

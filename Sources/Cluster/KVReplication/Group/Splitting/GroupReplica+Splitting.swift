@@ -24,7 +24,7 @@ extension GroupReplica {
     }
 
     /// Whether this replica leads, but keeps writes out of the log because a shard may be splitting.
-    private var isPausedForSplit: Bool { splitPause.lasts(in: core.term) && isLeader }
+    var isPausedForSplit: Bool { splitPause.lasts(in: core.term) && isLeader }
 
     /// Ends the pause if possible, and addresses the waiting requests to their present shards.
     package func resumeAfterSplit() {
@@ -39,6 +39,7 @@ extension GroupReplica {
         proposals.relocate(by: locate)
         executor.relocate(by: locate)
         locks.queue.relocate(by: locate)
+        if !locks.queue.isIdle { locks.noteChange() }
     }
 
     /// The error for writes that time out before they are logged; nil if storage is merely behind.
