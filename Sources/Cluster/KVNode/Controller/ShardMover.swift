@@ -137,9 +137,10 @@ final class ShardMover: @unchecked Sendable {
             }
             group.propose(.release(to: owner), shard: shard, epoch: epoch)
         }
+        let step = if case .split(let split, _, _) = next { "split at slot \(split.cut)" } else { "\(next)" }
         log.info(
             "proposed the next step of a shard move or split",
-            metadata: ["shard": "\(shard)", "group": "\(group.id)", "next": "\(next)"]
+            metadata: ["shard": "\(shard)", "group": "\(group.id)", "next": "\(step)"]
         )
         return true
     }
