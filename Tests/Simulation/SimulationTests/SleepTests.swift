@@ -1,11 +1,12 @@
 import KVBase
 import KVClusterSimulation
 import KVNode
-import KVReplication
 import KVRequests
 import KVService
 import KVStorage
 import Testing
+
+@testable import KVReplication
 
 @Suite struct `sleeping groups` {
     enum Fault: CaseIterable { case crash, pause, isolation }
