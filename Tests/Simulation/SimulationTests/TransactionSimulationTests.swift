@@ -33,19 +33,32 @@ struct TransactionSimulationTests {
         return options
     }
 
+    /// Some races come about in only half of the seeds, for example if a certain node must win an election.
+    private static let raceSeeds: ClosedRange<UInt64> = 1...10
+
+    private func brokenInvariant(seed: UInt64, _ options: SimulationOptions) throws -> String? {
+        do { _ = try Simulation.run(seed: seed, options) } catch let violation as SimulationViolation {
+            return violation.invariant
+        }
+        return nil
+    }
+
     @Test(arguments: TransactionRace.allCases)
     func `a race breaks no invariant`(race: TransactionRace) throws {
         var options = SimulationOptions()
         options.race = race
-        _ = try Seeds.run([1], options)
+        let played = try Self.raceSeeds.first {
+            try brokenInvariant(seed: $0, options) != RoundInvariant.coverage.rawValue
+        }
+        _ = try Seeds.run([try #require(played)], options)
     }
 
     @Test(arguments: bugs)
-    func `a planted bug breaks its invariant in its race`(bug: PlantedBug, invariant: RoundInvariant) {
+    func `a planted bug breaks its invariant in its race`(bug: PlantedBug, invariant: RoundInvariant) throws {
         var options = SimulationOptions()
         bug.plant(in: &options)
-        let violation = #expect(throws: SimulationViolation.self) { try Simulation.run(seed: 1, options) }
-        #expect(violation?.invariant == invariant.rawValue)
+        let found = try Self.raceSeeds.first { try brokenInvariant(seed: $0, options) == invariant.rawValue }
+        #expect(found != nil)
     }
 
     @Test func `no write meets a lock that has timed out on a stalled disk`() throws {
