@@ -1,6 +1,5 @@
 import KVBase
 import KVNode
-import KVRaft
 import KVReplication
 import KVRequests
 import KVTransport
