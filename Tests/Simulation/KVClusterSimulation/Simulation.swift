@@ -2,6 +2,7 @@ import KVBase
 import KVReplication
 import KVRequests
 import KVSimulation
+import KVStorage
 
 /// Simulates a whole cluster in one thread; the same seed always gives the same run.
 ///
@@ -172,9 +173,12 @@ final class SimulationRun: @unchecked Sendable {
         return hosts.allSatisfy { $0.node?.appliedIndexes == first && $0.node?.commitIndexes == first }
     }
 
-    /// Makes every node read all of its data, and ignores the results.
+    /// Checks all tables as a node's background check does; ordinary reads would miss damage behind the block cache.
     private func readEverything(_ cluster: SimulatedCluster) {
-        for host in cluster.live { host.node?.digest { _ in } }
+        for hosted in cluster.live.flatMap({ $0.node?.hostedReplicas ?? [] }).flatMap(\.tablets) {
+            var last: UInt64 = 0
+            while let checked = hosted.tablet.checkTable(after: last) { last = checked.number }
+        }
     }
 
     private func compareReplicas(_ cluster: SimulatedCluster, except wiped: Set<NodeID>) throws {
