@@ -1,6 +1,7 @@
-import KVStorage
 import KVTabletHarness
 import Testing
+
+@testable import KVStorage
 
 /// Tests `remember` and `recall`, which let a tablet's writer cache values in the block cache.
 struct RememberingTests {
@@ -8,6 +9,13 @@ struct RememberingTests {
 
     private func makeTablet(_ seed: UInt64) throws -> Tablet {
         try TabletHarness(seed: seed) { $0.shared = shared }.tablet
+    }
+
+    @Test func `a value's charge does not depend on the allocator`() {
+        var roomy: [UInt8] = []
+        roomy.reserveCapacity(100)
+        roomy += [1, 2, 3]
+        #expect(CachedValue.remembered(roomy).charge == CachedValue.remembered([1, 2, 3]).charge)
     }
 
     @Test func `each tablet recalls its own last value`() throws {

@@ -17,7 +17,9 @@ package struct RememberedKey: Hashable, Sendable {
 extension Tablet {
     /// Stores `value` in the block cache, which may evict it at any time; nil removes the stored value.
     package func remember(_ value: [UInt8]?, as key: RememberedKey) {
-        options.shared.blockCache.set(blockKey(key), to: value.map(CachedValue.remembered))
+        // A value that has shrunk is copied, because the cache counts only a little spare room.
+        let tight = value.map { $0.capacity > $0.count * 3 / 2 + 256 ? $0.withUnsafeBytes { Array($0) } : $0 }
+        options.shared.blockCache.set(blockKey(key), to: tight.map(CachedValue.remembered))
     }
 
     /// The value that was last remembered; nil if the cache has dropped it.

@@ -23,7 +23,8 @@ enum CachedValue {
     var charge: Int {
         switch self {
         case .block(let block): block.charge
-        case .remembered(let bytes): bytes.capacity + Block.overhead
+        // The spare room is estimated. `capacity` depends on the allocator, so a simulation would not repeat with it.
+        case .remembered(let bytes): bytes.count + bytes.count / 4 + Block.overhead
         }
     }
 }
