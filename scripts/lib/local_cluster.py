@@ -6,7 +6,7 @@ cluster's directory.
 """
 
 import contextlib
-import errno
+import fcntl
 import json
 import os
 import pathlib
@@ -16,6 +16,7 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 import urllib.error
 import urllib.request
@@ -63,24 +64,25 @@ def find_program(name):
 
 
 def free_ports(count):
-    """Ports that nobody uses now; held open together so that they differ.
+    """Ports that nobody uses now.
 
-    They are below those that Linux gives to outgoing connections: one of these could take a stopped node's port for good.
-    KV_PORTS=FROM-TO narrows the choice, so that tests can run side by side.
+    A stopped node needs its ports again. So all of a user's processes take ports in turn, and from below those that
+    Linux gives to outgoing connections. KV_PORTS=FROM-TO narrows the choice, so that tests can run side by side.
     """
-    lowest, end = map(int, os.environ.get("KV_PORTS", "20000-32000").split("-"))
-    with contextlib.ExitStack() as held:
+    choice = range(*map(int, os.environ.get("KV_PORTS", "20000-32000").split("-")))
+    path = pathlib.Path(tempfile.gettempdir()) / f"kv-ports-{os.getuid()}-{choice.start}-{choice.stop}"
+    with open(os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600), "r+b") as turn:
+        fcntl.flock(turn, fcntl.LOCK_EX)
+        start = int.from_bytes(turn.read(2) or random.randbytes(2), "big")
         ports = []
-        while len(ports) < count:
-            port = random.randrange(lowest, end)
-            one = held.enter_context(socket.socket())
-            try:
-                one.bind(("127.0.0.1", port))
-                ports.append(port)
-            except OSError as error:
-                if error.errno != errno.EADDRINUSE:
-                    raise
-        return ports
+        for index in (step % len(choice) for step in range(start, start + len(choice))):
+            if len(ports) == count:
+                turn.seek(0)
+                turn.write(index.to_bytes(2, "big"))
+                return ports
+            if is_free(choice[index]):
+                ports.append(choice[index])
+    raise ClusterError(f"fewer than {count} ports are free between {choice.start} and {choice.stop}")
 
 
 def default_ports(number):
@@ -383,8 +385,7 @@ class LocalCluster:
         offsets = {**({"resp_cluster": 50} if self.has_cluster_listeners else {}), **({"resp_sentinel": 75} if self.has_sentinels else {})}
         if not offsets:
             return
-        taken = {record[name] for record in records for name in ("resp", "http", "grpc", "peer")}
-        spare = [port for port in free_ports(len(taken) + len(offsets) * len(records)) if port not in taken]
+        spare = free_ports(len(offsets) * len(records))
         for record in records:
             is_fixed = self.base_port or record["resp"] == default_ports(record["id"])[0]
             for name, offset in offsets.items():

@@ -16,6 +16,8 @@ extension EndToEnd {
                 try process.run()
                 defer { if process.isRunning { process.terminate() } }
                 #expect(try cluster.askUntilServed(1, ["SET", "k", "v"]) == .ok)
+                // The HTTP listener opens after the one for Redis clients.
+                try #require(Poll.until(30) { cluster.appliedIndex(node) != nil })
 
                 // Produce far more log lines than the pipe and the node's queue can hold.
                 let request = "GET /v1/kv/k HTTP/1.1\r\nHost: x\r\n"

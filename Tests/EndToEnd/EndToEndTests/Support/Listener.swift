@@ -27,17 +27,14 @@ final class TakenPort {
     let port: Int
     private let descriptor: Int32
 
-    /// Pass 0 for any free port.
-    init(_ port: Int = 0) throws {
-        (descriptor, self.port) = try Self.listen(on: port, backlog: 1)
+    init() throws {
+        (descriptor, port) = try Self.listen(backlog: 1)
     }
 
-    /// Listens on `port`, or on any free port if it is 0.
-    ///
-    /// Returns the descriptor and the actual port.
-    static func listen(on port: Int = 0, backlog: Int32) throws -> (descriptor: Int32, port: Int) {
+    /// Listens on any free port.
+    static func listen(backlog: Int32) throws -> (descriptor: Int32, port: Int) {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-        var address = Socket.loopback(port)
+        var address = Socket.loopback(0)
         var length = socklen_t(MemoryLayout<sockaddr_in>.size)
         let bound = withUnsafeMutablePointer(to: &address) {
             $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
@@ -55,21 +52,13 @@ final class TakenPort {
 
     deinit { close(descriptor) }
 
-    /// The port range that this process may use, which scripts/test passes as KV_PORTS=FROM-TO.
-    ///
-    /// The range is below Linux's ephemeral ports, so an outgoing connection cannot take a stopped node's port.
-    private static let choice: Range<Int> = {
-        let ends = ProcessInfo.processInfo.environment["KV_PORTS"]?.split(separator: "-").compactMap { Int($0) } ?? []
-        return ends.count == 2 ? ends[0]..<ends[1] : 20_000..<32_000
-    }()
-
-    /// Ports that were free a moment ago and differ from each other.
+    /// Ports that were free a moment ago, and that no stopped node needs again.
     static func free(_ count: Int) throws -> [Int] {
-        var taken: [TakenPort] = []
-        for _ in 0..<(100 + count) where taken.count < count {
-            if let port = try? TakenPort(Int.random(in: choice)) { taken.append(port) }
-        }
-        try #require(taken.count == count, "too few free ports")
-        return withExtendedLifetime(taken) { taken.map(\.port) }
+        let program = "import local_cluster; print(*local_cluster.free_ports(\(count)))"
+        let environment = ["PYTHONPATH": Programs.root.appending(path: "scripts/lib").path]
+        let chosen = try Command.run("/usr/bin/env", ["python3", "-B", "-c", program], environment: environment)
+        let ports = chosen.text.split(whereSeparator: \.isWhitespace).compactMap { Int($0) }
+        try #require(ports.count == count, "\(chosen.everything)")
+        return ports
     }
 }
