@@ -189,7 +189,7 @@ struct CleaningTests {
         #expect(bench.halves[0].tablet.foreignBytes == 0)
     }
 
-    @Test func `cleaning takes a fifth of the time`() throws {
+    @Test func `cleaning takes a tenth of the time`() throws {
         let (queue, bench, tenth) = (CleaningQueue(), try SplitBench(), UInt64(100_000_000))
         var turns = 0
         for now in stride(from: 0, to: 1_000 * tenth, by: Int(tenth)) {
@@ -198,10 +198,10 @@ struct CleaningTests {
             queue.endTurn(work: now..<now + tenth)
             turns += 1
         }
-        #expect(turns == 200)
+        #expect(turns == 100)
     }
 
-    @Test(arguments: [(true, 4), (false, 20)])
+    @Test(arguments: [(true, 4), (false, 40)])
     func `a rewrite rests after each step, and only its work counts`(mayRest: Bool, lastMilliseconds: UInt64) {
         let world = SimulatedWorld(seed: 1)
         var rests: [UInt64] = []

@@ -4,7 +4,7 @@ import KVEnvironment
 final class WorkPace {
     static let stepBytes = OutputFile.pieceBytes
     /// Bounds how long more urgent work waits for a rest to end.
-    private static let restNanosecondsMax: UInt64 = 20_000_000
+    private static let restNanosecondsMax: UInt64 = 40_000_000
 
     private let timeShare: UInt64
     private let clock: any Clock

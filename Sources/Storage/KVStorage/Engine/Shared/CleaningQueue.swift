@@ -7,7 +7,7 @@ final class CleaningQueue: Sendable {
     /// Cleaning runs for one part in this many of the time.
     ///
     /// A busy machine stretches each rewrite, and with it the pause that follows.
-    static let timeShare: UInt64 = 5
+    static let timeShare: UInt64 = 10
     /// Unused time counts for this long, so that several small tables fit between two calls of `Tablet.maintain`.
     private static let creditNanoseconds: UInt64 = 1_000_000_000
 
