@@ -137,11 +137,12 @@ let tree: [[Module]] = [
         Module("KVAdminModel", .library, ["KVBase"]),
         Module("KVRequests", .library, ["KVBase"]),
         Module("KVCollections", .library, ["CLibXXHash", "KVBase", "KVRequests"]),
+        Module("KVEtcd", .library, ["KVBase", "KVRequests"]),
         Module("KVService", .library, ["KVAdminModel", "KVBase", "KVRequests"]),
         Module(
             "KVShard",
             .library,
-            ["KVBase", "KVCollections", "KVEnvironment", "KVRequests", "KVStorage", "DequeModule"]
+            ["KVBase", "KVCollections", "KVEnvironment", "KVEtcd", "KVRequests", "KVStorage", "DequeModule"]
         )
     ),
     folder(
@@ -162,7 +163,7 @@ let tree: [[Module]] = [
             "KVNode",
             .library,
             [
-                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVLog", "KVPlacement", "KVRaft",
+                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVEtcd", "KVLog", "KVPlacement", "KVRaft",
                 "KVReplication", "KVRequests", "KVService", "KVShard", "KVStorage", "KVTelemetry", "KVTransport",
                 "DequeModule", "Logging",
             ]

@@ -17,4 +17,6 @@ package enum FeatureLevel {
     package static let operations: UInt8 = 10
     /// The feature level that introduces the splitting of shards.
     package static let splits: UInt8 = 11
+    /// The feature level that introduces etcd keyspaces.
+    package static let etcd: UInt8 = 12
 }

@@ -204,4 +204,33 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let sleepsThroughDeath = PlantedBugs(rawValue: 1 << 75)
     /// A leader takes a follower that has accepted sleep for responsive, however long that follower stays silent.
     package static let countsSleepAsAnswer = PlantedBugs(rawValue: 1 << 76)
+
+    // MARK: etcd keyspaces
+
+    /// Each key of a transaction takes a revision of its own.
+    package static let revisionPerKey = PlantedBugs(rawValue: 1 << 77)
+    /// A transaction that changes nothing takes a revision.
+    package static let emptyWriteTakesRevision = PlantedBugs(rawValue: 1 << 78)
+    /// A range does not see the earlier writes of its log entry.
+    package static let rangeMissesStagedRows = PlantedBugs(rawValue: 1 << 79)
+    /// A read in the past counts the present keys beyond its limit.
+    package static let countIgnoresRevision = PlantedBugs(rawValue: 1 << 80)
+    /// A request for progress is answered before the watches have their events.
+    package static let progressOvertakesEvents = PlantedBugs(rawValue: 1 << 81)
+    /// A watch with a future start revision gets earlier events.
+    package static let futureWatchStartsEarly = PlantedBugs(rawValue: 1 << 82)
+    /// The changes at the compacted revision are collected too.
+    package static let collectsCompactedRevision = PlantedBugs(rawValue: 1 << 83)
+    /// A watch continues after compacted events, instead of ending.
+    package static let watchSkipsCompacted = PlantedBugs(rawValue: 1 << 84)
+    /// An expiry ends a lease even if a renewal was logged before it.
+    package static let expiresRenewedLease = PlantedBugs(rawValue: 1 << 85)
+    /// Lease timers follow the logged time, which can jump.
+    package static let leaseByLoggedTime = PlantedBugs(rawValue: 1 << 86)
+    /// A key stays attached to the lease that a put has replaced.
+    package static let putKeepsOldLease = PlantedBugs(rawValue: 1 << 87)
+    /// A serializable read uses a replica that lacks a write which the same node has acknowledged.
+    package static let staleReadMissesOwnWrite = PlantedBugs(rawValue: 1 << 88)
+    /// A recovered keyspace repeats revisions that clients have seen.
+    package static let recoveryKeepsRevision = PlantedBugs(rawValue: 1 << 89)
 }

@@ -52,7 +52,7 @@ final class SplitBench {
     private func options(_ number: Int) -> TabletOptions {
         TabletHarness.options(disk, world, domain, random, TabletHarness.Durable()) {
             ($0.directory, $0.shared) = ("t\(number)", shared)
-            $0.slots = RowSlots(orderedPrefixes: 2..<4) { key, _ in
+            $0.slots = RowSlots(orderedPrefixes: 2..<4, lastPrefix: 5) { key, _ in
                 key.load(as: UInt8.self) == 1 ? Int(key.load(fromByteOffset: 3, as: UInt8.self)) : -1
             }
             adjust(&$0)

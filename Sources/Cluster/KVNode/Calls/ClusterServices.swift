@@ -31,8 +31,11 @@ final class ClusterServices: ClusterService, @unchecked Sendable {
     ) { context.home.perform { [self] in records.change(name, edit, completion) } }
 
     func serve(_ service: String, with handler: @escaping Handler) {
-        context.home.perform { [self] in handlers[service] = handler }
+        context.home.perform { [self] in add(service, with: handler) }
     }
+
+    /// Like `serve`, on the home scheduler or while the node is being built.
+    func add(_ service: String, with handler: @escaping Handler) { handlers[service] = handler }
 
     func call(_ service: String, on node: NodeID, _ question: [UInt8], completion: @escaping Completion) {
         var payload: [UInt8] = []

@@ -138,6 +138,8 @@ extension Node: GroupObserver {
 
     package func historyChanged(_ group: GroupReplica) { changeReader.historyChanged(group) }
 
+    package func etcdChanged() { keyspaces.keepers.wakeWaiters() }
+
     package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource {
         shardMover.source(of: shard, epoch, in: group)
     }

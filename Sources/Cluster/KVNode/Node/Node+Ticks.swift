@@ -93,6 +93,7 @@ extension Node {
             let isGoingOn = !span.isDue(every: 100)
             for group in visited { group.collectOrphans(on: environment.background, isGoingOn: isGoingOn) }
             retentionKeeper.pursueRetention(trims: !isGoingOn, in: visited)
+            keyspaces.keepers.tick(visiting: visited)
         }
         let sweepTicks = max(1, GroupReplica.sweepIntervalNanoseconds / settings.group.tickNanoseconds)
         if isFullUpkeep || span.isDue(every: sweepTicks) {

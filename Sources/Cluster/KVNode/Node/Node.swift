@@ -104,6 +104,7 @@ package final class Node: @unchecked Sendable {
     let overview: Overview
     let timeline: TimelineKeeper
     let sentinel: SentinelRunner
+    let keyspaces: Keyspaces
 
     init(settings: NodeSettings, environment: NodeEnvironment, log: Logger, parts: NodeParts) {
         (self.settings, self.environment, self.log) = (settings, environment, log)
@@ -369,6 +370,7 @@ package final class Node: @unchecked Sendable {
         let facts = FactReader(context, controller, groups, cluster, reports, placementRunner, overview)
         timeline = TimelineKeeper(context, lifecycle, services, facts)
         sentinel = SentinelRunner(context, controller, lifecycle, cluster, calls, leaders, contactWatch, readinessWatch)
+        keyspaces = Keyspaces(context, router, services)
 
         calls.handler = { [weak self] in try self?.handle($0, $1, from: $2, reply: $3) }
         replicaKeeper.observer = self

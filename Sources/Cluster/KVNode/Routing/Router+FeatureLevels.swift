@@ -7,6 +7,7 @@ import KVRequests
 
 extension Router {
     private static func features(ofLevel level: UInt8) -> String {
+        guard level < FeatureLevel.etcd else { return "etcd keyspaces" }
         guard level < FeatureLevel.installations else { return "the commands of Redis 8 and Valkey 9" }
         guard level < FeatureLevel.transactions else { return "transactions and scripts across groups" }
         guard level < FeatureLevel.largeWrites else { return "atomic writes of this size" }

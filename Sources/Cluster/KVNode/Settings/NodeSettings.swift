@@ -1,4 +1,5 @@
 package import KVBase
+package import KVEtcd
 package import KVReplication
 package import KVRequests
 package import KVService
@@ -63,6 +64,9 @@ package struct NodeSettings: Sendable {
     package var scanPositionsMax = 16_384
     /// The initial keyspace notification flags; CONFIG SET can change them.
     package var keyspaceFlags: KeyspaceFlags = []
+    package var etcdLimits = EtcdLimits()
+    /// How long etcd keyspaces keep old versions; nil if only clients compact them.
+    package var etcdRetentionNanoseconds: UInt64?
     /// Whether pub/sub messages may go through a third node when two members cannot connect directly.
     package var relaysMessages = true
     /// The maximum number of forwarded requests that may be in flight to other nodes.

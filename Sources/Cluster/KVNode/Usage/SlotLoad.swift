@@ -43,7 +43,7 @@ struct SlotLoad {
     private static func cost(of operation: Operation) -> Int {
         switch operation {
         case .get, .head: 1
-        case .collectionRead, .collectionWrite, .transaction, .claim: 5
+        case .collectionRead, .collectionWrite, .transaction, .claim, .etcdRead, .etcdWrite: 5
         case .program, .across, .coordinated: 10
         default: 3
         }

@@ -184,6 +184,8 @@ package protocol GroupObserver: AnyObject {
     ///
     /// The call is made about once per turn, and only while `GroupHost.reportsHistory` is set.
     func historyChanged(_ group: GroupReplica)
+    /// Called when a leader or follower has applied an entry that changed an etcd keyspace.
+    func etcdChanged()
     /// Whether the logs may hold locks of transactions across groups.
     var mayHaveRounds: Bool { get }
     /// Takes a `coordinated` request that has reached the leader of shard 0.
@@ -204,6 +206,7 @@ extension GroupObserver {
     package var eventDemand: EventDemand { [] }
     package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {}
     package func historyChanged(_ group: GroupReplica) {}
+    package func etcdChanged() {}
     package func shardWasSplit(in group: GroupReplica) {}
     package func knowsRanges(of group: GroupReplica) -> Bool { true }
     package var mayHaveRounds: Bool { false }

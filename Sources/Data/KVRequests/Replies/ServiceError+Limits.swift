@@ -2,6 +2,9 @@
 // to name the setting that raises the limit.
 
 extension ServiceError {
+    /// Whether a write failed only because earlier writes had filled its log entry.
+    package var isOfFullEntry: Bool { code == .overloaded && message.hasPrefix(Self.fullEntryText) }
+
     /// Whether a higher `limits.atomic_bytes` or `limits.atomic_read_bytes` would have let the request pass.
     package var needsAllowance: Bool { excess != nil }
 
@@ -9,7 +12,7 @@ extension ServiceError {
     ///
     /// If raising a setting would avoid the error, the message names that setting.
     package var messageNamingSetting: String {
-        if code == .overloaded, message.hasPrefix(Self.fullEntryText) {
+        if isOfFullEntry {
             return "\(message), and raise limits.atomic_bytes if that fails too"
         }
         guard let excess else { return message }

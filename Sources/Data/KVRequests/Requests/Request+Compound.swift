@@ -55,6 +55,8 @@ extension Request {
         case .clearDatabases: return .clearDatabases(DatabaseSet(rawValue: try reader.readLittleEndian()))
         case .coordinated: return try readCoordinated(&reader, slot, origin)
         case .round: return .round(try reader.readBytes(reader.remaining))
+        case .etcdRead, .etcdWrite:
+            return try .etcd(isRemoval: reader.readByte() != 0, reader.readBytes(reader.remaining))
         case .rows: return .rows(try reader.readBytes(reader.remaining))
         case .runParts: return .runParts(try reader.readBytes(reader.remaining))
         case .allowance: return .allowance(bytes: try reader.readVarint(), readBytes: try reader.readVarint())
@@ -194,6 +196,7 @@ extension Request {
         case .delete, .clear, .sweep, .evict, .sweepRecord, .openSession, .keepSession, .endSession, .clearDatabases,
             .settle:
             return true
+        case .etcd(let isRemoval, _): return isRemoval
         case .collection(let collection): return collection.command.isRemoval || !collection.command.isWrite
         case .inSession(_, let inner), .once(_, _, let inner), .claim(_, let inner), .across(let inner):
             return isRemoval(inner)
@@ -225,7 +228,7 @@ extension Operation {
     var isOfViews: Bool { self == .get || self == .head || self == .check || self == .collectionRead }
 
     package var mayBeInTransaction: Bool {
-        (rawValue <= Self.check.rawValue && self != .readOn) || self == .collectionWrite
+        (rawValue <= Self.check.rawValue && !isKeyless) || self == .collectionWrite
     }
 
     /// Whether a session or an idempotency token can deduplicate the operation.

@@ -39,6 +39,8 @@ package struct Request {
         case coordinated(UnsafeRawBufferPointer)
         /// An encoded `RoundCommand`.
         case round(UnsafeRawBufferPointer)
+        /// An encoded `EtcdCommand`.
+        case etcd(isRemoval: Bool, UnsafeRawBufferPointer)
         /// Internal: advances the logged time.
         case advanceTime
         /// Internal: removes the key if it has expired and still has this version.

@@ -157,6 +157,7 @@ extension Request {
         case .across(let inner): max(FeatureLevel.applications, level(inner))
         case .coordinated(let inner): max(FeatureLevel.transactions, level(inner))
         case .round: FeatureLevel.transactions
+        case .etcd: FeatureLevel.etcd
         case .rename(let destination, _): destination.hasDatabasePrefix ? FeatureLevel.applications : 0
         case .transaction(let inner): (try? Self.requests(ofTransaction: inner))?.map(\.featureLevel).max() ?? 0
         case .inSession(_, let inner), .once(_, _, let inner): level(inner)

@@ -58,7 +58,7 @@ extension Operation {
         switch self {
         case .clear, .clearDatabases, .shardOrder: .shard
         case .readOn, .openSession, .keepSession, .endSession, .coordinated, .round, .advanceTime, .sweepRecord,
-            .history, .runParts, .allowance:
+            .history, .runParts, .allowance, .etcdRead, .etcdWrite:
             .nothing
         default: .slot
         }

@@ -33,6 +33,7 @@ package import KVBase
 //   clear databases   u16 one bit for each database
 //   coordinated  request               a program, across or a claim with keys of several groups; slot 0; never logged
 //   round        see RoundCommand      a step of a round of transactions across groups; only nodes send it
+//   etcd read, etcd write   u8 only removes data · EtcdCommand
 //   advance time –                     internal: only a group's leader may issue this and the following operations
 //   sweep        varint version
 //   sweep record –                     the key is the record's row key without its first byte
@@ -63,6 +64,8 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case collectionRead = 3
     /// Reads the next part of a long reply.
     case readOn = 4
+    /// Runs a command that reads the etcd keyspace of the slot.
+    case etcdRead = 5
     /// Writes a value.
     case put = 16
     /// Removes a key.
@@ -111,6 +114,8 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case coordinated = 42
     /// A step of one of the coordinator's rounds, such as locking slots.
     case round = 43
+    /// Runs a command that changes the etcd keyspace of the slot.
+    case etcdWrite = 44
     /// Internal: only logs the leader's time, so that reads can treat keys as expired up to that time.
     case advanceTime = 64
     /// Internal: removes a key that has the given version and is expired at the entry's time.
@@ -142,7 +147,9 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     package var isCompound: Bool { rawValue >= 23 && rawValue < 64 || rawValue == 66 || (68...72).contains(rawValue) }
 
     /// Whether the request's key is empty, so that it is routed by its slot alone.
-    var isKeyless: Bool { self == .readOn || self == .clear || (isCompound && rawValue >= Self.transaction.rawValue) }
+    var isKeyless: Bool {
+        self == .readOn || self == .etcdRead || self == .clear || (isCompound && rawValue >= Self.transaction.rawValue)
+    }
 }
 
 /// Bits of a request's second byte.

@@ -125,7 +125,7 @@ extension Request {
         // run a program, because each of its requests is checked while it runs.
         case .openSession, .keepSession, .endSession, .readOn, .program: return true
         case .clear, .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .settle, .clearDatabases, .rows,
-            .history, .runParts, .allowance, .evict:
+            .history, .runParts, .allowance, .evict, .etcd:
             return principal.isAdministrator
         case .round: return false
         }

@@ -50,6 +50,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     package var sizeChanges: SizeChangeLog?
     /// Whether the last entry locked or unlocked a shard.
     package private(set) var hasChangedLocks = false
+    /// Whether the last entry changed an etcd keyspace.
+    package private(set) var hasChangedEtcd = false
     /// Whether a worker is preparing an entry that has an allowance, and may therefore exceed the built-in write
     /// limits.
     package private(set) var mayBeLarge = false
@@ -115,7 +117,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             }
             guard missing.isEmpty else { return .blocked(missing) }
             writtenCount = 0
-            (expiredCount, evictedCount, hasChangedLocks) = (0, 0, false)
+            (expiredCount, evictedCount, hasChangedLocks, hasChangedEtcd) = (0, 0, false, false)
             workBytes = touched.reduce(0) { $0 + $1.batch.byteCount + $1.collections.workBytes }
             preparedIndex = entry.index
             for machine in touched { machine.announce(to: &prefetch) }
@@ -144,6 +146,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             expiredCount &+= touched[writtenCount].expiredCount
             evictedCount &+= touched[writtenCount].evictedCount
             if touched[writtenCount].stagedLock != nil { hasChangedLocks = true }
+            if touched[writtenCount].etcd?.commit() == true { hasChangedEtcd = true }
             if !wantsReplies { touched[writtenCount].dropLargeArena() }
             writtenCount += 1
         }

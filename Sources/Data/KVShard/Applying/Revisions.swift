@@ -1,5 +1,5 @@
 package import KVBase
-package import KVStorage
+import KVStorage
 
 /// Chooses a shard's next revision after a restore or recovery, when clients may have seen versions that were lost.
 package enum Revisions {
@@ -22,7 +22,7 @@ extension ShardStateMachine {
     /// Applies an entry that has no commands, and advances the revision to at least the timestamp `moment`.
     ///
     /// A frozen shard is skipped, because the group that will adopt the shard expects it to be unchanged.
-    package func continueRevisions(from moment: UInt64, at entry: Entry) throws(StorageError) {
+    package func continueRevisions(from moment: UInt64, at entry: Entry) throws {
         guard entry.index > mark.appliedIndex, !mark.flags.contains(.frozen) else { return }
         var next = mark
         next.appliedIndex = entry.index
@@ -31,6 +31,9 @@ extension ShardStateMachine {
         // Restart the change history, because consumers may have seen changes that this replica never had.
         var batch = WriteBatch()
         next.restartHistory(in: &batch)
+        let keyspace =
+            mark.flags.contains(.holdsEtcd) ? try reader.continueEtcdRevisions(from: moment, in: &batch) : nil
         try continueFrom(next, writing: batch)
+        keyspace.map(noteEtcdJump)
     }
 }

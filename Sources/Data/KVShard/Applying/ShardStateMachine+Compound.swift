@@ -60,7 +60,7 @@ extension ShardStateMachine {
         case .collection(let collection):
             collection.forEachKey(first: request.key, note)
             if collection.hasKeyPatterns { collections.readsUnnamedKeys = true }
-        case .runParts, .round: break
+        case .runParts, .round, .etcd: break
         case .collect: collections.readsUnnamedKeys = true
         case .transaction(let bytes):
             for inner in try Request.requests(ofTransaction: bytes) { try noteKeys(of: inner) }
@@ -105,6 +105,7 @@ extension ShardStateMachine {
             return try claim(decoded(bytes), stamp)
         case .settle(let stamp, let reply): return try settle(stamp, as: reply)
         case .round(let fields): return try performRoundCommand(fields)
+        case .etcd(_, let command): return try performEtcd(command, in: request.slot)
         case .program, .across, .coordinated, .allowance: return failed(Decision.Failure.isCompound.error)
         default:
             guard try hasRows(for: request) else { return nil }

@@ -33,6 +33,7 @@ extension ShardStateMachine {
             staged.flags.insert(.released)
             batch.deleteRange([TabletRows.internalPrefix], [TabletRows.dataEnd(mark)])
             staged.dropHistory(in: &batch)
+            staged.dropEtcdRows(in: &batch)
         case .adopt(let source, _, _) where command.epoch > mark.epoch:
             // Only offline tools get here. A running node installs the adopted tablet first, so its epoch is already
             // current.
@@ -88,6 +89,8 @@ package struct ShardOrderEntry: Sendable, Equatable {
         (upper.appliedIndex, upper.appliedTerm) = (entry.index, entry.term)
         upper.loggedTime = max(mark.loggedTime, entry.time)
         upper.narrow(to: split.upperSlots, of: split, under: epoch)
+        // A keyspace belongs to its shard's first slot.
+        upper.flags.remove(.holdsEtcd)
         return (split.upper, upper)
     }
 }

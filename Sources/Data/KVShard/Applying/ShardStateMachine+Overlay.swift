@@ -30,7 +30,8 @@ extension ShardStateMachine {
                     faults: faults,
                     events: events,
                     expiredCount: expiredCount,
-                    lock: stagedLock
+                    lock: stagedLock,
+                    etcd: etcd?.staged
                 )
             )
         } catch {

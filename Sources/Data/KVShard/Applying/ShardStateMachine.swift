@@ -62,6 +62,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// The changes that this node's leader executor has computed for coming entries, oldest first.
     var computed: [ComputedChanges] = []
     var collections = CollectionStage()
+    package internal(set) var etcd: ShardEtcd?
     package var longPages = LongPages()
     /// The raised size limits for the commands that are currently running.
     var allowance = Allowance()
@@ -201,10 +202,12 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     func completeBatch() {
         if collections.byteCount > 0 { writeDeferredRows() }
         if !recordedChanges.isEmpty { writeHistoryRows() }
+        if etcd != nil { writeEtcdRows() }
     }
 
     /// Discards all staged changes, and starts an entry.
     func begin(_ entry: EntryStamp) {
+        etcd?.beginEntry()
         collections = CollectionStage()
         if !events.isEmpty { events = KeyEvents() }
         (expiredCount, evictedCount) = (0, 0)
@@ -233,6 +236,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         (staged, batch, arena, replies, faults) = (entry.mark, entry.batch, entry.arena, entry.replies, entry.faults)
         (collections.pages, events, expiredCount) = (entry.pages, entry.events, entry.expiredCount)
         (collections.hasLongRoot, stagedLock) = (entry.hasLongRoot, entry.lock)
+        if let news = entry.etcd { etcdPart().staged = news }
         return .ready
     }
 

@@ -1,5 +1,6 @@
 import KVBase
 import KVCollections
+import KVEtcd
 import KVRequests
 import KVStorage
 
@@ -64,6 +65,7 @@ struct PreparedEntry: Sendable {
     let events: KeyEvents
     let expiredCount: UInt64
     let lock: ShardLock?
+    let etcd: EtcdNews?
 }
 
 extension PageKey {

@@ -64,6 +64,7 @@ package struct ShardReader<Store: RowStore>: Sendable {
         case .collection(let collection):
             return try run(collection, request, clocks, memoryOnly: memoryOnly, isInParts: false, body).progress
         case .transaction(let requests): return try view(requests, clocks, memoryOnly: memoryOnly, body)
+        case .etcd(_, let command): return try readEtcd(command, in: request.slot, memoryOnly: memoryOnly, body)
         default:
             body(.failed(ServiceError(.badRequest, "operation \(request.operation) is not a read")))
             return .answered

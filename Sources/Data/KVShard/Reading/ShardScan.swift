@@ -1,5 +1,6 @@
 package import KVBase
 import KVCollections
+import KVEtcd
 package import KVRequests
 import KVStorage
 
@@ -178,16 +179,14 @@ package enum ShardScan {
             keys += 1
             try walk.step()
         }
-        walk = try ShardWalk(
-            shard.reader,
-            at: shard.snapshot,
-            lower: [TabletRows.userEnd],
-            upper: [CollectionFormat.end]
-        )
-        while walk.isInside {
-            hash.add(walk.rowKey)
-            hash.add(walk.rowBytes)
-            try walk.step()
+        for (lower, upper) in [(TabletRows.userEnd, CollectionFormat.end), (EtcdRowFormat.prefix, EtcdRowFormat.end)]
+        where lower != EtcdRowFormat.prefix || shard.mark.flags.contains(.holdsEtcd) {
+            walk = try ShardWalk(shard.reader, at: shard.snapshot, lower: [lower], upper: [upper])
+            while walk.isInside {
+                hash.add(walk.rowKey)
+                hash.add(walk.rowBytes)
+                try walk.step()
+            }
         }
         return TabletDigest(
             group: group,

@@ -74,6 +74,11 @@ package protocol RowStore: AnyObject, Sendable {
     ///
     /// - Throws: if the store is closed or a file cannot be read.
     func makeCursor(at snapshot: Snapshot?) throws(StorageError) -> Cursor
+
+    /// A cursor for rows that are read often, which ends before `end`.
+    ///
+    /// The bound spares it the deleted rows that follow.
+    func makeCursor(at snapshot: Snapshot?, below end: [UInt8]) throws(StorageError) -> Cursor
 }
 
 extension RowStore {
@@ -83,6 +88,9 @@ extension RowStore {
         memoryOnly: Bool,
         _ body: (UnsafeRawBufferPointer) -> Void
     ) throws(StorageError) -> RowPresence { try withRow(key, at: nil, memoryOnly: memoryOnly, body) }
+
+    /// By default, a store has no etcd keyspace, whose rows alone need this cursor.
+    package func makeCursor(at snapshot: Snapshot?, below end: [UInt8]) throws(StorageError) -> Cursor { throw .closed }
 
     /// By default, a store neither prefetches nor caches.
     package func announce(_ batch: borrowing WriteBatch, to prefetch: inout WritePrefetch) {}

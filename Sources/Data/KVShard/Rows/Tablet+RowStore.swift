@@ -28,6 +28,10 @@ extension Tablet: RowStore {
     package func makeCursor(at snapshot: Snapshot?) throws(StorageError) -> TabletIterator {
         try makeIterator(snapshot, fillCache: false)
     }
+
+    package func makeCursor(at snapshot: Snapshot?, below end: [UInt8]) throws(StorageError) -> TabletIterator {
+        try makeIterator(snapshot, upper: end)
+    }
 }
 
 extension TabletIterator: RowCursor {

@@ -1,5 +1,6 @@
 package import KVBase
 import KVCollections
+import KVEtcd
 package import KVRequests
 package import KVStorage
 
@@ -13,6 +14,7 @@ package import KVStorage
 //           0x00 · 'd', 'g', 'l', 'p' · …                transactions across groups (RoundRows)
 //           0x02, 0x03 · …                               the rows of spread collections (CollectionFormat)
 //           0x04 · u64 revision                          the history of changes (HistoryFormat)
+//           0x05 · u16 slot · …                          an etcd keyspace (EtcdRowFormat)
 //   value   u8 flags · varint version [· varint expiry] [· u8 type] [· varint first · varint last field expiry] · bytes
 //   flags   1 the expiry is there · 2 the type is there, and the bytes are a collection ·
 //           4 the field expiries are there
@@ -109,7 +111,10 @@ package enum TabletRows {
     /// Tells the storage engine which half of a split keeps a row.
     ///
     /// The engine drops rows by this rule, so changing it changes the storage format.
-    package static let slots = RowSlots(orderedPrefixes: CollectionFormat.headPrefix..<CollectionFormat.end) {
+    package static let slots = RowSlots(
+        orderedPrefixes: CollectionFormat.headPrefix..<CollectionFormat.end,
+        lastPrefix: EtcdRowFormat.prefix
+    ) {
         let key = UnsafeRawBufferPointer(start: $0, count: $1)
         if key[0] == TabletRows.userPrefix { return Int(Slot(key: .init(rebasing: key[1...])).rawValue) }
         // The coordinator is the leader of the shard that has slot 0.

@@ -5,14 +5,17 @@ package struct RowSlots: Sendable {
     /// Takes a row's non-empty key and its length, and returns the row's slot, or a negative number for none.
     package typealias Reader = @convention(c) (UnsafeRawPointer, Int) -> Int
 
-    fileprivate let orderedPrefixes: Range<UInt8>
+    private let orderedPrefixes: Range<UInt8>
+    private let lastPrefix: UInt8
     private let read: Reader
 
     /// Creates a rule.
     ///
     /// A key that begins with one of `orderedPrefixes` continues with its slot, as a big-endian u16. `read` is asked
-    /// about the keys below those prefixes. The keys above them have no slot.
-    package init(orderedPrefixes: Range<UInt8>, read: Reader) {
+    /// about the keys below those prefixes. The keys above them have no slot, except those with `lastPrefix`, which all
+    /// continue with the same slot.
+    package init(orderedPrefixes: Range<UInt8>, lastPrefix: UInt8, read: Reader) {
+        self.lastPrefix = lastPrefix
         self.orderedPrefixes = orderedPrefixes
         self.read = read
     }
@@ -23,13 +26,18 @@ package struct RowSlots: Sendable {
         return slot < 0 ? nil : slot
     }
 
-    /// Whether `key` or any later key may have a slot.
-    func applies(from key: [UInt8]) -> Bool { key.first ?? 0 < orderedPrefixes.upperBound }
+    /// Whether a key between these two may have a slot outside `slots`.
+    func mayLeave(_ slots: Range<Int>, from smallest: [UInt8], through largest: [UInt8]) -> Bool {
+        guard smallest.first ?? 0 >= orderedPrefixes.upperBound, largest.first ?? 0 <= lastPrefix else { return true }
+        return largest.withUnsafeBytes { slot(of: $0) }.map { !slots.contains($0) } ?? false
+    }
+
+    fileprivate func isOrdered(_ prefix: UInt8) -> Bool { orderedPrefixes.contains(prefix) || prefix == lastPrefix }
 
     fileprivate func slot(of key: ByteView) -> Int {
-        guard let prefix = key.buffer.first, prefix < orderedPrefixes.upperBound else { return -1 }
+        guard let prefix = key.buffer.first else { return -1 }
         if prefix < orderedPrefixes.lowerBound { return read(key.base, key.count) }
-        return key.count < 3 ? -1 : Int(key.buffer[1]) << 8 | Int(key.buffer[2])
+        return key.count < 3 || !isOrdered(prefix) ? -1 : Int(key.buffer[1]) << 8 | Int(key.buffer[2])
     }
 }
 
@@ -52,7 +60,7 @@ struct ForeignRows: Sendable {
     /// The range of keys around a foreign key that are all foreign; nil if such keys are not ordered by slot.
     func run(around key: ByteView) -> (start: [UInt8], end: [UInt8])? {
         let prefix = key.buffer[0]
-        guard rule.orderedPrefixes.contains(prefix) else { return nil }
+        guard rule.isOrdered(prefix) else { return nil }
         func first(of slot: Int) -> [UInt8] { [prefix, UInt8(slot >> 8), UInt8(slot & 0xff)] }
         return rule.slot(of: key) < slots.lowerBound
             ? ([prefix], first(of: slots.lowerBound)) : (first(of: slots.upperBound), [prefix + 1])

@@ -27,7 +27,7 @@ struct SSTableMetadata: Equatable, Sendable {
     static let longValueBytesMin = 16 << 10
 
     func mayHoldRows(outside slots: Range<Int>, _ rule: RowSlots) -> Bool {
-        slotCount ?? .max > slots.count && rule.applies(from: smallest)
+        slotCount ?? .max > slots.count && rule.mayLeave(slots, from: smallest, through: largest)
     }
 }
 

@@ -139,6 +139,11 @@ extension GroupReplica {
         if !moving.isEmpty { returnMoving(moving, entry, origins) }
         if !origins.isEmpty, shards?.hasRefusedForSize == true { requestAllowances() }
         if shards?.hasChangedLocks == true { locks.noteChange() }
+        if shards?.hasChangedEtcd == true {
+            // Followers serve watches, which should not wait for the next tick.
+            core.announceCommit()
+            observer?.etcdChanged()
+        }
         host.expiredKeys += shards?.expiredCount ?? 0
         host.evictedKeys += shards?.evictedCount ?? 0
         if !demand.isEmpty, let events = shards?.takeEvents(), !events.isEmpty { observer?.keysChanged(self, events) }
@@ -148,10 +153,10 @@ extension GroupReplica {
     /// Raises the version counters after a recovery; returns whether that is done.
     private func continueVersions(_ entry: Entry) -> Bool {
         guard let shards = machine as? ShardGroupMachine else { return true }
-        do throws(StorageError) {
+        do {
             try shards.continueRevisions(from: store.state.versionsFrom, at: entry)
             return true
-        } catch .memtablesFull {
+        } catch StorageError.memtablesFull {
             block(forNanoseconds: ShardGroupMachine.stallNanoseconds)
         } catch { applyFailed(entry, error) }
         return false

@@ -110,8 +110,9 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     var workBytes: Int { applier.workBytes }
     var hasChangedLocks: Bool { applier.hasChangedLocks }
+    var hasChangedEtcd: Bool { applier.hasChangedEtcd }
 
-    func machine(of shard: ShardID) -> ShardStateMachine<Tablet>? { applier[shard] }
+    package func machine(of shard: ShardID) -> ShardStateMachine<Tablet>? { applier[shard] }
 
     var hasLocks: Bool { tablets.contains { applier[$0.shard]?.isLocked == true } }
 
@@ -128,7 +129,7 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     /// Whether a read waits for locks when it is served; a stale read does not.
     func heedsLocks(_ item: RequestBatch.Item) -> Bool {
-        item.consistency != .stale && !plantedBugs.contains(.readsLockedSlot)
+        item.consistency != .stale && item.operation != .etcdRead && !plantedBugs.contains(.readsLockedSlot)
             && !plantedBugs.contains(.checksLockOnArrival)
     }
 
@@ -148,7 +149,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     ///
     /// The new value, `moment`, is a time in microseconds since 1970. `entry` is the empty log entry at which the
     /// counters are raised.
-    func continueRevisions(from moment: UInt64, at entry: Entry) throws(StorageError) {
+    func continueRevisions(from moment: UInt64, at entry: Entry) throws {
         for machine in applier.shards { try machine.continueRevisions(from: moment, at: entry) }
     }
 

@@ -14,7 +14,7 @@ extension GroupReplica {
     /// Why this replica is quarantined; nil while it is healthy.
     package var quarantine: String? { activeQuarantine?.reason }
 
-    var isQuarantined: Bool { activeQuarantine != nil }
+    package var isQuarantined: Bool { activeQuarantine != nil }
 
     /// The error for requests during a quarantine.
     package var quarantineError: ServiceError? {

@@ -36,6 +36,7 @@ struct HeldRequest: Sendable {
     }
 
     var mayReadManyRows: Bool {
+        if item.operation == .etcdRead { return bytes.withUnsafeBytes(Request.walksEtcdRange) }
         guard item.operation == .collectionRead else { return item.operation == .transaction }
         return bytes.withUnsafeBytes { bytes in
             guard case .collection(let request) = try? Request(bytes, from: .logged).body else { return false }

@@ -1,0 +1,127 @@
+import KVBase
+import KVEnvironment
+import KVEtcd
+import KVReplication
+import KVShard
+import KVStorage
+
+/// Keeps the lease timers of one replica of a keyspace; at the leader, it ends leases and deletes compacted versions.
+///
+/// A restart, a snapshot or a move gives the shard a new keeper, whose timers start again.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class KeyspaceKeeper: @unchecked Sendable {
+    private static let expiriesMax = 512
+    /// Compacted versions stay this long, so that a watch that is only slightly behind still gets its events.
+    private static let collectionDelayNanoseconds: UInt64 = 250_000_000
+    private static let collectionPauseNanoseconds: UInt64 = 4_000_000
+    /// The number of changes that one command collects; it grows with the rate of writes, to keep ahead of them.
+    private static let pieceCounts: ClosedRange<Int64> = 100...4_000
+
+    let part: ShardEtcd
+    private let link: KeyspaceLink
+    private var timers = LeaseTimers()
+    private var ages = RevisionAges()
+    private var loadedState: EtcdState?
+    /// The term in which this replica leads and accepts renewals, and since when it does.
+    private var serving: (term: Term, since: UInt64)?
+    /// The compacted revision below which the next collection may delete, and from when.
+    private var collection: (revision: Int64, due: UInt64)?
+    private var isReading = false
+    private var pendingCommands = 0
+
+    init(_ link: KeyspaceLink, _ part: ShardEtcd) { (self.link, self.part) = (link, part) }
+
+    deinit { part.leaseChanges = nil }
+
+    private var state: EtcdState? { loadedState.map { part.state ?? $0 } }
+
+    private var now: UInt64 {
+        guard link.settings.plantedBugs.contains(.leaseByLoggedTime) else { return link.now }
+        return (link.machine?.mark.loggedTime ?? 0) * 1_000_000
+    }
+
+    func tick() {
+        guard let state else { return load() }
+        startTimers()
+        let aged = link.settings.etcdRetentionNanoseconds.flatMap {
+            ages.note(state.revision, at: link.now, period: $0)
+        }
+        guard let replica = link.replica, replica.isLeader, !state.isImporting else {
+            serving = nil
+            return
+        }
+        if serving?.term != replica.term || replica.refusesWrites { serving = (replica.term, now) }
+        if pendingCommands == 0, let serving {
+            timers.expiries(at: now, servingSince: serving.since, countMax: Self.expiriesMax).forEach(submit)
+            if let aged, aged > state.compacted { submit(.compact(revision: aged, isPhysical: false)) }
+        }
+        collect(writtenSince: state.revision)
+    }
+
+    func secondsLeft(of id: Int64, renewal: Int64) -> Int64? {
+        guard loadedState != nil else { return nil }
+        startTimers()
+        return timers.secondsLeft(of: id, renewal: renewal, at: now)
+    }
+
+    private func startTimers() {
+        let now = now
+        for change in exchange(&part.leaseChanges, with: []) ?? [] { timers.note(change, at: now) }
+    }
+
+    private func submit(_ command: EtcdCommand) {
+        pendingCommands += 1
+        // After a failure, a later tick finds the same work.
+        link.submit(command) { [weak self] _ in self?.pendingCommands -= 1 }
+    }
+
+    private func load() {
+        guard !isReading else { return }
+        part.leaseChanges = []
+        read { [now] view in
+            var timers = LeaseTimers()
+            for (id, lease) in try view.leases() { timers.note(.renewed(id, lease), at: now) }
+            return (view.state, timers)
+        } then: { keeper, loaded in
+            (keeper.loadedState, keeper.timers, keeper.isReading) = (loaded.0, loaded.1, false)
+        }
+    }
+
+    private func collect(writtenSince revision: Int64) {
+        guard !isReading, let state, state.hasGarbage, link.replica?.isLeader == true else { return }
+        guard let collection, state.collected.revision < collection.revision else {
+            collection = (state.compacted, link.now + Self.collectionDelayNanoseconds)
+            return
+        }
+        guard link.now >= collection.due else { return }
+        let count = min(Self.pieceCounts.lowerBound + 2 * (state.revision - revision), Self.pieceCounts.upperBound)
+        read { view in
+            try EtcdGarbage(in: view, below: collection.revision, count: Int(count))
+        } then: { [link] keeper, garbage in
+            link.submit(.collect(garbage)) { [weak keeper] result in
+                link.after(nanoseconds: Self.collectionPauseNanoseconds) { [weak keeper] in
+                    keeper?.isReading = false
+                    if case .success = result { keeper?.collect(writtenSince: state.revision) }
+                }
+            }
+        }
+    }
+
+    /// Reads the keyspace as it is now, on a worker; `completion` must clear `isReading`.
+    private func read<Value: Sendable>(
+        _ work: @escaping @Sendable (EtcdView) throws -> Value,
+        then completion: @escaping @Sendable (KeyspaceKeeper, Value) -> Void
+    ) {
+        guard let slot = link.slot, let reader = link.machine?.readerOfNow else { return }
+        isReading = true
+        link.router.environment.sweepers.submit { [weak self, home = link.home] in
+            // The tablet reports lasting damage itself, and the next tick tries again.
+            let value = try? work(reader.etcdView(in: slot))
+            home.execute { [weak self] in
+                guard let self else { return }
+                if let value { completion(self, value) } else { isReading = false }
+            }
+        }
+    }
+}

@@ -1,0 +1,93 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVEtcd
+import KVReplication
+import KVRequests
+import KVShard
+import KVStorage
+
+/// Finds an etcd keyspace in the cluster, and sends it commands through the router.
+///
+/// Use it only on the home scheduler.
+struct KeyspaceLink: Sendable {
+    typealias Completion = @Sendable (Result<EtcdResult, EtcdFailure>) -> Void
+
+    let number: Int
+    let router: Router
+
+    var home: any Scheduler { router.home }
+    var now: UInt64 { router.clock.monotonicNanoseconds }
+    var settings: NodeSettings { router.settings }
+    var shard: ShardID { ShardID(UInt32(truncatingIfNeeded: min(number.magnitude, UInt(ShardRanges.countMax)))) }
+
+    /// The shard's first slot, which no split takes away; nil if there is no such keyspace.
+    var slot: Slot? {
+        ShardRanges.initialSlots(of: shard, among: number < 0 ? 0 : router.cluster.shardMap.ranges.initialCount)
+            .map { Slot(rawValue: UInt16($0.lowerBound)) }
+    }
+
+    private var group: GroupID? { router.cluster.owner(of: shard)?.group }
+    var replica: GroupReplica? { group.flatMap { router.groups[$0] } }
+    var leader: NodeID? { group.flatMap(router.leaders.reachableLeader) }
+
+    /// The shard's state machine at this node, if it is in working order.
+    var machine: ShardStateMachine<Tablet>? {
+        guard let replica, replica.stopReason == nil, !replica.isQuarantined else { return nil }
+        return router.groups.shardMachine(of: replica.id)?.machine(of: shard).flatMap { $0.isReleased ? nil : $0 }
+    }
+
+    /// The revision of this node's replica; 0 if the replica has applied no change since it was opened.
+    var appliedRevision: Int64 { machine?.etcd?.state?.revision ?? 0 }
+
+    /// The group's term, in the lower bits of the shard's epoch, because another group may have a lower term.
+    var term: UInt64 {
+        guard let owner = router.cluster.owner(of: shard) else { return 0 }
+        let term = max(router.groups[owner.group]?.term ?? 0, router.leaders.claimedTerm(of: owner.group))
+        return (max(owner.epoch.rawValue, 1) - 1) << 40 &+ term
+    }
+
+    /// Sends a command once; a refusal arrives as a failure.
+    func submit(
+        _ command: EtcdCommand,
+        _ consistency: Consistency = .linearizable,
+        completion: @escaping Completion
+    ) {
+        guard let slot else {
+            let last = router.cluster.shardMap.ranges.initialCount - 1
+            let text = "there is no etcd keyspace \(number); this cluster has the keyspaces 0 to \(last)"
+            return completion(.failure(.failed(ServiceError(.notFound, text))))
+        }
+        let batch = command.request(in: slot, consistency)
+        guard batch.bytes.count <= EtcdLimits.commandBytesMax else {
+            return completion(.failure(.refused(.requestTooLarge)))
+        }
+        let sink = CallbackSink { [home] reply in
+            let result = Self.result(of: reply)
+            // A replica answers in the middle of its work, and the completion may submit the next command.
+            home.execute { completion(result) }
+        }
+        router.route(batch, to: sink)
+    }
+
+    func after(nanoseconds: UInt64, _ job: @escaping @Sendable () -> Void) {
+        _ = home.schedule(afterNanoseconds: nanoseconds, job)
+    }
+
+    private static func result(of reply: borrowing Reply) -> Result<EtcdResult, EtcdFailure> {
+        if let error = reply.error { return .failure(.failed(error)) }
+        return Result.success(reply.value ?? .empty).decoding(EtcdResult.init).flatMap { result in
+            result.refusal.map { .failure(.refused($0)) } ?? .success(result)
+        }
+    }
+}
+
+extension Result where Failure == EtcdFailure {
+    func decoding<Value>(_ decode: (Success) throws -> Value) -> Result<Value, EtcdFailure> {
+        flatMap { answer in
+            Result<Value, any Error> { try decode(answer) }.mapError {
+                .failed(ServiceError(.internalError, "a replica's answer cannot be read (\($0)); is its node newer?"))
+            }
+        }
+    }
+}

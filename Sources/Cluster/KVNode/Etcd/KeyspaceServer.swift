@@ -1,0 +1,196 @@
+import KVBase
+import KVEtcd
+import KVReplication
+import KVRequests
+
+/// Runs the commands of this node's clients in one etcd keyspace.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
+    private static let pollNanoseconds: UInt64 = 20_000_000
+    /// A physical compaction fails if no old version is deleted for this long.
+    private static let collectionPatienceNanoseconds: UInt64 = 30_000_000_000
+
+    private let link: KeyspaceLink
+    private let keepers: KeyspaceKeepers
+    private let cluster: ClusterID
+    private let seen: SeenState
+    private let watches: WatchServer
+    private var counts = PageCounts()
+    /// The size of the long answers that are being assembled.
+    private var assembledBytes = 0
+
+    init(_ link: KeyspaceLink, _ keepers: KeyspaceKeepers, cluster: ClusterID) {
+        (self.link, self.keepers, self.cluster, seen) = (link, keepers, cluster, SeenState(link))
+        watches = WatchServer(link, keepers, seen)
+    }
+
+    func openWatchStream(_ sink: any EtcdWatchSink) -> any EtcdWatchStream { watches.open(sink) }
+
+    func run(_ command: EtcdCommand, completion: @escaping Completion) {
+        let checked = Result { () throws(EtcdRefusal) in
+            if case .step(let step) = command { try step.check(link.settings.etcdLimits) }
+        }
+        link.home.perform { [self] in
+            if case .failure(let refusal) = checked { return completion(.failure(.refused(refusal))) }
+            start(command) { [seen] in completion($0.map { seen.reply($0.message, at: $0.revision, $0.compacted) }) }
+        }
+    }
+
+    func status(completion: @escaping @Sendable (Result<EtcdStatus, EtcdFailure>) -> Void) {
+        link.home.perform { [self] in
+            link.submit(.state, .stale) { [self] result in completion(result.decoding { status(try $0.state()) }) }
+        }
+    }
+
+    private func status(_ state: EtcdState) -> EtcdStatus {
+        var status = EtcdStatus()
+        (status.state, status.cluster, status.leader, status.term) = (state, cluster, link.leader, seen.term())
+        status.state.revision = max(state.revision, seen.revision)
+        if let replica = link.replica {
+            (status.commitIndex, status.appliedIndex) = (replica.commitIndex, replica.appliedIndex)
+            status.isDiskFull = replica.refusesWrites
+        }
+        (status.watchCount, status.laggardCount) = watches.counts
+        return status
+    }
+
+    private func start(_ command: EtcdCommand, _ completion: @escaping KeyspaceLink.Completion) {
+        switch command {
+        case .step(.range(let range)) where !range.keys.isSingle:
+            assemble(Listing(range, RangeAssembly(range, counts)), completion)
+        case .grant(0, let seconds):
+            let id = Int64(link.router.environment.randomness.next() >> 1 | 1)
+            submit(.grant(lease: id, seconds: seconds), completion)
+        case .compact(let revision, isPhysical: true):
+            submit(command) { [self] result in
+                guard case .success = result else { return completion(result) }
+                awaitCollection(below: revision, from: EtcdPlace(0), since: link.now, completion)
+            }
+        case .timeToLive(let id, _): submit(command) { [self] in addTimeLeft(of: id, to: $0, completion) }
+        default: submit(command, completion)
+        }
+    }
+
+    private func submit(_ command: EtcdCommand, _ completion: @escaping KeyspaceLink.Completion) {
+        let deadline = link.now + link.settings.group.requestTimeoutNanoseconds
+        guard command.isSerializable else { return submit(command, until: deadline, completion) }
+        // Unlike etcd's members, a follower may acknowledge a write before applying it.
+        let (revision, compacted) = (seen.revision, seen.compacted)
+        link.submit(command, .stale) { [self] result in
+            guard case .success(let answer) = result,
+                (answer.revision >= revision && answer.compacted >= compacted)
+                    || link.settings.plantedBugs.contains(.staleReadMissesOwnWrite)
+            else { return submit(command, until: deadline, completion) }
+            completion(result)
+        }
+    }
+
+    /// Sends a command to the leader, and repeats it if that is harmless.
+    private func submit(_ command: EtcdCommand, until deadline: UInt64, _ completion: @escaping KeyspaceLink.Completion)
+    {
+        link.submit(command) { [self] result in
+            guard case .failure(.failed(let error)) = result, link.now < deadline else { return completion(result) }
+            let isRenewal = if case .renew = command { true } else { false }
+            guard error.isOfFullEntry || (isRenewal && error.code == .unknownOutcome) else { return completion(result) }
+            submit(command, until: deadline, completion)
+        }
+    }
+
+    // MARK: Long ranges
+
+    /// SENDABLE: touched on the home scheduler only.
+    private final class Listing: @unchecked Sendable {
+        let range: EtcdRange
+        var assembly: RangeAssembly
+        /// How often a read of the present may start again because a compaction has overtaken it.
+        var restartsLeft = 3
+
+        init(_ range: EtcdRange, _ assembly: RangeAssembly) { (self.range, self.assembly) = (range, assembly) }
+    }
+
+    private func assemble(_ listing: Listing, _ completion: @escaping KeyspaceLink.Completion) {
+        guard let next = listing.assembly.next else { return completion(.success(listing.assembly.result)) }
+        let (bytes, bytesMax) = (listing.assembly.result.message.count, link.settings.etcdLimits.responseBytesMax)
+        guard assembledBytes + bytes <= bytesMax else {
+            let busy = ServiceError(.overloaded, "too many long ranges are being read; set a limit, or try again")
+            return completion(.failure(bytes > bytesMax ? .refused(.responseTooLarge) : .failed(busy)))
+        }
+        assembledBytes += bytes
+        submit(.step(.range(next))) { [self] part in
+            assembledBytes -= bytes
+            switch part.decoding({ try listing.assembly.add($0, &counts) }) {
+            case .success: break
+            case .failure(.refused(.compacted)) where listing.range.revision <= 0 && listing.restartsLeft > 0:
+                listing.restartsLeft -= 1
+                listing.assembly = RangeAssembly(listing.range, counts)
+            case .failure(let failure): return completion(.failure(failure))
+            }
+            assemble(listing, completion)
+        }
+    }
+
+    // MARK: Answers that need more than the rows
+
+    private func awaitCollection(
+        below revision: Int64,
+        from place: EtcdPlace,
+        since: UInt64,
+        _ completion: @escaping KeyspaceLink.Completion
+    ) {
+        link.submit(.state) { [self] result in
+            let reached = (try? result.get().state())?.collected ?? place
+            if reached.revision >= revision, case .success = result { return completion(result) }
+            let since = reached == place ? since : link.now
+            guard link.now < since + Self.collectionPatienceNanoseconds, link.router.lifecycle.retirement == nil else {
+                let text = "the keyspace is compacted, but its old versions are not deleted yet; see 'kvctl status'"
+                return completion(.failure(.failed(ServiceError(.unknownOutcome, text))))
+            }
+            link.after(nanoseconds: Self.pollNanoseconds) { [self] in
+                awaitCollection(below: revision, from: reached, since: since, completion)
+            }
+        }
+    }
+
+    private func addTimeLeft(
+        of id: Int64,
+        to result: Result<EtcdResult, EtcdFailure>,
+        _ completion: @escaping KeyspaceLink.Completion
+    ) {
+        @Sendable func finish(_ seconds: Int64) -> Result<EtcdResult, EtcdFailure> {
+            result.map { found in
+                var answer = found
+                answer.add(secondsLeft: seconds)
+                return answer
+            }
+        }
+        switch result.decoding({ try $0.lease() }) {
+        case .failure(let failure): completion(.failure(failure))
+        case .success(nil): completion(finish(-1))
+        case .success(let lease?):
+            keepers.secondsLeft(of: id, lease, link) { completion($0.mapError(EtcdFailure.failed).flatMap(finish)) }
+        }
+    }
+}
+
+/// The newest state of a keyspace that this node has shown to any client.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class SeenState: @unchecked Sendable {
+    private let link: KeyspaceLink
+    private(set) var revision: Int64 = 0
+    private(set) var compacted: Int64 = -1
+    private var highestTerm: UInt64 = 0
+
+    init(_ link: KeyspaceLink) { self.link = link }
+
+    func term() -> UInt64 {
+        highestTerm = max(highestTerm, link.term)
+        return highestTerm
+    }
+
+    func reply(_ message: [UInt8], at revision: Int64, _ compacted: Int64 = -1) -> EtcdReply {
+        (self.revision, self.compacted) = (max(self.revision, revision), max(self.compacted, compacted))
+        return EtcdReply(revision: revision, term: term(), message: message)
+    }
+}

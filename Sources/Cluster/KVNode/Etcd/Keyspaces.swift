@@ -1,0 +1,30 @@
+import KVBase
+package import KVEtcd
+import Synchronization
+
+/// A node's components for etcd keyspaces; see docs/design/etcd.md.
+final class Keyspaces: Sendable {
+    let keepers: KeyspaceKeepers
+    private let router: Router
+    private let cluster: ClusterID
+    private let servers = Mutex<[Int: KeyspaceServer]>([:])
+
+    init(_ context: NodeContext, _ router: Router, _ services: ClusterServices) {
+        (self.router, cluster, keepers) = (router, context.identity.cluster, KeyspaceKeepers(router, services))
+    }
+
+    deinit { keepers.stop() }
+
+    subscript(number: Int) -> KeyspaceServer {
+        servers.withLock { servers in
+            if let known = servers[number] { return known }
+            let server = KeyspaceServer(KeyspaceLink(number: number, router: router), keepers, cluster: cluster)
+            if (0..<ShardRanges.countMax).contains(number) { servers[number] = server }
+            return server
+        }
+    }
+}
+
+extension Node: EtcdService {
+    package func etcdKeyspace(_ number: Int) -> any EtcdKeyspace { keyspaces[number] }
+}

@@ -1,0 +1,79 @@
+/// A request to one etcd keyspace; see docs/design/etcd.md.
+package enum EtcdCommand: Equatable, Sendable {
+    case step(EtcdStep)
+    /// With `isPhysical`, the answer waits until the old versions are deleted.
+    case compact(revision: Int64, isPhysical: Bool)
+    /// The node chooses the id if `lease` is 0.
+    case grant(lease: Int64, seconds: Int64)
+    case renew(lease: Int64)
+    case revoke(lease: Int64)
+    case timeToLive(lease: Int64, withKeys: Bool)
+    case leases
+    /// A step of the import that has this id, which is random and not 0; every step may be repeated.
+    case importing(id: Int64, EtcdImportStep)
+
+    // Only nodes make the following commands.
+
+    /// Reads the `EtcdState`.
+    case state
+    /// Reads an `EtcdEventPage`.
+    case events(from: Int64, EtcdKeyRange)
+    /// Revokes a lease, unless it was renewed again.
+    case expire(lease: Int64, renewal: Int64)
+    case collect(EtcdGarbage)
+
+    /// Whether the command goes through the log.
+    package var isWrite: Bool {
+        switch self {
+        case .step(let step): step.hasPut || step.hasDelete
+        case .timeToLive, .leases, .state, .events: false
+        case .compact, .grant, .renew, .revoke, .importing, .expire, .collect: true
+        }
+    }
+
+    /// Whether a write helps to free space, and so is accepted on a full disk.
+    var isRemoval: Bool {
+        switch self {
+        case .step(let step): !step.hasPut
+        case .compact, .revoke, .expire, .collect, .importing(_, .cancel): true
+        default: false
+        }
+    }
+
+    /// Whether the client accepts the answer of a replica that is behind.
+    package var isSerializable: Bool {
+        guard case .step(let step) = self, !isWrite else { return false }
+        return step.hasRange(isSerializable: true) && !step.hasRange(isSerializable: false)
+    }
+}
+
+/// A step in copying another store into an unused keyspace, which refuses clients meanwhile.
+package enum EtcdImportStep: Equatable, Sendable {
+    /// Also discards an unfinished import with another id.
+    case begin
+    /// A key's lease must come in the same step or an earlier one.
+    case add(leases: [Lease], keys: [Key])
+    /// Opens the keyspace to clients, if it has `keyCount` keys.
+    case finish(sourceRevision: Int64, keyCount: Int64)
+    /// Discards an unfinished import, whatever its id.
+    case cancel
+
+    package struct Lease: Equatable, Sendable {
+        package var id: Int64
+        package var seconds: Int64
+
+        package init(id: Int64, seconds: Int64) { (self.id, self.seconds) = (id, seconds) }
+    }
+
+    package struct Key: Equatable, Sendable {
+        package var put: EtcdPut
+        package var createRevision: Int64
+        package var modRevision: Int64
+        package var version: Int64
+
+        package init(_ put: EtcdPut, createRevision: Int64, modRevision: Int64, version: Int64) {
+            (self.put, self.createRevision, self.modRevision) = (put, createRevision, modRevision)
+            self.version = version
+        }
+    }
+}

@@ -1,0 +1,27 @@
+/// The limits of a keyspace.
+///
+/// Replicas enforce the static limits when they apply a command, so changing one needs a new feature level.
+package struct EtcdLimits: Sendable {
+    package static let keyBytesMax = 16 << 10
+    /// How many keys one transaction may change, and so how many a lease may have.
+    package static let changesMax = 100_000
+    /// How many bytes one transaction may read and write.
+    package static let workBytesMax = 64 << 20
+    /// The total length of a lease's keys, which a revocation reads and writes several times.
+    package static let leaseKeyBytesMax = 16 << 20
+    package static let leasesMax = 1_000_000
+    package static let leaseSeconds: ClosedRange<Int64> = 2...9_000_000_000
+    /// How deep transactions may be nested.
+    package static let depthMax = 128
+    /// The size of an encoded command, which must fit into a log entry.
+    package static let commandBytesMax = 15 << 20
+
+    /// The number of comparisons or steps in a branch of a transaction, like etcd's `--max-txn-ops`.
+    package var operationsMax = 128
+    /// The size at which events are divided for a watch that accepts fragments.
+    package var fragmentBytes = 2 << 20
+    /// The total size of the long answers to `Range` that a node assembles at one time.
+    package var responseBytesMax = 256 << 20
+
+    package init() {}
+}

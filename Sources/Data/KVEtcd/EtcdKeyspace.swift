@@ -1,0 +1,82 @@
+package import KVBase
+package import KVRequests
+
+/// Gives protocol servers the etcd keyspaces of a cluster; thread-safe.
+package protocol EtcdService: AnyObject, Sendable {
+    /// Returns keyspace `number`, which lives in the initial shard of that number.
+    ///
+    /// If the cluster has no such shard, the keyspace's calls fail with `notFound`.
+    func etcdKeyspace(_ number: Int) -> any EtcdKeyspace
+}
+
+/// One keyspace, as seen from one node; it checks no permissions.
+///
+/// Thread-safe. Completions and sinks are called on the node's home scheduler, possibly before the call returns.
+package protocol EtcdKeyspace: AnyObject, Sendable {
+    typealias Completion = @Sendable (Result<EtcdReply, EtcdFailure>) -> Void
+
+    /// Checks and runs a command, and calls `completion` once, in bounded time.
+    func run(_ command: EtcdCommand, completion: @escaping Completion)
+
+    /// Starts a watch stream, which holds `sink` until it is closed.
+    func openWatchStream(_ sink: any EtcdWatchSink) -> any EtcdWatchStream
+
+    /// Describes the keyspace as the nearest replica knows it, which needs no leader.
+    func status(completion: @escaping @Sendable (Result<EtcdStatus, EtcdFailure>) -> Void)
+}
+
+/// One of etcd's response messages, without the field `header`, which the listener puts in front.
+package struct EtcdReply: Equatable, Sendable {
+    package var revision: Int64
+    /// A Raft term that keeps growing when the keyspace changes groups.
+    package var term: UInt64
+    package var message: [UInt8]
+
+    package init(revision: Int64, term: UInt64, message: [UInt8]) {
+        (self.revision, self.term, self.message) = (revision, term, message)
+    }
+}
+
+package enum EtcdFailure: Error, Equatable, Sendable {
+    case refused(EtcdRefusal)
+    /// The cluster could not serve the command.
+    case failed(ServiceError)
+}
+
+package protocol EtcdWatchStream: Sendable {
+    func send(_ request: EtcdWatchRequest)
+
+    /// Reports that messages of this total length have left for the client; events pause while too many have not.
+    func clientRead(bytes: Int)
+
+    func close()
+}
+
+package protocol EtcdWatchSink: AnyObject, Sendable {
+    /// Delivers the next `WatchResponse` messages.
+    func deliver(_ replies: [EtcdReply])
+
+    /// The node has not heard from the keyspace's leader for three seconds; this repeats while that lasts.
+    func leaderIsMissing()
+
+    /// The node has closed the stream.
+    func streamFailed(_ error: ServiceError)
+}
+
+package struct EtcdStatus: Sendable {
+    package var state = EtcdState()
+    package var cluster: ClusterID?
+    /// Nil if this node reaches no leader of the keyspace.
+    package var leader: NodeID?
+    package var term: UInt64 = 0
+    /// The log positions of this node's replica; 0 if it has none.
+    package var commitIndex: UInt64 = 0
+    package var appliedIndex: UInt64 = 0
+    /// Whether this node's replica knows that full disks stop writes.
+    package var isDiskFull = false
+    /// The watches at this node, and how many of them are behind.
+    package var watchCount = 0
+    package var laggardCount = 0
+
+    package init() {}
+}

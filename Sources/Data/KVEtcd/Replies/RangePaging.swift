@@ -1,0 +1,72 @@
+import KVBase
+
+/// The place at which an answer in key order stopped before the end of its range.
+struct RangeStop {
+    var lastKey: [UInt8]
+    var returnedCount: Int64
+    var totalCount: Int64
+    /// Whether the answer stopped because of its size, and not at the client's limit.
+    var isCut: Bool
+
+    func encode(into bytes: inout [UInt8]) {
+        bytes.append(lengthPrefixed: lastKey)
+        bytes.append(numbers: returnedCount, totalCount, isCut ? 1 : 0)
+    }
+
+    static func read(_ reader: inout ByteReader) throws -> RangeStop {
+        let (key, returned, total) = (try reader.readCopy(), try reader.readCount(), try reader.readCount())
+        return RangeStop(lastKey: key, returnedCount: returned, totalCount: total, isCut: try reader.readFlag())
+    }
+}
+
+/// Joins the parts of one answer to `Range`.
+///
+/// Later parts are reads at the first part's revision, so no replica holds a cursor, and the leader may change.
+package struct RangeAssembly: Sendable {
+    /// The request for the next part; nil once `result` is complete.
+    package private(set) var next: EtcdRange?
+    package private(set) var result = EtcdResult()
+    private var remainingCount: Int64?
+
+    package init(_ range: EtcdRange, _ counts: PageCounts) {
+        next = range
+        next?.knownCount = counts[range]
+    }
+
+    package mutating func add(_ part: EtcdResult, _ counts: inout PageCounts) throws {
+        guard var range = next.take() else { return }
+        // Joining two protobuf messages joins their lists.
+        if remainingCount == nil { result = part } else { result.message += part.message }
+        guard !part.details.isEmpty else { return }
+        let stop = try part.details.decoded(RangeStop.read)
+        let remaining = (remainingCount ?? stop.totalCount) - stop.returnedCount
+        remainingCount = remaining
+        range.keys.key = stop.lastKey + [0]
+        if range.revision <= 0 { range.revision = part.revision }
+        guard stop.isCut else { return counts.note(remaining, for: range) }
+        if range.limit > 0 { range.limit -= stop.returnedCount }
+        // A count of 0 is not encoded, so that of the first part stands.
+        range.knownCount = 0
+        next = range
+    }
+}
+
+/// Remembers how many keys remain after recent pages, so that a paged list is counted only once.
+package struct PageCounts: Sendable {
+    private static let countMax = 256
+
+    private var pages: [(revision: Int64, keys: EtcdKeyRange, count: Int64)] = []
+
+    package init() {}
+
+    fileprivate subscript(range: EtcdRange) -> Int64? {
+        range.revision > 0 ? pages.last { $0.revision == range.revision && $0.keys == range.keys }?.count : nil
+    }
+
+    fileprivate mutating func note(_ count: Int64, for range: EtcdRange) {
+        // A count includes the keys that a filter leaves out.
+        guard !range.hasFilter, range.keys.end.count <= EtcdLimits.keyBytesMax else { return }
+        if pages.count == Self.countMax { pages.removeFirst() }
+        pages.append((range.revision, range.keys, count))
+    }
+}

@@ -1,0 +1,79 @@
+import KVBase
+
+/// A change, already encoded for any number of watches.
+struct EtcdEvent: Sendable {
+    var revision: Int64
+    var key: [UInt8]
+    var isDeletion: Bool
+    /// Whether the previous value is left out, because the revision's events are too large.
+    var lacksPrevious = false
+    /// etcd's `Event`, which ends with `previousBytes` for the previous version.
+    var message: [UInt8] = []
+    var previousBytes = 0
+}
+
+/// The events of consecutive, whole revisions.
+package struct EtcdEventPage: Sendable {
+    private static let bytesMax = 1 << 20
+    /// The limit on rows that are read, including those of other keys.
+    private static let readBytesMax = 8 << 20
+
+    /// The last revision that the page covers; 0 if it covers none.
+    package private(set) var through: Int64 = 0
+    /// The first revision whose events are still stored.
+    let oldest: Int64
+    private(set) var events: [EtcdEvent] = []
+
+    /// Uses only point lookups, which an event loop can do for recent revisions.
+    init(from first: Int64, _ keys: EtcdKeyRange, _ view: EtcdView) throws {
+        oldest = view.state.oldestEvents
+        guard first >= oldest else { return }
+        var (place, bytes, readBytes) = (EtcdPlace(first), 0, 0)
+        while place.revision <= view.state.revision, bytes < Self.bytesMax, readBytes < Self.readBytesMax {
+            while let row = try view.rows.row(view.format.change(place)) {
+                place.position += 1
+                readBytes += row.count
+                let change = try row.decoded(EtcdChange.init)
+                guard keys.contains(change.key) else { continue }
+                var event = EtcdEvent(revision: place.revision, key: change.key, isDeletion: change.head == nil)
+                let head = change.head ?? EtcdHead(place: place)
+                event.lacksPrevious = change.previous != nil && bytes > EtcdLimits.workBytesMax
+                let previous = event.lacksPrevious ? nil : change.previous
+                let previousValue = try previous.map(view.value) ?? []
+                event.message.reserveCapacity(row.count + change.key.count + previousValue.count + 32)
+                event.message.append(field: 1, event.isDeletion)
+                event.message.append(field: 2, key: change.key, head, value: row.suffix(head.valueBytes))
+                let ownBytes = event.message.count
+                if let previous { event.message.append(field: 3, key: change.key, previous, value: previousValue) }
+                event.previousBytes = event.message.count - ownBytes
+                bytes += event.message.count + EtcdView.keyOverheadBytes
+                events.append(event)
+            }
+            readBytes += 4 * EtcdView.keyOverheadBytes
+            (through, place) = (place.revision, EtcdPlace(place.revision + 1))
+        }
+    }
+
+    func encode(into bytes: inout [UInt8]) {
+        bytes.reserveCapacity(events.reduce(32) { $0 + $1.key.count + $1.message.count + 24 })
+        bytes.append(numbers: through, oldest)
+        bytes.append(list: events) { event, bytes in
+            bytes.append(flags: event.isDeletion, event.lacksPrevious)
+            bytes.append(number: event.revision)
+            bytes.append(lengthPrefixed: event.key)
+            bytes.append(lengthPrefixed: event.message)
+            bytes.append(number: Int64(event.previousBytes))
+        }
+    }
+
+    init(_ reader: inout ByteReader) throws {
+        (through, oldest) = (try reader.readCount(), try reader.readCount())
+        events = try reader.readList {
+            let flags = try $0.readFlags(count: 2)
+            var event = try EtcdEvent(revision: $0.readCount(), key: $0.readCopy(), isDeletion: flags & 1 != 0)
+            event.lacksPrevious = flags & 2 != 0
+            (event.message, event.previousBytes) = (try $0.readCopy(), Int(try $0.readCount()))
+            return event
+        }
+    }
+}

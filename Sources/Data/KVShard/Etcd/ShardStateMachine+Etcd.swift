@@ -1,0 +1,102 @@
+import KVBase
+package import KVEtcd
+package import KVStorage
+
+/// The part of a shard's state machine that belongs to its etcd keyspace; a shard gets one when it first needs it.
+///
+/// SENDABLE: confined like its state machine.
+package final class ShardEtcd: @unchecked Sendable {
+    /// The applied state; nil until an entry changes it.
+    package fileprivate(set) var state: EtcdState?
+    /// The applied changes that the node has not taken yet; nil if nobody keeps timers.
+    package var leaseChanges: [LeaseChange]?
+    fileprivate var writer: EtcdWriter?
+    /// The effects of the entry that is being applied.
+    var staged: EtcdNews?
+
+    func beginEntry() { (writer, staged) = (nil, nil) }
+
+    /// Publishes the effects of an entry that has been written; returns whether there were any.
+    func commit() -> Bool {
+        guard let news = staged.take() else { return false }
+        state = news.state
+        leaseChanges?.append(contentsOf: news.leases)
+        return true
+    }
+}
+
+extension ShardStateMachine {
+    package func etcdPart() -> ShardEtcd {
+        let part = etcd ?? ShardEtcd()
+        etcd = part
+        return part
+    }
+
+    /// Stages a command; returns nil if the entry must be prepared again.
+    @inline(never)
+    func performEtcd(_ bytes: UnsafeRawBufferPointer, in slot: Slot) throws(ApplyError) -> StagedReply? {
+        guard missing.isEmpty else { return nil }
+        let (part, command): (ShardEtcd, EtcdCommand)
+        do {
+            (part, command) = (etcdPart(), try EtcdCommand(decoding: bytes))
+        } catch {
+            throw .unreadableEntry(index: staged.appliedIndex, .invalid(offset: 0, what: "an etcd command: \(error)"))
+        }
+        return try unlessInterrupted {
+            let homeBytesMax = isOnWorker ? nil : CollectionStage.homeWorkBytesMax(commands.count)
+            let writer =
+                try part.writer
+                ?? EtcdWriter(StoredEtcdRows(reader, homeBytesMax: homeBytesMax), slot: slot, plantedBugs: plantedBugs)
+            part.writer = writer
+            guard !writer.isFull else { return failed(Self.entryIsFull(shard)) }
+            var answer = StagedReply(outcome: .done)
+            answer.value = intoArena(try writer.apply(command).encoded())
+            return answer
+        }
+    }
+
+    @inline(never)
+    func writeEtcdRows() {
+        guard let (isCleared, writes, news) = etcd?.writer.take()?.finish() else { return }
+        if isCleared { staged.dropEtcdRows(in: &batch) }
+        for row in writes {
+            if let value = row.value { batch.put(row.key, value) } else { batch.delete(row.key) }
+            hashLastRow(keyCount: row.key.count, valueCount: row.value?.count ?? 0)
+        }
+        staged.flags.insert(.holdsEtcd)
+        etcd?.staged = news
+    }
+
+    /// Notes a state that a recovery has written.
+    func noteEtcdJump(to state: EtcdState) { etcdPart().state = state }
+}
+
+extension ShardReader {
+    /// The start of 2026, in microseconds since 1970.
+    private static var etcdEpoch: UInt64 { 1_767_225_600_000_000 }
+
+    /// Adds a jump of the keyspace's revision to `batch`, after a restore or recovery; see `Revisions.next`.
+    ///
+    /// The revision counts 10 µs since 2026, because clients in Lua keep only 14 digits. This may read the disk.
+    @discardableResult
+    package func continueEtcdRevisions(from moment: UInt64, in batch: inout WriteBatch) throws -> EtcdState? {
+        guard let slot = try etcdSlot(), !plantedBugs.contains(.recoveryKeepsRevision) else { return nil }
+        var state = try etcdView(in: slot).state
+        guard !state.isImporting else { return nil }
+        let time = min((max(moment, Self.etcdEpoch) - Self.etcdEpoch) / 10, 1 << 56)
+        state.jump(to: Int64(Revisions.next(after: UInt64(state.revision), from: time)))
+        batch.put(EtcdRowFormat(slot).state, state.encoded)
+        return state
+    }
+}
+
+extension TabletMark {
+    mutating func dropEtcdRows(in batch: inout WriteBatch) {
+        if flags.remove(.holdsEtcd) != nil { batch.deleteRange([EtcdRowFormat.prefix], [EtcdRowFormat.end]) }
+    }
+}
+
+extension TabletMark.Flags {
+    /// Set while the shard has the rows of an etcd keyspace.
+    package static var holdsEtcd: TabletMark.Flags { TabletMark.Flags(rawValue: 128) }
+}

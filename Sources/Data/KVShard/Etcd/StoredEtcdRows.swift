@@ -1,0 +1,99 @@
+package import KVBase
+import KVCollections
+package import KVEtcd
+package import KVRequests
+package import KVStorage
+
+/// A tablet's rows, for the commands of an etcd keyspace.
+final class StoredEtcdRows<Store: RowStore>: EtcdRowSource {
+    /// The cost of a lookup, in addition to the row's bytes.
+    private static var lookupBytes: Int { 512 }
+
+    private let reader: ShardReader<Store>
+    /// How much more the home scheduler may read; nil on a worker.
+    private var homeBytesLeft: Int?
+
+    /// With `homeBytesMax`, a command is interrupted if it needs more bytes, the disk or a cursor.
+    init(_ reader: ShardReader<Store>, homeBytesMax: Int?) { (self.reader, homeBytesLeft) = (reader, homeBytesMax) }
+
+    func row(_ key: [UInt8]) throws -> [UInt8]? {
+        var row: [UInt8]?
+        let presence = try key.withUnsafeBytes { key in
+            try reader.store.withRow(key, at: reader.moment, memoryOnly: homeBytesLeft != nil) { row = Array($0) }
+        }
+        guard presence != .needsDisk, homeBytesLeft ?? 0 >= 0 else { throw Interruption.needsWorker }
+        homeBytesLeft? -= Self.lookupBytes + (row?.count ?? 0)
+        return row
+    }
+
+    func cursor(from start: [UInt8], below end: [UInt8]) throws -> any EtcdCursor {
+        guard homeBytesLeft == nil else { throw Interruption.needsWorker }
+        let cursor = Cursor(try reader.store.makeCursor(at: reader.moment, below: end))
+        try cursor.seek(to: start)
+        return cursor
+    }
+
+    private final class Cursor: EtcdCursor {
+        private var rows: Store.Cursor
+
+        init(_ rows: Store.Cursor) { self.rows = rows }
+
+        var isValid: Bool { rows.isValid }
+
+        func withRow(_ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws -> Void) throws {
+            try body(rows.key, rows.value)
+        }
+
+        func next() throws { try rows.next() }
+
+        func seek(to key: [UInt8]) throws { try rows.seek(to: key) }
+    }
+}
+
+extension ShardReader {
+    /// How much one read may take from memory before it moves to a worker.
+    private static var etcdHomeBytesMax: Int { 2 << 20 }
+
+    /// The keyspace of `slot`, for a thread that may read the disk.
+    package func etcdView(in slot: Slot) throws -> EtcdView {
+        try EtcdView(StoredEtcdRows(self, homeBytesMax: nil), slot: slot, plantedBugs: plantedBugs)
+    }
+
+    /// Finds the slot of the shard's keyspace, which may need the disk; nil if the keyspace has no rows.
+    package func etcdSlot() throws(StorageError) -> Slot? {
+        var cursor = try store.makeCursor(at: moment, below: [EtcdRowFormat.end])
+        try cursor.seek(to: [EtcdRowFormat.prefix])
+        return cursor.isValid ? TabletRows.slots.slot(of: cursor.key).map { Slot(rawValue: UInt16($0)) } : nil
+    }
+
+    @inline(never)
+    func readEtcd(
+        _ command: UnsafeRawBufferPointer,
+        in slot: Slot,
+        memoryOnly: Bool,
+        _ body: (borrowing Reply) -> Void
+    ) throws(ApplyError) -> Progress {
+        do {
+            let rows = StoredEtcdRows(self, homeBytesMax: memoryOnly ? Self.etcdHomeBytesMax : nil)
+            let view = try EtcdView(rows, slot: slot, plantedBugs: plantedBugs)
+            try view.answer(EtcdCommand(decoding: command)).encoded().withUnsafeBytes { body(Reply(.found, value: $0)) }
+            return .answered
+        } catch is Interruption {
+            return .needsDisk
+        } catch {
+            throw ApplyError(error, in: shard)
+        }
+    }
+}
+
+extension Request {
+    /// Whether an encoded `etcdRead` may take long; events and single keys must not wait behind such reads.
+    package static func walksEtcdRange(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        guard case .etcd(_, let command) = try? Request(bytes, from: .logged).body else { return false }
+        return switch try? EtcdCommand(decoding: command) {
+        case .state, .events, .timeToLive(_, withKeys: false): false
+        case .step(.range(let range)): !range.keys.isSingle
+        default: true
+        }
+    }
+}
