@@ -21,6 +21,9 @@ struct SanitizerControlTests {
                 started.add(1, ordering: .relaxed)
                 while started.load(ordering: .relaxed) < 2 {}
                 body()
+                // A thread that returns to the pool takes locks, which would order it before a slower thread.
+                started.add(1, ordering: .relaxed)
+                while started.load(ordering: .relaxed) < 4 {}
             }
         }
         pool.stop()
@@ -43,9 +46,8 @@ struct SanitizerControlTests {
     )
     func `a planted race, which ThreadSanitizer must tell`() {
         let counter = Counter()
-        onTwoThreads {
-            for _ in 0..<1000 { counter.value &+= 1 }
-        }
+        // The runtime's own locks can hide the race in one round.
+        for _ in 0..<20 { onTwoThreads { counter.value &+= 1 } }
         #expect(counter.value > 0)
     }
 }
