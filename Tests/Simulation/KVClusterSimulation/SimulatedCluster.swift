@@ -310,7 +310,7 @@ final class SimulatedCluster: @unchecked Sendable {
                 log: logger(of: host)
             )
             let apply = onApply
-            node.onApply = { [rounds, evictions] group, entry in
+            node.onApply = { [rounds, evictions] group, entry, _ in
                 apply(host.id, group, entry)
                 evictions?.applied(entry, in: group)
                 if let rounds, let replica = host.node?.hostedReplica(of: group) {

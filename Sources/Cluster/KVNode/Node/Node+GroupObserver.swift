@@ -91,8 +91,8 @@ extension Node: GroupObserver {
 
     package func isRunning(_ round: RoundID) -> Bool { coordinator.isRunning(round) }
 
-    package func entryApplied(_ group: GroupReplica, _ entry: AppliedEntry) {
-        onApply?(group.id, entry)
+    package func entryApplied(_ group: GroupReplica, _ entry: Entry) {
+        onApply?(group.id, AppliedEntry(entry), entry.payload)
     }
 
     package var eventDemand: EventDemand {

@@ -24,7 +24,7 @@ package final class Node: @unchecked Sendable {
     let turnEnd: TurnEnd
     var ticks = TickSchedule()
     /// A test hook that is called for every entry that this node applies.
-    package var onApply: ((GroupID, AppliedEntry) -> Void)?
+    package var onApply: ((GroupID, AppliedEntry, _ payload: [UInt8]) -> Void)?
 
     // MARK: Shared resources
 

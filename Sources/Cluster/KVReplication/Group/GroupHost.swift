@@ -141,7 +141,7 @@ package protocol GroupObserver: AnyObject {
     func groupStepsAway(_ group: GroupReplica, to node: NodeID)
     /// The first log index to retain for the receivers of snapshots; nil if none must be retained.
     func retainFrom(_ group: GroupReplica) -> LogIndex?
-    func entryApplied(_ group: GroupReplica, _ entry: AppliedEntry)
+    func entryApplied(_ group: GroupReplica, _ entry: Entry)
     /// A follower needs the group's snapshot.
     func snapshotNeeded(_ group: GroupReplica, _ request: SnapshotRequest)
     /// The leader asks this replica to install a snapshot that has already been transferred.
@@ -235,7 +235,7 @@ package struct AppliedEntry: Sendable, Equatable {
     /// Whether the entry has commands; only such entries advance the time by which keys expire.
     package let hasCommands: Bool
 
-    init(_ entry: Entry) {
+    package init(_ entry: Entry) {
         index = entry.index
         term = entry.term
         time = entry.time

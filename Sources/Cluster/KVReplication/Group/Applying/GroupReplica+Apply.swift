@@ -47,7 +47,7 @@ extension GroupReplica {
             core.applied(through: entry.index)
             clockApplied(entry)
             noteHealth(entry.index, isOrder: handover.entryApplied(at: entry.index))
-            observer?.entryApplied(self, AppliedEntry(entry))
+            observer?.entryApplied(self, entry)
             pauseIfShortOfMemory()
         }
     }
