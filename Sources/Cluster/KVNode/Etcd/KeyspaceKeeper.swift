@@ -7,7 +7,7 @@ import KVStorage
 
 /// Keeps the lease timers of one replica of a keyspace; at the leader, it ends leases and deletes compacted versions.
 ///
-/// A restart, a snapshot or a move gives the shard a new keeper, whose timers start again.
+/// A restart, a snapshot, a move or a recovery gives the shard a new keeper, whose timers start again.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class KeyspaceKeeper: @unchecked Sendable {
@@ -32,7 +32,7 @@ final class KeyspaceKeeper: @unchecked Sendable {
 
     init(_ link: KeyspaceLink, _ part: ShardEtcd) { (self.link, self.part) = (link, part) }
 
-    deinit { part.leaseChanges = nil }
+    func stop() { part.leaseChanges = nil }
 
     private var state: EtcdState? { loadedState.map { part.state ?? $0 } }
 

@@ -47,7 +47,10 @@ final class KeyspaceKeepers: @unchecked Sendable {
         for number in numbers.ordered() {
             let link = KeyspaceLink(number: number, router: router)
             let part = link.machine?.etcdPart()
-            if keepers[number]?.part !== part { keepers[number] = part.map { KeyspaceKeeper(link, $0) } }
+            if keepers[number]?.part !== part {
+                keepers[number]?.stop()
+                keepers[number] = part.map { KeyspaceKeeper(link, $0) }
+            }
             keepers[number]?.tick()
         }
         wakeWaiters()

@@ -119,6 +119,9 @@ final class WatchServer: @unchecked Sendable {
             if silentTicks > Self.silentTicksMax {
                 for stream in sinks.keys.ordered() { sinks[stream]?.leaderIsMissing() }
             }
+            for stream in hub.findStalledStreams() {
+                close(stream, ServiceError(.overloaded, "the client has stopped reading its watch stream; watch again"))
+            }
             if ticks.isMultiple(of: Self.progressTicks) { hub.reportProgress() }
             confirm()
             advance()

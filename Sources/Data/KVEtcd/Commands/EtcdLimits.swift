@@ -22,6 +22,8 @@ package struct EtcdLimits: Sendable {
     package var fragmentBytes = 2 << 20
     /// The total size of the long answers to `Range` that a node assembles at one time.
     package var responseBytesMax = 256 << 20
+    /// The unread bytes at which a watch stream's events pause; all streams together may have 64 times as many.
+    package var unreadBytesMax = 4 << 20
 
     package init() {}
 }

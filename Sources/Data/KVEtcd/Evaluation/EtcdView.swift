@@ -4,6 +4,7 @@ package import KVBase
 package final class EtcdView {
     /// The charge for each key, in addition to its bytes.
     static let keyOverheadBytes = 48
+    private static let cursorBytes = 1 << 10
 
     package internal(set) var state: EtcdState
     let rows: any EtcdRowSource
@@ -58,6 +59,12 @@ package final class EtcdView {
         if workBytes > EtcdLimits.workBytesMax { throw isApplying ? .transactionTooLarge : .responseTooLarge }
     }
 
+    /// Opens a cursor; while applying, that searches all staged rows, and so counts as work even for an empty range.
+    func cursor(from start: [UInt8], below end: [UInt8]) throws -> any EtcdCursor {
+        if let staged = rows as? StagedEtcdRows { try charge(Self.cursorBytes + staged.writes.count) }
+        return try rows.cursor(from: start, below: end)
+    }
+
     // MARK: Keys
 
     func head(of key: [UInt8]) throws -> EtcdHead? {
@@ -91,7 +98,7 @@ package final class EtcdView {
     }
 
     private func list<Item>(under prefix: [UInt8], _ take: (EtcdRow) -> Item?) throws -> [Item] {
-        let cursor = try rows.cursor(from: prefix, below: EtcdKeyRange(prefix: prefix).end)
+        let cursor = try cursor(from: prefix, below: EtcdKeyRange(prefix: prefix).end)
         var items: [Item] = []
         while let item = try cursor.decodedRow().flatMap(take) {
             items.append(item)

@@ -24,12 +24,12 @@ struct KeyWalk {
         } else {
             guard !keys.isEmpty else { return }
             let end = keys.limit.map(format.live) ?? format.end(.live)
-            live = try view.rows.cursor(from: format.live(keys.key), below: end)
+            live = try view.cursor(from: format.live(keys.key), below: end)
             try advanceLive()
         }
         guard revision < view.state.revision else { return }
         let end = keys.limit.map { format.old($0, end: 0) } ?? format.end(.old)
-        old = try view.rows.cursor(from: format.old(keys.key, end: revision + 1), below: end)
+        old = try view.cursor(from: format.old(keys.key, end: revision + 1), below: end)
         try advanceOld()
     }
 

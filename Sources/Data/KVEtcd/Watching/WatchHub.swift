@@ -30,12 +30,10 @@ package struct WatchHub {
         /// The hub's number for each of the client's ids.
         var watches: [Int64: Int] = [:]
         var nextID: Int64 = 0
-        var unreadBytes = 0
     }
 
     package static let watchesMax = 200_000
     private static let keyBytesMax = 64 << 20
-    private static let unreadBytesMax = 4 << 20
     /// The limit on the messages for one page, which thousands of watches may want.
     private static let burstBytesMax = 16 << 20
     private static let progressRequestsMax = 1_024
@@ -50,6 +48,7 @@ package struct WatchHub {
     /// The revisions that each stream's requests for progress wait for.
     private var awaitedProgress: [Int: [Int64]] = [:]
     private var messages: [Message] = []
+    private var unread: UnreadMessages
     private var burstBytes = 0
     private var keyBytes = 0
     private var lastNumber = 0
@@ -59,6 +58,7 @@ package struct WatchHub {
 
     package init(_ limits: EtcdLimits, plantedBugs: PlantedBugs = []) {
         (fragmentBytes, self.plantedBugs) = (limits.fragmentBytes, plantedBugs)
+        unread = UnreadMessages(streamBytesMax: limits.unreadBytesMax)
     }
 
     package var watchCount: Int { watches.count }
@@ -78,9 +78,13 @@ package struct WatchHub {
     package mutating func close(_ stream: Int) {
         for (_, number) in streams.removeValue(forKey: stream)?.watches ?? [:] { remove(number) }
         awaitedProgress[stream] = nil
+        unread.read(bytes: .max, of: stream)
     }
 
-    package mutating func clientRead(bytes: Int, of stream: Int) { streams[stream]?.unreadBytes -= bytes }
+    package mutating func clientRead(bytes: Int, of stream: Int) { unread.read(bytes: bytes, of: stream) }
+
+    /// Returns the streams that must be closed because their clients do not read; call it once a second.
+    package mutating func findStalledStreams() -> [Int] { unread.tick() }
 
     /// Handles a request; `state` must come from a linearizable read that began after the request arrived.
     package mutating func handle(_ request: EtcdWatchRequest, on stream: Int, _ state: EtcdState) {
@@ -169,7 +173,7 @@ package struct WatchHub {
 
     /// Plans a read for the next stream that has laggards and room; other streams share the read if they can.
     package mutating func nextCatchUp() -> CatchUp? {
-        let ready = laggards.filter { hasRoom($0.key) }
+        let ready = laggards.filter { unread.hasRoom($0.key) }
         guard let stream = ready.keys.filter({ $0 > lastHelpedStream }).min() ?? ready.keys.min(),
             let hindmost = ready[stream]?.compactMap({ watches[$0] }).min(by: { $0.next < $1.next })
         else { return nil }
@@ -196,7 +200,9 @@ package struct WatchHub {
     /// No watch gets ahead of the feed, so a report of progress never takes a client back.
     private mutating func deliver(_ positions: [Int], of page: EtcdEventPage, to number: Int) -> Bool {
         guard let watch = watches[number] else { return true }
-        guard positions.isEmpty || (hasRoom(watch.stream) && burstBytes < Self.burstBytesMax) else { return false }
+        guard positions.isEmpty || (unread.hasRoom(watch.stream) && burstBytes < Self.burstBytesMax) else {
+            return false
+        }
         let (options, last) = (watch.options, min(page.through, revision))
         var events = positions.map { page.events[$0] }.filter {
             $0.revision >= watch.next && $0.revision <= last
@@ -223,10 +229,8 @@ package struct WatchHub {
         if laggards[stream]?.isEmpty == true { laggards[stream] = nil }
     }
 
-    private func hasRoom(_ stream: Int) -> Bool { streams[stream]?.unreadBytes ?? .max < Self.unreadBytesMax }
-
     private mutating func send(_ bytes: [UInt8], to stream: Int, at revision: Int64) {
-        streams[stream]?.unreadBytes += bytes.count
+        unread.sent(bytes: bytes.count, to: stream)
         burstBytes += bytes.count
         messages.append(Message(stream: stream, revision: revision, bytes: bytes))
     }
@@ -238,7 +242,7 @@ package struct WatchHub {
         for number in watches.filter({ $0.value.options.wantsProgress }).keys.ordered() {
             guard let watch = watches[number] else { continue }
             watches[number]?.isQuiet = true
-            guard watch.isQuiet, isAtFeed(number), hasRoom(watch.stream) else { continue }
+            guard watch.isQuiet, isAtFeed(number), unread.hasRoom(watch.stream) else { continue }
             send(WatchResponse.progress(watch.options.id), to: watch.stream, at: revision)
         }
     }

@@ -68,7 +68,12 @@ extension ShardStateMachine {
     }
 
     /// Notes a state that a recovery has written.
-    func noteEtcdJump(to state: EtcdState) { etcdPart().state = state }
+    ///
+    /// The new part restarts the lease timers, because acknowledged renewals may be lost.
+    func noteEtcdJump(to state: EtcdState) {
+        etcd = nil
+        etcdPart().state = state
+    }
 }
 
 extension ShardReader {
