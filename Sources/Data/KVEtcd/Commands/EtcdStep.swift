@@ -39,7 +39,7 @@ package struct EtcdRange: Equatable, Sendable {
     package var createRevisionMin: Int64 = 0
     package var createRevisionMax: Int64 = 0
     /// The count to report, if an earlier page has already found it.
-    var knownCount: Int64?
+    package var knownCount: Int64?
 
     package init(_ keys: EtcdKeyRange) { self.keys = keys }
 
