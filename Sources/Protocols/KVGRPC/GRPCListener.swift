@@ -42,7 +42,7 @@ package final class GRPCListener: Sendable {
     }
 
     /// Takes the slow log's threshold, the pipeline limit, and the timeouts for messages and writes from `changed`.
-    package func follow(_ changed: GRPCSettings) { server.settings.live.follow(changed.live) }
+    package func follow(_ changed: GRPCSettings) { server.settings.follow(changed) }
 
     /// Listens and serves until `stop` is called or the task is cancelled.
     /// - Throws: the system's error if the address cannot be bound.
@@ -52,7 +52,7 @@ package final class GRPCListener: Sendable {
         let (settings, sizes) = (server.settings, server.service.requestLimits)
         let limits = CallLimits(
             settings,
-            unread: ByteBudget(bytesMax: settings.unreadBytesMax, partOf: settings.replies?.unread ?? settings.buffers),
+            unread: settings.makeUnreadBudget(),
             unfinished: server.unfinished,
             messageBytesMax: max(4 << 20, sizes.valueBytesMax + sizes.keyBytesMax + (64 << 10))
         )

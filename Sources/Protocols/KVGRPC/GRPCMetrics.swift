@@ -1,7 +1,6 @@
 import GRPCCore
 import KVRequests
 import KVTelemetry
-import Synchronization
 
 /// Counters and latency histograms for finished calls.
 final class GRPCMetrics: Sendable {
@@ -17,24 +16,15 @@ final class GRPCMetrics: Sendable {
         case scan
     }
 
-    private struct Key: Hashable {
-        var method: GRPCMethod
-        var code: Int
-    }
-
-    private struct Instruments {
-        var total: Counter
-        var seconds: Histogram
-    }
-
     private let registry: MetricRegistry
-    private let cache = Mutex<[Key: Instruments]>([:])
+    private let calls: CallMetrics
     private let operations: [Operation: OperationMetrics]
     /// Keyed by the error's reason.
     private let rejects: [String: Counter]
 
     init(_ registry: MetricRegistry) {
         self.registry = registry
+        calls = CallMetrics(registry, transport: "grpc")
         rejects = Dictionary(
             uniqueKeysWithValues: ServiceError.Code.all.map {
                 ($0.rawValue.uppercased(), registry.counter(.rejectedTotal, "grpc", $0.rawValue))
@@ -51,28 +41,8 @@ final class GRPCMetrics: Sendable {
     func record(_ method: GRPCMethod, _ failure: GRPCFailure?, nanoseconds: UInt64) {
         guard registry.countsRequests else { return }
         let code = failure.map { Status.Code($0.code) } ?? .ok
-        let key = Key(method: method, code: code.rawValue)
-        let instruments = cache.withLock { cache in
-            if let found = cache[key] { return found }
-            let label = Self.label(code)
-            let made = Instruments(
-                total: registry.counter(.requestsTotal, "grpc", method.rawValue, method.path, label),
-                seconds: registry.histogram(.requestsSeconds, "grpc", method.rawValue, method.path, label)
-            )
-            cache[key] = made
-            return made
-        }
-        instruments.total.add()
-        instruments.seconds.observe(nanoseconds)
+        calls.record(method: method.hashValue, code, nanoseconds: nanoseconds) { (method.rawValue, method.path) }
         if let failure { reject(failure) }
-    }
-
-    /// Converts a status code to its gRPC name, such as INVALID_ARGUMENT for `invalidArgument`.
-    private static func label(_ code: Status.Code) -> String {
-        "\(code)".reduce(into: "") { text, character in
-            if character.isUppercase { text.append("_") }
-            text.append(character.uppercased())
-        }
     }
 
     /// Counts an operation, whether it came as a call or inside a pipeline.

@@ -62,4 +62,12 @@ package struct GRPCSettings: Sendable {
     let live = ListenerLimits(inputTimeout: .seconds(30), writeTimeout: .seconds(60))
 
     package init() {}
+
+    /// Takes the limits that can change at run time from `changed`.
+    package func follow(_ changed: GRPCSettings) { live.follow(changed.live) }
+
+    /// Makes a listener's budget for answers that have not been written to a socket.
+    package func makeUnreadBudget() -> ByteBudget {
+        ByteBudget(bytesMax: unreadBytesMax, partOf: replies?.unread ?? buffers)
+    }
 }

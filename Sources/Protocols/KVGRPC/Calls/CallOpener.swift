@@ -21,7 +21,7 @@ struct CallOpener {
 
     /// Lets grpc-swift serve a call, including the input that has already arrived.
     func openTask(_ stream: CallStream, _ headers: HPACKHeaders) {
-        if let refusal = Self.refusal(of: headers) { return stream.finish(refusal) }
+        if let refusal = HPACKHeaders.refusal(of: headers) { return stream.finish(refusal) }
         let path = headers.first(name: ":path") ?? ""
         stream.mayBeSilent = path.hasSuffix("/Pipeline") || path.hasSuffix("/ServerReflectionInfo")
         guard path.first == "/", let slash = path.lastIndex(of: "/"), slash > path.startIndex else {
@@ -38,26 +38,6 @@ struct CallOpener {
         let call = TaskCall(descriptor, headers, stream)
         stream.handler = call
         connections.run(call)
-    }
-
-    /// The only answer to a call with these headers; nil if they are valid.
-    private static func refusal(of headers: HPACKHeaders) -> HPACKHeaders? {
-        // Other HTTP/2 clients would take the status 200 of a gRPC error for success.
-        guard headers.first(name: "content-type")?.hasPrefix("application/grpc") == true else {
-            return [":status": "415"]
-        }
-        guard headers.first(name: ":method") == "POST" else {
-            return HPACKHeaders(status: .invalidArgument, "a call needs the method POST")
-        }
-        guard headers["grpc-timeout"].allSatisfy({ GRPCTimeout($0) != nil }) else {
-            let text = "grpc-timeout must be 1 to 8 digits followed by H, M, S, m, u or n"
-            return HPACKHeaders(status: .invalidArgument, text)
-        }
-        guard let encoding = headers["grpc-encoding"].first(where: { $0 != "identity" }) else { return nil }
-        let text = "\(encoding.prefix(32)) compression is not supported; turn compression off in the client"
-        var refusal = HPACKHeaders(status: .unimplemented, text)
-        refusal.add(name: "grpc-accept-encoding", value: "identity")
-        return refusal
     }
 
     /// The caller's session; nil if the credentials are missing, wrong or not cached.

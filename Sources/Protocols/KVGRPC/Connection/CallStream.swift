@@ -1,11 +1,11 @@
-import GRPCCore
-import KVRequests
-import NIOCore
-import NIOHPACK
+package import GRPCCore
+package import KVRequests
+package import NIOCore
+package import NIOHPACK
 import NIOHTTP2
 
 /// Serves one call; its `CallStream` calls these methods on the connection's event loop.
-protocol CallHandler: AnyObject {
+package protocol CallHandler: AnyObject {
     /// More input has arrived, or the input has ended.
     func inputArrived()
     /// All messages that were sent have been written to the socket.
@@ -17,17 +17,36 @@ protocol CallHandler: AnyObject {
 }
 
 /// The limits that all calls of a listener share.
-final class CallLimits: Sendable {
-    let settings: GRPCSettings
-    /// The budget for answers that have not been written to a socket.
-    let unread: ByteBudget
-    /// The budget for partly received messages.
-    let unfinished: ByteBudget
-    let messageBytesMax: Int
+package final class CallLimits: Sendable {
+    /// If other requests are waiting for memory, a call is ended once its client has stopped reading for this long.
+    private static let stallMax = TimeAmount.seconds(2)
 
-    init(_ settings: GRPCSettings, unread: ByteBudget, unfinished: ByteBudget, messageBytesMax: Int) {
+    package let settings: GRPCSettings
+    /// The budget for answers that have not been written to a socket.
+    package let unread: ByteBudget
+    /// The budget for partly received messages.
+    package let unfinished: ByteBudget
+    package let messageBytesMax: Int
+    /// Words the refusal of a message that is too long.
+    let describeExcess: @Sendable (_ bytes: Int, _ bytesMax: Int) -> String
+
+    package init(
+        _ settings: GRPCSettings,
+        unread: ByteBudget,
+        unfinished: ByteBudget,
+        messageBytesMax: Int,
+        describeExcess: @escaping @Sendable (Int, Int) -> String = {
+            "a message of \($0) bytes is over the limit of \($1); see limits.value_bytes"
+        }
+    ) {
         (self.settings, self.unread, self.unfinished) = (settings, unread, unfinished)
-        self.messageBytesMax = messageBytesMax
+        (self.messageBytesMax, self.describeExcess) = (messageBytesMax, describeExcess)
+    }
+
+    /// How long a client may leave output unread.
+    package var outputPatience: TimeAmount {
+        let patience = settings.writeTimeout.amount
+        return settings.replies?.needsRoom == true ? min(patience, Self.stallMax) : patience
     }
 }
 
@@ -37,8 +56,8 @@ final class CallLimits: Sendable {
 /// most one window and one message. `look` checks the deadlines, so streams need no timers.
 ///
 /// Use it only on the connection's event loop.
-final class CallStream {
-    enum Input {
+package final class CallStream {
+    package enum Input {
         case message(ByteBuffer)
         /// The handler will be told when more input has arrived.
         case awaited
@@ -47,8 +66,6 @@ final class CallStream {
 
     /// The time between a status and the reset of the stream, so that a client that is still sending sees the status.
     static let refusalGrace = TimeAmount.seconds(2)
-    /// If other requests are waiting for memory, a call is ended once its client has stopped reading for this long.
-    private static let stallMax = TimeAmount.seconds(2)
     /// Long messages are written in pieces of this size, so that a slow client's progress can be seen.
     private static let pieceBytes = 64 << 10
     /// A message starts with a compression flag and its length.
@@ -56,14 +73,16 @@ final class CallStream {
 
     let id: HTTP2StreamID
     let connection: CallTable
-    let startedAt = NIODeadline.now()
+    package let startedAt = NIODeadline.now()
     /// Nil once the call has a status or is closed.
-    var handler: (any CallHandler)?
+    package var handler: (any CallHandler)?
     /// Whether the client may send no message for as long as it likes.
-    var mayBeSilent = false
+    package var mayBeSilent = false
+    /// The call ends within a second after this time, which suffices because the client has its own timer.
+    package var deadline = NIODeadline.distantFuture
     /// Whether the client has closed its side of the stream.
-    private(set) var isInputOver: Bool
-    private(set) var unreadBytes = 0
+    package private(set) var isInputOver: Bool
+    package private(set) var unreadBytes = 0
 
     private var received: ByteBuffer?
     private var progress = MessageProgress()
@@ -96,8 +115,7 @@ final class CallStream {
         let count = progress.count
         bytes.withUnsafeReadableBytes { progress.take($0) }
         guard progress.longest <= limits.messageBytesMax else {
-            let text = "a message of \(progress.longest) bytes is over the limit of \(limits.messageBytesMax)"
-            return refuse(.resourceExhausted, "\(text); see limits.value_bytes")
+            return refuse(.resourceExhausted, limits.describeExcess(progress.longest, limits.messageBytesMax))
         }
         if isLast, !progress.hasBegun, !mayBeSilent { return refuseWithoutMessage() }
         if isLast || progress.count > count { forgetUnfinished() }
@@ -120,7 +138,7 @@ final class CallStream {
 
     /// Takes the next message.
     /// - Throws: if the rest of the input is unreadable.
-    func nextInput() throws(RPCError) -> Input {
+    package func nextInput() throws(RPCError) -> Input {
         guard let size = firstMessageBytes, size <= bufferedBytes else {
             guard isInputOver else {
                 awaitInput()
@@ -151,7 +169,7 @@ final class CallStream {
     /// Whether input has arrived after the next message.
     var hasSecondMessage: Bool { firstMessageBytes.map { $0 < bufferedBytes } ?? false }
 
-    func discardInput() { received = nil }
+    package func discardInput() { received = nil }
 
     /// Lets the client send more; the handler calls this only if the buffered input is not enough.
     func awaitInput() {
@@ -183,11 +201,11 @@ final class CallStream {
         connection.write(.headers(.init(headers: headers)), to: id)
     }
 
-    /// Sends a message, and returns false if the call has ended.
+    /// Sends `head` and `message` as one message, and returns false if the call has ended.
     @discardableResult
-    func send(message: [UInt8]) -> Bool {
+    package func send(head: [UInt8] = [], message: [UInt8]) -> Bool {
         guard !hasEnded else { return false }
-        let size = Self.prefixBytes + message.count
+        let size = Self.prefixBytes + head.count + message.count
         guard limits.unread.add(size) else {
             limits.unread.remove(size)
             let text = "the server's buffer for unread responses (\(limits.unread.bytesMax) bytes) is full"
@@ -196,7 +214,8 @@ final class CallStream {
         }
         send(headers: .answered)
         var bytes = ByteBufferAllocator().buffer(capacity: size)
-        bytes.writeMultipleIntegers(UInt8(0), UInt32(message.count))
+        bytes.writeMultipleIntegers(UInt8(0), UInt32(size - Self.prefixBytes))
+        if !head.isEmpty { bytes.writeBytes(head) }
         bytes.writeBytes(message)
         if unreadBytes == 0 { outputMovedAt = .now() }
         unreadBytes += size
@@ -218,7 +237,7 @@ final class CallStream {
     }
 
     /// Sends the call's status, and discards any further input.
-    func finish(_ trailers: HPACKHeaders) {
+    package func finish(_ trailers: HPACKHeaders) {
         guard !hasEnded else { return }
         var headers = trailers
         if !hasSentHeaders, !trailers.contains(name: ":status") {
@@ -245,15 +264,14 @@ final class CallStream {
     /// Resets the stream if its client has missed a deadline.
     func look(_ now: NIODeadline) {
         let settings = limits.settings
+        if deadline <= now, !hasEnded { return refuse(.deadlineExceeded, "context deadline exceeded") }
         if hasEnded, !isInputOver, unreadBytes == 0 {
             if outputMovedAt + Self.refusalGrace <= now { connection.reset(id, .noError) }
             return
         }
         let owesInput = !isInputOver && !hasEnded && (!mayBeSilent || progress.isInside)
         let isInputLate = owesInput && awaitedSince.map { $0 + settings.messageTimeout.amount <= now } == true
-        var patience = settings.writeTimeout.amount
-        if settings.replies?.needsRoom == true { patience = min(patience, Self.stallMax) }
-        let isOutputLate = (hasEnded || unreadBytes > 0) && outputMovedAt + patience <= now
+        let isOutputLate = (hasEnded || unreadBytes > 0) && outputMovedAt + limits.outputPatience <= now
         if isInputLate || isOutputLate { connection.reset(id, .cancel) }
     }
 

@@ -9,7 +9,7 @@ import NIOHTTP2
 /// windows and ends the connection. All frames of one turn of the event loop share a flush.
 ///
 /// Use it only on the channel's event loop.
-final class CallTable: ChannelInboundHandler {
+final class CallTable: ChannelInboundHandler, TimedConnection {
     typealias InboundIn = HTTP2Frame
     typealias OutboundOut = HTTP2Frame
 
@@ -58,7 +58,10 @@ final class CallTable: ChannelInboundHandler {
 
     func handlerRemoved(context: ChannelHandlerContext) { closeCalls() }
 
-    func channelActive(context: ChannelHandlerContext) {
+    func channelActive(context: ChannelHandlerContext) { openWindow() }
+
+    /// Widens the connection's window; call this once, when the channel is active.
+    func openWindow() {
         if windowBytes > Self.defaultWindowBytes {
             write(.windowUpdate(windowSizeIncrement: windowBytes - Self.defaultWindowBytes), to: .rootStream)
         }

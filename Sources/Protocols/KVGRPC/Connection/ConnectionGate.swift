@@ -18,12 +18,12 @@ final class ConnectionGate: Sendable {
     private let turn = Atomic(0)
     private let doors: [Door]
 
-    init(_ settings: GRPCSettings, on loops: [any EventLoop], _ registry: MetricRegistry) {
+    init(_ settings: GRPCSettings, on loops: [any EventLoop], _ registry: MetricRegistry, name: String = "grpc") {
         connectionsMax = Atomic(settings.connectionsMax)
-        open = registry.gauge(.connections, "grpc")
-        total = registry.counter(.connectionsTotal, "grpc")
-        failures = registry.counter(.rejectedTotal, "grpc", "accept")
-        foreign = registry.counter(.rejectedTotal, "grpc", "protocol_error")
+        open = registry.gauge(.connections, name)
+        total = registry.counter(.connectionsTotal, name)
+        failures = registry.counter(.rejectedTotal, name, "accept")
+        foreign = registry.counter(.rejectedTotal, name, "protocol_error")
         doors = loops.indices.map { Door(number: $0, on: loops[$0]) }
     }
 

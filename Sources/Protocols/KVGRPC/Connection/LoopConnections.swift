@@ -1,4 +1,16 @@
-import NIOCore
+import KVListening
+import Logging
+package import NIOCore
+import NIOPosix
+
+/// A connection as its listener sees it; use it only on the channel's event loop.
+package protocol TimedConnection: AnyObject {
+    var channel: any Channel { get }
+    /// Checks the deadlines; the listener calls this about once a second.
+    func look(_ now: NIODeadline)
+    /// Lets the open calls finish, and then closes the connection.
+    func stop()
+}
 
 /// The listening channel and the connections of one event loop; it checks their deadlines once a second.
 ///
@@ -8,7 +20,7 @@ final class LoopConnections: @unchecked Sendable {
     /// The calls that need a task; the sequence ends once the loop has stopped listening and has no connection.
     let tasks: AsyncStream<TaskCall>
     private let taskQueue: AsyncStream<TaskCall>.Continuation
-    private var connections: [ObjectIdentifier: CallTable] = [:]
+    private var connections: [ObjectIdentifier: any TimedConnection] = [:]
     private var listening: (any Channel)?
     private var timer: RepeatedTask?
     private var isStopping = false
@@ -18,7 +30,39 @@ final class LoopConnections: @unchecked Sendable {
         (tasks, taskQueue) = AsyncStream.makeStream()
     }
 
-    func start(listeningOn channel: any Channel) {
+    /// Accepts connections from a listening socket until the listener has stopped; any task may call this.
+    func serve(
+        _ descriptor: CInt,
+        door: Int,
+        of gate: ConnectionGate,
+        _ logger: Logger,
+        adopt: @escaping @Sendable (any Channel) throws -> Void,
+        runTask: @escaping @Sendable (TaskCall) async -> Void = { _ in }
+    ) async throws {
+        let channel = try await ServerBootstrap(group: loop)
+            // Accept one connection at a time, so that another event loop can take the next one.
+            .serverChannelOption(.maxMessagesPerRead, value: 1)
+            .serverChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture { try gate.install(door, on: channel) }
+                    .flatMap { AcceptPause.add(to: channel, logger, gate.failures) }
+            }
+            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+            .childChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try adopt(channel) } }
+            .withBoundSocket(descriptor)
+            .get()
+        SharedSocket.restoreBacklog(descriptor)
+        loop.execute { [self] in start(listeningOn: channel) }
+        await withTaskCancellationHandler {
+            await withDiscardingTaskGroup { group in
+                for await call in tasks { group.addTask { await runTask(call) } }
+            }
+        } onCancel: {
+            loop.execute { [self] in stop(isGraceful: false) }
+        }
+        try await channel.closeFuture.get()
+    }
+
+    private func start(listeningOn channel: any Channel) {
         listening = channel
         timer = loop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { [self] _ in
             let now = NIODeadline.now()
@@ -33,7 +77,7 @@ final class LoopConnections: @unchecked Sendable {
 
     /// Adds an accepted connection.
     /// - Throws: if the listener is stopping.
-    func add(_ connection: CallTable) throws {
+    func add(_ connection: any TimedConnection) throws {
         guard !isStopping else { throw ChannelError.ioOnClosedChannel }
         let id = ObjectIdentifier(connection)
         connections[id] = connection

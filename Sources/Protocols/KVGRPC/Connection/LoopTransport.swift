@@ -1,7 +1,6 @@
 import GRPCCore
 import KVListening
 import NIOCore
-import NIOPosix
 
 /// Accepts one event loop's connections, and hands grpc-swift the calls that need a task.
 struct LoopTransport: ServerTransport {
@@ -18,27 +17,9 @@ struct LoopTransport: ServerTransport {
     let unexpectedTLS: UnexpectedTLS.Notice
 
     func listen(streamHandler: @escaping TaskCall.Body) async throws {
-        let channel = try await ServerBootstrap(group: connections.loop)
-            // Accept one connection at a time, so that another event loop can take the next one.
-            .serverChannelOption(.maxMessagesPerRead, value: 1)
-            .serverChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try gate.install(number, on: channel) }
-                    .flatMap { AcceptPause.add(to: channel, server.logger, gate.failures) }
-            }
-            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .childChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try adopt(channel) } }
-            .withBoundSocket(descriptor)
-            .get()
-        SharedSocket.restoreBacklog(descriptor)
-        connections.loop.execute { connections.start(listeningOn: channel) }
-        await withTaskCancellationHandler {
-            await withDiscardingTaskGroup { group in
-                for await call in connections.tasks { group.addTask { await call.run(streamHandler) } }
-            }
-        } onCancel: {
-            connections.loop.execute { connections.stop(isGraceful: false) }
+        try await connections.serve(descriptor, door: number, of: gate, server.logger, adopt: adopt) {
+            await $0.run(streamHandler)
         }
-        try await channel.closeFuture.get()
     }
 
     func beginGracefulShutdown() { connections.loop.execute { connections.stop(isGraceful: true) } }

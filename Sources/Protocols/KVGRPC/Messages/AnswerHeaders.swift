@@ -1,5 +1,5 @@
-import GRPCCore
-import NIOHPACK
+package import GRPCCore
+package import NIOHPACK
 
 // The HTTP/2 headers and trailers of gRPC responses.
 
@@ -7,10 +7,10 @@ extension HPACKHeaders {
     /// The headers that start every response.
     static let answered: HPACKHeaders = [":status": "200", "content-type": "application/grpc"]
     /// The trailers of a successful call.
-    static let good: HPACKHeaders = ["grpc-status": "0"]
+    package static let good: HPACKHeaders = ["grpc-status": "0"]
 
     /// The trailers that end a call with this status.
-    init(status code: Status.Code, _ message: String, _ metadata: Metadata = [:]) {
+    package init(status code: Status.Code, _ message: String, _ metadata: Metadata = [:]) {
         self = ["grpc-status": String(code.rawValue)]
         // gRPC requires percent-encoding for everything except printable ASCII.
         let text = message.utf8.reduce(into: "") { text, byte in
@@ -26,6 +26,26 @@ extension HPACKHeaders {
 
     /// The trailers that end a call with this error.
     init(_ error: RPCError) { self.init(status: Status.Code(error.code), error.message, error.metadata) }
+
+    /// The only answer to a call with these headers; nil if they are valid.
+    package static func refusal(of headers: HPACKHeaders) -> HPACKHeaders? {
+        // Other HTTP/2 clients would take the status 200 of a gRPC error for success.
+        guard headers.first(name: "content-type")?.hasPrefix("application/grpc") == true else {
+            return [":status": "415"]
+        }
+        guard headers.first(name: ":method") == "POST" else {
+            return HPACKHeaders(status: .invalidArgument, "a call needs the method POST")
+        }
+        guard headers["grpc-timeout"].allSatisfy({ GRPCTimeout($0) != nil }) else {
+            let text = "grpc-timeout must be 1 to 8 digits followed by H, M, S, m, u or n"
+            return HPACKHeaders(status: .invalidArgument, text)
+        }
+        guard let encoding = headers["grpc-encoding"].first(where: { $0 != "identity" }) else { return nil }
+        let text = "\(encoding.prefix(32)) compression is not supported; turn compression off in the client"
+        var refusal = HPACKHeaders(status: .unimplemented, text)
+        refusal.add(name: "grpc-accept-encoding", value: "identity")
+        return refusal
+    }
 
     mutating func add(_ metadata: Metadata) {
         for (name, value) in metadata { add(name: name.lowercased(), value: value.encoded()) }

@@ -2,7 +2,7 @@ import GRPCCore
 import KVAccess
 import KVRequests
 import KVTelemetry
-import NIOCore
+package import NIOCore
 
 /// The caller, request id and deadline of one call.
 struct OneCall: Sendable {
@@ -68,13 +68,13 @@ extension Metadata {
 /// A valid `grpc-timeout`: one to eight digits and a unit.
 ///
 /// grpc-swift accepts any number and crashes on a negative one, so only validated timeouts may reach it.
-struct GRPCTimeout {
-    let amount: TimeAmount
+package struct GRPCTimeout {
+    package let amount: TimeAmount
 
     /// The server's deadline, which is 10 % early because the client's timer started first.
     func end(from start: NIODeadline) -> NIODeadline { start + amount - .nanoseconds(amount.nanoseconds / 10) }
 
-    init?(_ text: String) {
+    package init?(_ text: String) {
         let digits = text.utf8.dropLast()
         guard let unit = text.utf8.last, (1...8).contains(digits.count),
             digits.allSatisfy({ (0x30...0x39).contains($0) }),
