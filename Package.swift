@@ -189,6 +189,16 @@ let tree: [[Module]] = [
             ]
         ),
         Module(
+            "KVEtcdServer",
+            .library,
+            [
+                "KVAccess", "KVAdminModel", "KVBase", "KVDigest", "KVEtcd", "KVGRPC", "KVJSON", "KVListening",
+                "KVRequests",
+                "KVService", "KVTelemetry", "DequeModule", "GRPCCore", "Logging", "NIOCore", "NIOHPACK", "NIOHTTP1",
+                "SwiftProtobuf",
+            ]
+        ),
+        Module(
             "KVHTTP",
             .library,
             [
@@ -287,7 +297,7 @@ let tree: [[Module]] = [
             "kvnode",
             .executable,
             [
-                "KVArchive",
+                "KVArchive", "KVEtcd", "KVEtcdServer",
                 "CMalloc", "KVAccess", "KVAdminModel", "KVBase", "KVConfiguration", "KVEnvironment", "KVGRPC", "KVHTTP",
                 "KVJSON", "KVListening", "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVRedisCommands", "KVReplication",
                 "KVRequests", "KVService", "KVTLS", "KVTelemetry", "KVTransport", "ArgumentParser", "Logging",

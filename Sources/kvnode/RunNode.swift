@@ -2,6 +2,7 @@ import Glibc
 import KVBase
 import KVConfiguration
 import KVEnvironment
+import KVEtcdServer
 import KVGRPC
 import KVHTTP
 import KVListening
@@ -120,11 +121,14 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         for service in http { service.follow(changed.httpSettings(security, nil)) }
         grpc.follow(changed.grpcSettings(security, memory.buffers))
     }
+    let etcd = EtcdListenerService(configuration, node, security, memory.buffers, metrics, on: group, log)
+    if let etcd { operations.follow(\.self) { etcd.listener.follow($0.grpcSettings(security, memory.buffers)) } }
+    let listeners: [any Service] = resp + http + [grpc]
     log.info("started", metadata: ["version": "\(ProductVersion.text)", "data": "\(configuration.node.dataDirectory)"])
 
     // Services stop in reverse order: the client listeners first, then the node.
     var services = ServiceGroupConfiguration(
-        services: (([security, consensus, backups] as [any Service]) + resp + http + [grpc]).map {
+        services: ([security, consensus, backups] + listeners + (etcd.map { [$0] } ?? [])).map {
             .init(service: $0, failureTerminationBehavior: .gracefullyShutdownGroup)
         },
         logger: log

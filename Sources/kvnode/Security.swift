@@ -29,9 +29,15 @@ struct Security: Service {
             tls.isOnRESP ? configuration.resp : nil, tls.isOnRESP ? configuration.respCluster.listener : nil,
             tls.isOnRESP ? configuration.respSentinel.listener : nil,
             tls.isOnHTTP ? configuration.http : nil, tls.isOnGRPC ? configuration.grpc : nil,
+            tls.isOnEtcd ? configuration.etcd.address.listener : nil,
         ]
         let contexts = try TLSContexts(
-            TLSFiles(certificate: certificate, key: key, authority: tls.authority),
+            TLSFiles(
+                certificate: certificate,
+                key: key,
+                authority: tls.authority,
+                clientAuthority: configuration.etcd.clientAuthority
+            ),
             node: configuration.node.id.rawValue,
             use: CertificateUse(
                 clientHosts: listeners.compactMap { $0?.advertised.host },

@@ -183,27 +183,38 @@ struct GRPCService: Service {
     func follow(_ changed: GRPCSettings) { listener.follow(changed) }
 
     func run() async throws {
-        do {
-            try await withThrowingTaskGroup(of: Bool.self) { group in
-                group.addTask {
-                    try await listener.run()
-                    return true
-                }
-                group.addTask {
-                    try await gracefulShutdown()
-                    listener.stop()
-                    // Without a deadline, a client's open stream would keep the process alive.
-                    try await Task.sleep(for: stopDeadline)
-                    return false
-                }
-                defer { group.cancelAll() }
-                // Waits until all calls have ended or the deadline has passed.
-                _ = try await group.next()
+        try await runListener("grpc", address, stopDeadline: stopDeadline, run: listener.run, stop: listener.stop)
+    }
+}
+
+/// Runs a listener until the process shuts down, and then gives its calls time to finish.
+func runListener(
+    _ name: String,
+    _ address: HostPort,
+    stopDeadline: Duration,
+    run: @escaping @Sendable () async throws -> Void,
+    stop: @escaping @Sendable () -> Void
+) async throws {
+    do {
+        try await withThrowingTaskGroup(of: Bool.self) { group in
+            group.addTask {
+                try await run()
+                return true
             }
-        } catch is CancellationError {
-            return
-        } catch {
-            throw StartError("grpc", address, error)
+            group.addTask {
+                try await gracefulShutdown()
+                stop()
+                // Without a deadline, a client's open stream would keep the process alive.
+                try await Task.sleep(for: stopDeadline)
+                return false
+            }
+            defer { group.cancelAll() }
+            // Waits until all calls have ended or the deadline has passed.
+            _ = try await group.next()
         }
+    } catch is CancellationError {
+        return
+    } catch {
+        throw StartError(name, address, error)
     }
 }

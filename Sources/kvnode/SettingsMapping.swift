@@ -41,6 +41,7 @@ extension NodeConfiguration {
         ]
         settings.addresses["resp_redirect"] = respCluster.listener?.advertised.description
         settings.addresses["resp_sentinel"] = respSentinel.listener?.advertised.description
+        applyEtcd(to: &settings)
         settings.softwareVersion = ProductVersion.text
         settings.demandsAuthentication = authentication.isRequired
         settings.slowRequestNanoseconds = logging.slowRequest.wholeNanoseconds

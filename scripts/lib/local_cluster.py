@@ -158,13 +158,15 @@ class Node:
         self.resp_cluster = record.get("resp_cluster", 0)
         # 0 if the node has no listener for clients of Redis Sentinel.
         self.resp_sentinel = record.get("resp_sentinel", 0)
+        # 0 if the node has no listener for etcd's clients.
+        self.etcd = record.get("etcd", 0)
         # Whether it came to a cluster that was there; it names all others when it starts, which it needs until it is a member.
         self.joins = record.get("joins", False)
         # Where in its log this start begins.
         self.log_start = 0
 
     def record(self):
-        return {key: getattr(self, key) for key in ("id", "config", "data", "resp", "http", "grpc", "peer", "resp_cluster", "resp_sentinel", "joins")}
+        return {key: getattr(self, key) for key in ("id", "config", "data", "resp", "http", "grpc", "peer", "resp_cluster", "resp_sentinel", "etcd", "joins")}
 
     @property
     def pid_file(self):
@@ -272,7 +274,7 @@ class Node:
             name, _, value = line.partition(":")
             if not line.startswith(" "):
                 section = name
-            elif name == "  listen" and section in ("resp", "resp_sentinel", "http", "grpc", "peer"):
+            elif name == "  listen" and section in ("resp", "resp_sentinel", "http", "grpc", "etcd", "peer"):
                 port = value.split("#")[0].strip().strip("\"'").rpartition(":")[2]
                 if port.isdigit():
                     setattr(self, section, int(port))
@@ -302,6 +304,7 @@ class LocalCluster:
         self.zones = 0
         self.has_cluster_listeners = False
         self.has_sentinels = False
+        self.has_etcd = False
         # The kvnode program that the nodes run; None for the built one.
         self.program = None
         # Linux shares the processors between sessions first, so priorities count across nodes only within one session.
@@ -315,6 +318,7 @@ class LocalCluster:
             self.zones = description.get("zones", 0)
             self.has_cluster_listeners = any(node.resp_cluster for node in self.nodes)
             self.has_sentinels = any(node.resp_sentinel for node in self.nodes)
+            self.has_etcd = any(node.etcd for node in self.nodes)
             self.founders = description.get("founders") or [
                 {"id": node.id, "peer": node.peer} for node in self.nodes if not node.joins]
 
@@ -328,11 +332,12 @@ class LocalCluster:
 
     # Making
 
-    def define(self, count=None, base_port=None, settings=None, zones=0, cluster_listeners=False, sentinels=False):
+    def define(self, count=None, base_port=None, settings=None, zones=0, cluster_listeners=False, sentinels=False, etcd=False):
         """Settles what the cluster is made of; keeps what an earlier start settled unless something else is asked for.
 
         `sentinels` applies only to a new cluster."""
-        if self.nodes and base_port is None and not (settings or zones or cluster_listeners) and count in (None, len(self.nodes)):
+        adds_listeners = cluster_listeners or (etcd and not self.has_etcd)
+        if self.nodes and base_port is None and not (settings or zones or adds_listeners) and count in (None, len(self.nodes)):
             return
         if any(node.pid for node in self.nodes):
             raise ClusterError(f"the cluster in {self.directory} is running; stop it before changing its nodes or settings")
@@ -346,8 +351,9 @@ class LocalCluster:
         self.settings = {**self.settings, **(settings or {})}
         self.zones = zones or self.zones
         self.has_cluster_listeners |= cluster_listeners
+        self.has_etcd |= etcd
         self.has_sentinels = self.has_sentinels if self.nodes else sentinels
-        is_plain = self.has_sentinels and not (self.settings or self.zones or self.has_cluster_listeners)
+        is_plain = self.has_sentinels and not (self.settings or self.zones or self.has_cluster_listeners or self.has_etcd)
         if shipped.get(self.directory) == count and base_port is None and is_plain:
             records = self.shipped_records(count)
             self.founders = [{"id": record["id"], "peer": record["peer"]} for record in records]
@@ -381,8 +387,10 @@ class LocalCluster:
         return records
 
     def add_optional_listeners(self, records):
-        """Gives each record ports for clients of Redis Cluster and of Redis Sentinel, if the cluster has such listeners."""
+        """Gives each record ports for clients of Redis Cluster, Redis Sentinel and etcd, if the cluster has such listeners."""
         offsets = {**({"resp_cluster": 50} if self.has_cluster_listeners else {}), **({"resp_sentinel": 75} if self.has_sentinels else {})}
+        if self.has_etcd:
+            offsets["etcd"] = 25
         if not offsets:
             return
         spare = free_ports(len(offsets) * len(records))
@@ -405,7 +413,7 @@ class LocalCluster:
             }
             if self.zones:
                 tree["node"]["zone"] = "rack-" + chr(ord("a") + (record["id"] - 1) % self.zones)
-            for name in ("resp_cluster", "resp_sentinel"):
+            for name in ("resp_cluster", "resp_sentinel", "etcd"):
                 if record.get(name):
                     tree[name] = {"listen": f'127.0.0.1:{record[name]}'}
             for path, value in settings.items():

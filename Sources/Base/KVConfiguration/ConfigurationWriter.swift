@@ -56,7 +56,7 @@ package enum ConfigurationWriter {
 
     private static let examplePorts = [
         ("resp_cluster", "6410"), ("resp_sentinel", "6420"), ("resp", "6400"), ("http", "8080"), ("grpc", "9080"),
-        ("metrics", "9100"),
+        ("etcd", "2379"), ("metrics", "9100"),
     ]
     .map { (prefix: $0.0, port: $0.1) }
 
@@ -65,6 +65,7 @@ package enum ConfigurationWriter {
         "node.zone": "rack-a", "log.dir": "/fast-disk/log", "resp.notify_keyspace_events": "Ex",
         "http.cors_origins": "https://app.example.com", "http.host_names": "kv.example.com",
         "tls.certificate": "/etc/kv/certificate.pem", "tls.key": "/etc/kv/key.pem", "tls.ca": "/etc/kv/ca.pem",
+        "etcd.client_ca": "/etc/kv/etcd-clients.pem",
         "auth.bootstrap_file": "/etc/kv/administrator", "auth.recovery_file": "/etc/kv/administrator",
     ]
 

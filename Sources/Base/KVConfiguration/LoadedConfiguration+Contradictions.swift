@@ -4,7 +4,7 @@ extension LoadedConfiguration {
     /// Finds values that are valid individually but contradict each other.
     func contradictions() -> [ConfigurationProblem] {
         memberContradictions() + listenerContradictions() + securityContradictions() + sizeContradictions()
-            + keyspaceContradictions() + sentinelContradictions()
+            + keyspaceContradictions() + sentinelContradictions() + etcdContradictions()
     }
 
     /// Creates a problem that points to where `path` was set.
@@ -29,6 +29,20 @@ extension LoadedConfiguration {
         return [
             problem("resp_sentinel.master_name", "clients cannot parse this name; expected one word without commas")
         ]
+    }
+
+    private func etcdContradictions() -> [ConfigurationProblem] {
+        var problems: [ConfigurationProblem] = []
+        let (etcd, shards) = (configuration.etcd, configuration.cluster.shards)
+        // A node that joins learns the number of shards from its cluster.
+        if etcd.keyspace >= shards, configuration.cluster.join == nil {
+            let text = "there is one keyspace for each initial shard; expected less than cluster.shards, \(shards)"
+            problems.append(problem("etcd.keyspace", text))
+        }
+        if etcd.clientAuthority != nil, !configuration.tls.isOnEtcd {
+            problems.append(problem("etcd.client_ca", "expected etcd.tls to be true too"))
+        }
+        return problems
     }
 
     private func memberContradictions() -> [ConfigurationProblem] {
@@ -90,6 +104,7 @@ extension LoadedConfiguration {
         ]
         if let listener = configuration.respCluster.listener { listeners.append(("resp_cluster", listener)) }
         if let listener = configuration.respSentinel.listener { listeners.append(("resp_sentinel", listener)) }
+        if let listener = configuration.etcd.address.listener { listeners.append(("etcd", listener)) }
         // The metrics address is never advertised, so it may be a wildcard.
         let metrics = configuration.metrics.listen.map { NodeConfiguration.Listener(listen: $0) }
         if let metrics { listeners.append(("metrics", metrics)) }
@@ -132,6 +147,7 @@ extension LoadedConfiguration {
             switch listener {
             case "http", "metrics": (tls.isOnHTTP, "http")
             case "grpc": (tls.isOnGRPC, "grpc")
+            case "etcd": (tls.isOnEtcd, "etcd")
             default: (tls.isOnRESP, "resp")
             }
         if !isEncrypted { return "\(name).tls" }
@@ -143,7 +159,7 @@ extension LoadedConfiguration {
         var problems: [ConfigurationProblem] = []
         for (path, isOn) in [
             ("resp.tls", tls.isOnRESP), ("http.tls", tls.isOnHTTP), ("grpc.tls", tls.isOnGRPC),
-            ("peer.tls", tls.isOnPeer),
+            ("etcd.tls", tls.isOnEtcd), ("peer.tls", tls.isOnPeer),
         ] where isOn {
             if tls.certificate == nil { problems.append(problem(path, "expected tls.certificate to be set too")) }
             if tls.key == nil { problems.append(problem(path, "expected tls.key to be set too")) }

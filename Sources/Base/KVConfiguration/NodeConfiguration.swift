@@ -86,10 +86,12 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var isOnHTTP = false
         /// The value of `grpc.tls`.
         package var isOnGRPC = false
+        /// The value of `etcd.tls`.
+        package var isOnEtcd = false
         /// The value of `peer.tls`.
         package var isOnPeer = false
         /// Whether any listener uses TLS.
-        package var isOn: Bool { isOnRESP || isOnHTTP || isOnGRPC || isOnPeer }
+        package var isOn: Bool { isOnRESP || isOnHTTP || isOnGRPC || isOnEtcd || isOnPeer }
     }
     /// The settings under `auth`.
     package struct Authentication: Sendable, Equatable {
@@ -308,6 +310,8 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var grpc = Listener()
     /// The other settings under `grpc`.
     package var grpcLimits = GRPCLimits()
+    /// The settings under `etcd`.
+    package var etcd = Etcd()
     /// The values of `peer.listen` and `peer.advertise`.
     package var peer = Listener()
     /// The other settings under `peer`.

@@ -3,7 +3,9 @@ import KVBase
 // The settings of the listeners for clients and peers.
 
 extension Schema {
-    static let listeners: [Setting] = [
+    static let listeners = clientListeners + etcd + peerListener
+
+    private static let clientListeners: [Setting] = [
         .address("resp.listen", \.resp.listen, "127.0.0.1:6400", "The address to listen on. Port 0 picks a free port."),
         .optionalAddress(
             "resp.advertise",
@@ -172,6 +174,9 @@ extension Schema {
             .milliseconds(100) ... .seconds(3_600),
             "How long a client may leave a response unread."
         ),
+    ]
+
+    private static let peerListener: [Setting] = [
         .address("peer.listen", \.peer.listen, "127.0.0.1:7400", "The address to listen on. Port 0 picks a free port."),
         .optionalAddress(
             "peer.advertise",

@@ -34,6 +34,7 @@ enum Schema {
         ),
         ("http", "The listener for HTTP: API, administration, metrics and health."),
         ("grpc", "The listener for gRPC: docs/use/grpc.md."),
+        ("etcd", "The listener for etcd's v3 API: docs/use/etcd.md. It uses the timeouts of grpc."),
         ("peer", "The listener for other nodes, and the connections to them."),
         ("tls", "TLS certificates. Renewed files are loaded without a restart. 'kvctl init' generates a set."),
         ("auth", "Authentication. See 'kvctl user' and docs/operations/security.md."),

@@ -43,6 +43,8 @@ extension Metric {
         .subscriptions, .messagesPublishedTotal, .messagesDeliveredTotal, .messageQueueBytes, .messageQueueDropsTotal,
         .trackedKeys, .invalidationsTotal,
         .sentinelMasterID, .sentinelSwitchesTotal,
+        .etcdRevision, .etcdCompactedRevision, .etcdKeys, .etcdLiveBytes, .etcdStoredBytes, .etcdLeases, .etcdWatches,
+        .etcdLaggingWatches,
         .backupScheduled, .backupLagSeconds, .backupLastTime, .backupGaps, .backupStoredBytes,
         .backupUploadedBytesTotal,
         .watches, .watchCompactedTotal, .watchEventsTotal, .watchReadsTotal, .watchTailBytes,

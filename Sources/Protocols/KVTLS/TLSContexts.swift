@@ -9,7 +9,7 @@ import Synchronization
 /// If `reload` finds unusable files, such as a half-written one or a mismatched key, it logs that and keeps the old
 /// contexts. A connection keeps the context that it started with.
 ///
-/// Clients need no certificate. Peers authenticate each other with certificates from the configured CA.
+/// Peers authenticate each other with certificates from the configured CA. Only etcd clients can be asked for one too.
 ///
 /// TLS 1.2 and 1.3 are supported, and BoringSSL refuses renegotiation. Thread-safe.
 package final class TLSContexts: Sendable {
@@ -17,6 +17,7 @@ package final class TLSContexts: Sendable {
         var clients: NIOSSLContext
         /// For clients that negotiate HTTP/2 through ALPN.
         var http2Clients: NIOSSLContext
+        var etcdClients: NIOSSLContext
         var peersAccepting: NIOSSLContext?
         var peersDialing: NIOSSLContext?
         var expiry: CertificateExpiry
@@ -163,6 +164,19 @@ package final class TLSContexts: Sendable {
         try accept(NIOSSLServerHandler(context: context), on: channel)
     }
 
+    /// Adds TLS to a connection of the listener `etcd`; the client needs a certificate if `clientAuthority` is set.
+    ///
+    /// Call this on the channel's event loop, before adding other handlers.
+    package func secureEtcdClients(_ channel: any Channel) throws {
+        let context = state.withLock { $0.contexts.etcdClients }
+        try accept(NIOSSLServerHandler(context: context), on: channel)
+    }
+
+    /// The common name in a client's verified certificate; call this on the channel's event loop, after the handshake.
+    package func certifiedName(_ channel: any Channel) -> String? {
+        (try? channel.pipeline.syncOperations.nioSSL_peerCertificate()).flatMap { CertificateSubject($0)?.commonName }
+    }
+
     /// Adds mutual TLS to an incoming peer connection.
     ///
     /// Call this on the channel's event loop, before adding other handlers.
@@ -232,14 +246,17 @@ package final class TLSContexts: Sendable {
 
     private static func read(_ files: TLSFiles) throws(TLSError) -> [[UInt8]] {
         var contents: [[UInt8]] = []
-        let named = [("certificate", files.certificate), ("key", files.key), ("ca", files.authority)]
+        let named = [
+            ("tls.certificate", files.certificate), ("tls.key", files.key), ("tls.ca", files.authority),
+            ("etcd.client_ca", files.clientAuthority),
+        ]
         for case (let name, let path?) in named {
             do throws(TLSError) {
                 contents.append(try readFile(path))
             } catch {
                 let hint = path.hasPrefix("/") ? "" : " (relative to kvnode's working directory)"
                 throw TLSError(
-                    "tls.\(name): \(error)\(hint); 'kvctl init' and scripts/certificates create certificates"
+                    "\(name): \(error)\(hint); 'kvctl init' and scripts/certificates create certificates"
                 )
             }
         }
@@ -247,12 +264,8 @@ package final class TLSContexts: Sendable {
     }
 
     private static func contexts(_ files: TLSFiles, _ read: [[UInt8]]) throws(TLSError) -> Contexts {
-        let (chain, key): ([NIOSSLCertificate], NIOSSLPrivateKey)
-        do {
-            chain = try NIOSSLCertificate.fromPEMBytes(read[0])
-        } catch {
-            throw TLSError("\(files.certificate) holds no certificate: \(error)")
-        }
+        let chain = try certificates(read[0], files.certificate)
+        let key: NIOSSLPrivateKey
         guard let own = expiry(of: chain, files.certificate) else {
             throw TLSError("\(files.certificate) holds no certificate")
         }
@@ -267,22 +280,32 @@ package final class TLSContexts: Sendable {
         )
         var http2Clients = clients
         http2Clients.applicationProtocols = ["h2"]
+        var etcdClients = clients
+        // The JSON gateway speaks only HTTP/1.1. Its clients may offer both protocols, but gRPC clients offer only h2.
+        etcdClients.applicationProtocols = ["http/1.1", "h2"]
+        let roots = try files.authority.map { path throws(TLSError) in try certificates(read[2], path) } ?? []
+        var expiries = [own, files.authority.flatMap { expiry(of: roots, $0) }]
+        if let path = files.clientAuthority, let text = read.last {
+            let clientRoots = try certificates(text, path)
+            if clientRoots.contains(where: { CertificateSubject($0)?.belongs(toAnyOf: roots) == true }) {
+                throw TLSError(
+                    "etcd.client_ca: \(path) has a CA that tls.ca trusts too, so its clients could act as nodes; "
+                        + "create a separate CA for clients"
+                )
+            }
+            etcdClients.trustRoots = .certificates(clientRoots)
+            etcdClients.certificateVerification = .noHostnameVerification
+            expiries.append(expiry(of: clientRoots, path))
+        }
         var contexts = Contexts(
             clients: try context(clients, files),
             http2Clients: try context(http2Clients, files),
-            expiry: own,
+            etcdClients: try context(etcdClients, files),
+            expiry: expiries.compactMap { $0 }.min { $0.ends < $1.ends } ?? own,
             own: CertificateFacts(chain[0]),
             certificate: chain[0]
         )
-        guard let path = files.authority, read.count > 2 else { return contexts }
-        let roots: [NIOSSLCertificate]
-        do {
-            roots = try NIOSSLCertificate.fromPEMBytes(read[2])
-        } catch {
-            throw TLSError("\(path) holds no certificate: \(error)")
-        }
-        guard let authority = expiry(of: roots, path) else { throw TLSError("\(path) holds no certificate") }
-        if authority.ends < own.ends { contexts.expiry = authority }
+        guard !roots.isEmpty else { return contexts }
         var accepting = clients
         accepting.trustRoots = .certificates(roots)
         accepting.certificateVerification = .noHostnameVerification
@@ -295,6 +318,16 @@ package final class TLSContexts: Sendable {
         dialing.minimumTLSVersion = .tlsv12
         contexts.peersDialing = try context(dialing, files)
         return contexts
+    }
+
+    private static func certificates(_ text: [UInt8], _ path: String) throws(TLSError) -> [NIOSSLCertificate] {
+        do {
+            let found = try NIOSSLCertificate.fromPEMBytes(text)
+            if !found.isEmpty { return found }
+        } catch {
+            throw TLSError("\(path) holds no certificate: \(error)")
+        }
+        throw TLSError("\(path) holds no certificate")
     }
 
     /// The earliest expiry; nil if there are no certificates.

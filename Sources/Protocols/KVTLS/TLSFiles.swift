@@ -6,11 +6,14 @@ package struct TLSFiles: Sendable, Equatable {
     package var key: String
     /// The CA certificates for verifying other nodes, in PEM; nil if none are configured.
     package var authority: String?
+    /// The CA certificates for verifying the clients of the listener `etcd`, in PEM; nil if they need no certificate.
+    package var clientAuthority: String?
 
-    package init(certificate: String, key: String, authority: String? = nil) {
+    package init(certificate: String, key: String, authority: String? = nil, clientAuthority: String? = nil) {
         self.certificate = certificate
         self.key = key
         self.authority = authority
+        self.clientAuthority = clientAuthority
     }
 }
 

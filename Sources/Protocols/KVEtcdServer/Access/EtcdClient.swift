@@ -1,0 +1,81 @@
+import KVAccess
+import KVRequests
+import KVService
+import NIOCore
+
+/// The client at the other end of a connection; use it only on the connection's event loop.
+final class EtcdClient {
+    let server: EtcdServer
+    let loop: any EventLoop
+    /// The address against which failed logins count.
+    let host: String
+    /// The user that the client's certificate names, or else the anonymous user.
+    let withoutToken: Caller
+    /// Spares later calls the check of the token's signature.
+    private var lastLogin: (token: String, endSeconds: UInt64, caller: Caller)?
+
+    init(_ channel: any Channel, _ server: EtcdServer) {
+        (self.server, loop, host) = (server, channel.eventLoop, channel.remoteAddress?.ipAddress ?? "")
+        withoutToken = Caller(server.settings.certifiedName(channel).map { .certificate($0) } ?? .nothing, server)
+    }
+
+    /// Accepts a token from `Authenticate` or from `kvctl user token`.
+    func caller(with token: String) throws -> Caller {
+        let control = server.authenticator.control
+        guard control.isChecking, !token.isEmpty else { return withoutToken }
+        // A proxy may send the calls of several users through one connection.
+        if let lastLogin, isEqualInConstantTime(Array(lastLogin.token.utf8), Array(token.utf8)),
+            server.tokens.now() < lastLogin.endSeconds, lastLogin.caller.session.principal != nil
+        {
+            return lastLogin.caller
+        }
+        let text = String(token.trimmingPrefix("Bearer "))
+        let login = server.tokens.verify(text) ?? server.authenticator.proven("Bearer \(text)").map { ($0, .max) }
+        guard let (principal, endSeconds) = login, control.renewed(principal) != nil else {
+            throw EtcdError.invalidToken
+        }
+        let caller = Caller(.token(principal), server)
+        lastLogin = (token, endSeconds, caller)
+        return caller
+    }
+}
+
+/// The user of a call, whose permissions can change while the call lasts; use it only on the connection's event loop.
+final class Caller {
+    enum Proof {
+        case nothing
+        case certificate(String)
+        case token(Principal)
+    }
+
+    let session: ClientSession
+    private let proof: Proof
+    private let control: AccessControl
+    private let scope: [UInt8]
+    private var generation: UInt64 = 0
+
+    init(_ proof: Proof, _ server: EtcdServer) {
+        (self.proof, control) = (proof, server.authenticator.control)
+        (session, scope) = (ClientSession(server.service, control), Array("etcd:\(server.settings.keyspace):".utf8))
+        if case .token(let principal) = proof { session.begin(as: principal) }
+    }
+
+    /// The user's current rights; nil if the user may do everything.
+    /// - Throws: if the caller must log in.
+    func restriction() throws -> KeyRights? {
+        guard control.isChecking else { return nil }
+        // A certificate stays valid if its user is created later, or gets a new password.
+        if case .certificate(let name) = proof, generation != control.generation {
+            generation = control.generation
+            session.begin(as: control.principal(name))
+        }
+        switch (session.standing, proof) {
+        case (.free, _): return nil
+        case (.limited(let principal), _): return KeyRights(principal: principal, scope: scope)
+        case (.locked, .nothing): throw EtcdError.userEmpty
+        case (.locked, .token): throw EtcdError.invalidToken
+        case (.locked, .certificate) where control.hasUsers: throw EtcdError.denied
+        case (.locked, .certificate): throw EtcdError(.unavailable, "kv: this node knows no users yet; try again")
+        }
+    }
+}

@@ -1,0 +1,27 @@
+import GRPCCore
+import KVEtcd
+import KVGRPC
+import KVTelemetry
+
+/// The metrics of finished calls and of the keyspace.
+struct EtcdMetrics: Sendable {
+    private let registry: MetricRegistry
+    private let calls: CallMetrics
+
+    init(_ registry: MetricRegistry) { (self.registry, calls) = (registry, CallMetrics(registry, transport: "etcd")) }
+
+    func record(_ method: EtcdMethod, _ code: Status.Code, nanoseconds: UInt64) {
+        calls.record(method: method.number, code, nanoseconds: nanoseconds) { (method.name, method.path) }
+    }
+
+    func update(_ status: EtcdStatus) {
+        let state = status.state
+        let values: [(Metric, Int64)] = [
+            (.etcdRevision, state.revision), (.etcdCompactedRevision, max(0, state.compacted)),
+            (.etcdKeys, state.keyCount), (.etcdLiveBytes, state.liveBytes), (.etcdStoredBytes, state.storedBytes),
+            (.etcdLeases, state.leaseCount), (.etcdWatches, Int64(status.watchCount)),
+            (.etcdLaggingWatches, Int64(status.laggardCount)),
+        ]
+        for (metric, value) in values { registry.gauge(metric).set(Double(value)) }
+    }
+}

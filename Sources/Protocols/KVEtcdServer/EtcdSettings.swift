@@ -1,0 +1,31 @@
+package import KVGRPC
+package import NIOCore
+
+/// The limits of an etcd listener.
+package struct EtcdSettings: Sendable {
+    /// As in etcd, a message may exceed `requestBytesMax` by this much before the transport refuses it.
+    package static let overheadBytes = 512 << 10
+    /// Kubernetes chooses features by this version, and Patroni cannot parse a suffix.
+    static let version = "3.6.0"
+
+    /// The timeouts, budgets and TLS, which also apply to the JSON gateway.
+    package var transport: GRPCSettings
+    package var keyspace = 0
+    /// The maximum size of a request that writes.
+    package var requestBytesMax = 1_536 << 10
+    /// The keyspace's limit on responses, from which the gateway derives its own.
+    package var responseBytesMax = 256 << 20
+    /// The memory for all open calls and their requests.
+    package var callBytesMax = 256 << 20
+    /// Returns the common name in a client's verified certificate.
+    package var certifiedName: @Sendable (any Channel) -> String? = { _ in nil }
+
+    package init(transport: GRPCSettings = GRPCSettings()) {
+        self.transport = transport
+        // Kubernetes sends all calls for a resource through one connection.
+        self.transport.streamsMax = 10_000
+    }
+
+    /// The name under which a node announces its listener's URL to the cluster.
+    package static func addressName(ofKeyspace number: Int) -> String { "etcd.\(number)" }
+}

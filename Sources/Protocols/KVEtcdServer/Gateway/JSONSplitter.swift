@@ -1,0 +1,61 @@
+import KVEtcd
+import NIOCore
+
+/// Finds the ends of the JSON objects in a request body, and limits their size before they are parsed.
+struct JSONSplitter {
+    /// Each level of a transaction has two objects and an array.
+    private static let depthMax = 3 * EtcdLimits.depthMax + 3
+
+    let bytesMax: Int
+    private var buffer = ByteBuffer()
+    private var scannedBytes = 0
+    private var depth = 0
+    private var objectCount = 0
+    private var isInString = false
+    private var isEscaped = false
+
+    init(bytesMax: Int) { self.bytesMax = bytesMax }
+
+    var bufferedBytes: Int { buffer.readableBytes }
+
+    mutating func append(_ bytes: ByteBuffer) {
+        buffer.discardReadBytes()
+        buffer.writeImmutableBuffer(bytes)
+    }
+
+    /// Takes the next object; nil if it is incomplete.
+    mutating func next() throws -> [UInt8]? {
+        if scannedBytes == 0 {
+            buffer.moveReaderIndex(forwardBy: buffer.readableBytesView.prefix { " \t\r\n".utf8.contains($0) }.count)
+            guard let first = buffer.readableBytesView.first else {
+                buffer = ByteBuffer()
+                return nil
+            }
+            guard first == UInt8(ascii: "{") else { throw EtcdError.invalidJSON("expected an object") }
+        }
+        for byte in buffer.readableBytesView.dropFirst(scannedBytes) {
+            try scan(byte)
+            guard depth == 0 else { continue }
+            objectCount = 0
+            return buffer.readBytes(length: exchange(&scannedBytes, with: 0))
+        }
+        return nil
+    }
+
+    private mutating func scan(_ byte: UInt8) throws {
+        scannedBytes += 1
+        guard scannedBytes <= bytesMax else { throw EtcdRefusal.requestTooLarge }
+        switch Unicode.Scalar(byte) {
+        case _ where isEscaped: isEscaped = false
+        case "\"": isInString.toggle()
+        case _ where isInString: isEscaped = byte == UInt8(ascii: "\\")
+        case "{", "[":
+            (depth, objectCount) = (depth + 1, objectCount + 1)
+            guard depth <= Self.depthMax, objectCount <= 2 * RequestDecoding.partsMax else {
+                throw EtcdRefusal.tooManyOperations
+            }
+        case "}", "]": depth -= 1
+        default: break
+        }
+    }
+}

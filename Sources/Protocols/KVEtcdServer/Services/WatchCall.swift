@@ -1,0 +1,101 @@
+import DequeModule
+import KVAccess
+import KVEtcd
+import KVRequests
+import KVService
+
+/// Connects a client's watch stream to the keyspace.
+///
+/// As in etcd, the stream goes on after the client's last request.
+///
+/// SENDABLE: used only on the call's event loop; the methods of the sink switch to it.
+final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
+    /// Reading is reported in steps of this size, which is far below the size at which events pause.
+    private static let reportBytes = 64 << 10
+    /// About the memory that an unread response takes in addition to its bytes.
+    private static let responseBytes = 256
+    private static let denial = "rpc error: code = PermissionDenied desc = \(EtcdError.denied.message)"
+
+    private let call: EtcdCall
+    private var stream: (any EtcdWatchStream)?
+    /// The ranges of the unanswered creations, in order; nil for a refused one.
+    private var requested: Deque<EtcdKeyRange?> = []
+    private var watched: [Int64: EtcdKeyRange] = [:]
+    /// The generation of the users for which all ranges have been checked.
+    private var generation: UInt64 = 0
+    private var unreportedBytes = 0
+    /// The requests since the output was last drained.
+    ///
+    /// Unlike events, their answers do not wait for a slow client.
+    private var unreadAnswerCount = 0
+
+    init(_ call: EtcdCall) {
+        self.call = call
+        stream = call.server.keyspace.openWatchStream(self)
+    }
+
+    func receive(_ message: UnsafeRawBufferPointer) throws {
+        guard var request = try RequestDecoding.watchRequest(message) else { return }
+        if case .create(let watch) = request {
+            let isAllowed = try call.caller.restriction()?.allows(.read, watch.keys) ?? true
+            requested.append(isAllowed ? watch.keys : nil)
+            if !isAllowed { request = .refused(reason: Self.denial) }
+        }
+        if call.unreadBytes > 0 {
+            unreadAnswerCount += 1
+            try call.charge(Self.responseBytes)
+        }
+        stream?.send(request)
+    }
+
+    func outputDrained() {
+        call.release(exchange(&unreadAnswerCount, with: 0) * Self.responseBytes)
+        if unreportedBytes >= Self.reportBytes { stream?.clientRead(bytes: exchange(&unreportedBytes, with: 0)) }
+    }
+
+    func callEnded() { stream.take()?.close() }
+
+    // MARK: The keyspace's events
+
+    func deliver(_ replies: [EtcdReply]) {
+        call.onLoop { [self] in
+            call.attempt {
+                try checkRights()
+                for reply in replies {
+                    try reply.message.withUnsafeBytes(track)
+                    unreportedBytes += reply.message.count
+                    call.send(reply)
+                }
+            }
+        }
+    }
+
+    func leaderIsMissing() { if call.metadata.needsLeader { call.onLoop { [call] in call.finish(.noLeader) } } }
+
+    func streamFailed(_ error: ServiceError) { call.onLoop { [call] in call.finish(EtcdError(error)) } }
+
+    /// Ends the stream if the user has lost the right to read any of its ranges.
+    private func checkRights() throws {
+        let current = call.server.authenticator.control.generation
+        guard exchange(&generation, with: current) != current, let rights = try call.caller.restriction() else {
+            return
+        }
+        let ranges = requested.compactMap { $0 } + watched.values
+        guard ranges.allSatisfy({ rights.allows(.read, $0) }) else { throw EtcdError.denied }
+    }
+
+    /// Notes the creation or the end of a watch from a `WatchResponse`.
+    private func track(_ response: UnsafeRawBufferPointer) throws {
+        var (fields, id, isCreated, isCancelled) = (ProtobufFields(response), Int64(0), false, false)
+        while let field = try fields.next(), field <= 4 {
+            if field == 2 { id = try fields.number() }
+            if field == 3 { isCreated = true }
+            if field == 4 { isCancelled = true }
+        }
+        if isCreated {
+            if let keys = requested.popFirst(), !isCancelled { watched[id] = keys }
+        } else if isCancelled {
+            watched[id] = nil
+        }
+    }
+}

@@ -1,0 +1,73 @@
+import KVConfiguration
+import KVEtcd
+import KVEtcdServer
+import KVGRPC
+import KVNode
+import KVRequests
+import KVTLS
+import KVTelemetry
+import Logging
+import NIOCore
+import ServiceLifecycle
+
+struct EtcdListenerService: Service {
+    let listener: EtcdListener
+    private let address: HostPort
+    private let stopDeadline: Duration
+
+    /// Returns nil if the listener is off.
+    init?(
+        _ configuration: NodeConfiguration,
+        _ node: Node,
+        _ security: Security,
+        _ buffers: ByteBudget,
+        _ metrics: MetricRegistry,
+        on group: any EventLoopGroup,
+        _ log: Logger
+    ) {
+        guard let address = configuration.etcd.address.listen else { return nil }
+        var settings = EtcdSettings(transport: configuration.grpcSettings(security, buffers))
+        settings.keyspace = configuration.etcd.keyspace
+        settings.requestBytesMax = configuration.etcd.requestBytes
+        settings.responseBytesMax = configuration.etcdResponseBytes
+        settings.transport.replies = node.replyBudget
+        settings.transport.secure = nil
+        if configuration.tls.isOnEtcd, let contexts = security.contexts {
+            settings.transport.secure = { try contexts.secureEtcdClients($0) }
+            settings.certifiedName = { contexts.certifiedName($0) }
+        }
+        (self.address, stopDeadline) = (address, settings.transport.stopDeadline)
+        listener = EtcdListener(
+            keyspace: node.etcdKeyspace(settings.keyspace),
+            service: node,
+            authenticator: security.authenticator,
+            settings: settings,
+            metrics: metrics,
+            on: Array(group.makeIterator()),
+            logger: log
+        )
+    }
+
+    func run() async throws {
+        try await runListener("etcd", address, stopDeadline: stopDeadline) {
+            try await listener.run(host: address.host, port: address.port)
+        } stop: {
+            listener.stop()
+        }
+    }
+}
+
+extension NodeConfiguration {
+    fileprivate var etcdResponseBytes: Int { min(etcd.responseBytes, memoryPlan.replyBytes) }
+
+    /// Nodes without the listener need these settings too, because they may lead a keyspace.
+    func applyEtcd(to settings: inout NodeSettings) {
+        settings.addresses[EtcdSettings.addressName(ofKeyspace: etcd.keyspace)] = etcd.address.listener.map {
+            "\(tls.isOnEtcd ? "https" : "http")://\($0.advertised)"
+        }
+        settings.etcdLimits.operationsMax = etcd.transactionOperations
+        settings.etcdLimits.fragmentBytes = etcd.requestBytes + EtcdSettings.overheadBytes
+        settings.etcdLimits.responseBytesMax = etcdResponseBytes
+        settings.etcdRetentionNanoseconds = etcd.retention > .zero ? etcd.retention.wholeNanoseconds : nil
+    }
+}
