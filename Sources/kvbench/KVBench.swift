@@ -11,7 +11,8 @@ struct KVBench: ParsableCommand {
         discussion: "Exit codes: 0 ok, 1 error or a failed check, 2 usage.",
         version: ProductVersion.text,
         subcommands: [
-            EngineCommand.self, ClusterCommand.self, GRPCCommand.self, FailoverCommand.self, RaftCommand.self,
+            EngineCommand.self, ClusterCommand.self, GRPCCommand.self, EtcdCommand.self, FailoverCommand.self,
+            RaftCommand.self,
         ]
     )
 

@@ -11,12 +11,17 @@ struct ValuePool {
         self.offsetCount = UInt64(offsetCount)
     }
 
+    func value(count: Int, random: UInt64) -> ArraySlice<UInt8> { bytes[offset(random)...].prefix(count) }
+
+    @inline(__always)
+    private func offset(_ random: UInt64) -> Int { Int((random >> 40) % offsetCount) }
+
     /// Appends a value as a bulk string.
     ///
     /// The upper 24 bits of `random` choose its offset in the pool.
     @inline(__always)
     func append(count: Int, random: UInt64, to queue: ByteQueue) {
-        let offset = Int((random >> 40) % offsetCount)
+        let offset = offset(random)
         bytes.withUnsafeBytes { queue.append(word: UnsafeRawBufferPointer(rebasing: $0[offset..<(offset + count)])) }
     }
 }

@@ -1,0 +1,110 @@
+/// Finds the fields of an encoded message without copying them.
+///
+/// An absent field is 0 or empty, as in proto3.
+struct ProtobufMessage {
+    let bytes: ArraySlice<UInt8>
+
+    func has(_ field: UInt64) throws -> Bool { try find(field, from: bytes.startIndex) != nil }
+
+    func number(_ field: UInt64) throws -> UInt64 { try find(field, from: bytes.startIndex)?.number ?? 0 }
+
+    subscript(field: UInt64) -> ProtobufMessage {
+        get throws { Self(bytes: try find(field, from: bytes.startIndex).map { bytes[$0.body] } ?? []) }
+    }
+
+    func forEach(_ field: UInt64, _ body: (ProtobufMessage) throws -> Void) throws {
+        var start = bytes.startIndex
+        while let found = try find(field, from: start) {
+            try body(Self(bytes: bytes[found.body]))
+            start = found.body.upperBound
+        }
+    }
+
+    private static var malformed: BenchmarkError { BenchmarkError("the server sent a malformed reply") }
+
+    private func find(_ field: UInt64, from start: Int) throws -> (number: UInt64, body: Range<Int>)? {
+        var index = start
+        while index < bytes.endIndex {
+            let (tag, number) = (try varint(at: &index), try varint(at: &index))
+            guard tag & 7 == 0 || (tag & 7 == 2 && number <= bytes.endIndex - index) else { throw Self.malformed }
+            let end = tag & 7 == 0 ? index : index + Int(number)
+            if tag >> 3 == field { return (number, index..<end) }
+            index = end
+        }
+        return nil
+    }
+
+    private func varint(at index: inout Int) throws -> UInt64 {
+        var (number, shift): (UInt64, UInt64) = (0, 0)
+        while index < bytes.endIndex, shift < 64 {
+            let byte = bytes[index]
+            number |= UInt64(byte & 0x7f) << shift
+            (index, shift) = (index + 1, shift + 7)
+            if byte < 0x80 { return number }
+        }
+        throw Self.malformed
+    }
+}
+
+/// Divides the bytes of a gRPC stream into messages.
+struct MessageBuffer {
+    /// A flag and a length precede each message.
+    static let prefixBytes = 5
+
+    private var bytes: [UInt8] = []
+
+    mutating func take(_ more: UnsafeRawBufferPointer, _ body: (ProtobufMessage) throws -> Void) rethrows {
+        bytes += more.assumingMemoryBound(to: UInt8.self)
+        var taken = 0
+        while case let start = taken + Self.prefixBytes, start <= bytes.count {
+            let end = start + bytes[(taken + 1)..<start].reduce(0) { $0 << 8 | Int($1) }
+            guard end <= bytes.count else { break }
+            try body(ProtobufMessage(bytes: bytes[start..<end]))
+            taken = end
+        }
+        bytes.removeFirst(taken)
+    }
+}
+
+// These write fields with numbers below 16.
+extension [UInt8] {
+    mutating func append(field: UInt8, _ number: UInt64) {
+        append(field << 3)
+        append(varint: number)
+    }
+
+    mutating func append(field: UInt8, bytes: some Collection<UInt8>) {
+        append(field << 3 | 2)
+        append(varint: UInt64(bytes.count))
+        self += bytes
+    }
+
+    mutating func append(field: UInt8, message write: (inout [UInt8]) -> Void) {
+        var message: [UInt8] = []
+        write(&message)
+        append(field: field, bytes: message)
+    }
+
+    /// Appends a field that holds the last `width` digits of a number.
+    mutating func append(field: UInt8, decimal number: UInt64, width: Int) {
+        append(field: field, bytes: repeatElement(UInt8(ascii: "0"), count: width))
+        overwriteLast(width, withDecimal: number)
+    }
+
+    mutating func overwriteLast(_ width: Int, withDecimal number: UInt64) {
+        var rest = number
+        for index in indices.suffix(width).reversed() {
+            self[index] = UInt8(ascii: "0") + UInt8(rest % 10)
+            rest /= 10
+        }
+    }
+
+    private mutating func append(varint number: UInt64) {
+        var rest = number
+        while rest >= 0x80 {
+            append(UInt8(truncatingIfNeeded: rest) | 0x80)
+            rest >>= 7
+        }
+        append(UInt8(rest))
+    }
+}
