@@ -1,4 +1,4 @@
-"""Kubernetes's real API server, controllers and scheduler, on the loopback address of a private network namespace."""
+"""Kubernetes's real API server, controllers and scheduler, on the loopback address."""
 
 import json
 import os
@@ -33,26 +33,18 @@ def create(*objects: Object) -> None:
     kubectl("create", "--filename=-", given={"apiVersion": "v1", "kind": "List", "items": objects})
 
 
-def start_control_plane(folder: Path, namespace: str) -> None:
-    """Start the programs, which end with the process namespace, and point kubectl and Helm at them."""
+def start(folder: Path, program: str, *flags: str) -> subprocess.Popen[bytes]:
+    with (folder / f"{program}.log").open("w") as log:
+        return subprocess.Popen([program, *flags], cwd=folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
-    def start(program: str, *flags: str) -> None:
-        with (folder / f"{program}.log").open("w") as log:
-            subprocess.Popen([program, *flags], cwd=folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
+def write_credentials(folder: Path, port: int, namespace: str) -> None:
+    """Create the API server's folder, and point kubectl and Helm at that server."""
     folder.mkdir()
     token, authority, config = secrets.token_hex(16), folder / "apiserver.crt", folder / "config"
     (folder / "tokens.csv").write_text(f"{token},admin,admin,system:masters\n")
     run("openssl", "genrsa", "-out", folder / "accounts.key", "2048")
-    start("etcd", "--listen-client-urls=http://127.0.0.1:2379", "--advertise-client-urls=http://127.0.0.1:2379")
-    start(
-        "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--bind-address=127.0.0.1", f"--secure-port={PORT}",
-        "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--cert-dir=.",
-        "--token-auth-file=tokens.csv", "--authorization-mode=RBAC", "--service-account-issuer=https://localhost",
-        "--service-account-key-file=accounts.key", "--service-account-signing-key-file=accounts.key",
-        "--service-cluster-ip-range=192.0.2.0/24", "--disable-admission-plugins=TaintNodesByCondition",
-    )
-    cluster = {"server": f"https://127.0.0.1:{PORT}", "certificate-authority": str(authority)}
+    cluster = {"server": f"https://127.0.0.1:{port}", "certificate-authority": str(authority)}
     context = {"cluster": "trial", "user": "admin", "namespace": namespace}
     config.touch(0o600)
     config.write_text(json.dumps({
@@ -62,10 +54,33 @@ def start_control_plane(folder: Path, namespace: str) -> None:
         "contexts": [{"name": "trial", "context": context}],
     }))
     os.environ.update(KUBECONFIG=str(config), HOME=str(folder))
+
+
+def start_api_server(folder: Path, port: int, etcd_ports: list[int], *flags: str) -> subprocess.Popen[bytes]:
+    servers = ",".join(f"http://127.0.0.1:{one}" for one in etcd_ports)
+    return start(
+        folder, "kube-apiserver", f"--etcd-servers={servers}", "--bind-address=127.0.0.1", f"--secure-port={port}",
+        "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--cert-dir=.",
+        "--token-auth-file=tokens.csv", "--authorization-mode=RBAC", "--service-account-issuer=https://localhost",
+        "--service-account-key-file=accounts.key", "--service-account-signing-key-file=accounts.key",
+        "--service-cluster-ip-range=192.0.2.0/24", "--disable-admission-plugins=TaintNodesByCondition", *flags,
+    )
+
+
+def wait_for_api_server() -> None:
     eventually(lambda: kubectl("get", "--raw=/readyz"), 180)
-    common = (f"--kubeconfig={config}", "--leader-elect=false", "--secure-port=0")
-    start("kube-controller-manager", *common, f"--controllers={CONTROLLERS}", f"--root-ca-file={authority}")
-    start("kube-scheduler", *common)
+
+
+def start_control_plane(folder: Path, namespace: str) -> None:
+    """Start the programs, which end with the process namespace."""
+    write_credentials(folder, PORT, namespace)
+    start(folder, "etcd", "--listen-client-urls=http://127.0.0.1:2379", "--advertise-client-urls=http://127.0.0.1:2379")
+    start_api_server(folder, PORT, [2379])
+    wait_for_api_server()
+    common = (f"--kubeconfig={folder}/config", "--leader-elect=false", "--secure-port=0")
+    authority = f"--root-ca-file={folder}/apiserver.crt"
+    start(folder, "kube-controller-manager", *common, f"--controllers={CONTROLLERS}", authority)
+    start(folder, "kube-scheduler", *common)
     labels = {"pod-security.kubernetes.io/enforce": "restricted"}
     create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": labels}})
 

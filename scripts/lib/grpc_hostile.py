@@ -13,31 +13,16 @@ import sys
 import time
 import urllib.request
 
+from http2_frames import (ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, PREFACE, RST, SETTINGS,
+                          WINDOW, call_headers, field, frame, message)
+
 PORT, HTTP_PORT = int(sys.argv[1]), int(sys.argv[2])
 SECONDS = 60
-PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-DATA, HEADERS, RST, SETTINGS, PING, GOAWAY, WINDOW, CONTINUATION = 0, 1, 3, 4, 6, 7, 8, 9
-END_STREAM, END_HEADERS, ACK = 1, 4, 1
 MEMORY_MAX = 96 << 20
 
 
-def frame(kind, flags, stream, payload=b""):
-    return struct.pack(">I", len(payload))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + payload
-
-
-def field(name, value):
-    """A header that is not indexed and not compressed."""
-    return b"\0" + bytes([len(name)]) + name.encode() + bytes([len(value.encode())]) + value.encode()
-
-
 def head(method):
-    pairs = [(":method", "POST"), (":scheme", "http"), (":path", f"/kv.v1.KV/{method}"), (":authority", "x"),
-             ("te", "trailers"), ("content-type", "application/grpc")]
-    return b"".join(field(name, value) for name, value in pairs)
-
-
-def message(payload):
-    return struct.pack(">BI", 0, len(payload)) + payload
+    return call_headers(f"/kv.v1.KV/{method}")
 
 
 GET = message(b"\x0a\x01k")

@@ -15,15 +15,20 @@ PROTOS = pathlib.Path(__file__).resolve().parents[2] / "Protos"
 _folder = tempfile.TemporaryDirectory()
 
 
-@functools.cache
-def load():
-    """The modules of kv.v1: messages and stubs."""
+def generate(*files):
+    """Makes the modules of these files in Protos/ importable."""
     code = protoc.main([
         "protoc", f"--proto_path={PROTOS}", f"--proto_path={pathlib.Path(grpc_tools.__file__).parent / '_proto'}",
-        f"--python_out={_folder.name}", f"--grpc_python_out={_folder.name}", "kv/v1/kv.proto"])
+        f"--python_out={_folder.name}", f"--grpc_python_out={_folder.name}", *files])
     if code != 0:
         raise SystemExit(f"protoc failed: {code}")
     sys.path.insert(0, _folder.name)
+
+
+@functools.cache
+def load():
+    """The modules of kv.v1: messages and stubs."""
+    generate("kv/v1/kv.proto")
     from kv.v1 import kv_pb2, kv_pb2_grpc
     return kv_pb2, kv_pb2_grpc
 

@@ -15,6 +15,10 @@ def resident_bytes(pid):
     return int(pathlib.Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
+def peak_resident_bytes(pid):
+    return int(pathlib.Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0]) * 1024
+
+
 def usage(pids, seconds):
     """The processes' memory in MB, and their share of one processor in percent."""
     before, began = sum(map(processor_seconds, pids)), time.monotonic()

@@ -68,7 +68,7 @@ def parse(words: list[str] | None) -> tuple[argparse.Namespace, list[Measurement
     add("sections", nargs="*", metavar="SECTION", help=f"run these sections: {', '.join(SECTIONS)}")
     add("--only", type=lambda text: text.split(","), metavar="NAME[,NAME]", help="run only these parts; see below")
     add("--quick", dest="is_quick", action="store_true",
-        help="run one round of one second, with fewer keys in large, ycsb and engine")
+        help="run one round of one second, with fewer keys in large, ycsb, etcd and engine")
     add("--rounds", type=at_least(1), metavar="N", help="repeat each comparison, failure or move this many times")
     add("--seconds", type=at_least(0.1), metavar="S", help="set the approximate length of one run")
     add("--scale", type=at_least(0.001), metavar="FACTOR", help="multiply the numbers of keys and idle clients")

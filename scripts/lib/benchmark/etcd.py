@@ -1,4 +1,4 @@
-"""A scratch cluster of three etcd nodes. Each write is synced, which is etcd's default."""
+"""A scratch cluster of etcd nodes. Each write is synced, which is etcd's default."""
 
 import contextlib
 import json
@@ -14,12 +14,14 @@ from local_cluster import POLL_SECONDS, ClusterError, free_ports
 
 # etcd's default limit.
 TRANSACTION_PUTS_MAX = 128
+# The largest size that etcd recommends.
+QUOTA_BYTES = 8 << 30
 
 
 class Etcd:
-    def __init__(self, folder: Path, owner: contextlib.ExitStack) -> None:
-        ports = free_ports(6)
-        peers = {port: f"http://127.0.0.1:{peer}" for port, peer in zip(ports[:3], ports[3:], strict=True)}
+    def __init__(self, folder: Path, owner: contextlib.ExitStack, nodes: int = 3) -> None:
+        ports = free_ports(2 * nodes)
+        peers = {port: f"http://127.0.0.1:{peer}" for port, peer in zip(ports[:nodes], ports[nodes:], strict=True)}
         members = ",".join(f"e{port}={peer}" for port, peer in peers.items())
         # etcd takes settings from ETCD_… variables, which may be meant for another cluster.
         environment = {name: value for name, value in os.environ.items()
@@ -29,7 +31,8 @@ class Etcd:
             client = f"http://127.0.0.1:{port}"
             words = ["etcd", "--name", f"e{port}", "--data-dir", f"{folder}/e{port}", "--initial-cluster", members,
                      "--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer,
-                     "--initial-advertise-peer-urls", peer, "--logger", "zap", "--log-level", "error"]
+                     "--initial-advertise-peer-urls", peer, "--logger", "zap", "--log-level", "error",
+                     "--quota-backend-bytes", str(QUOTA_BYTES)]
             with open(folder / f"e{port}.log", "wb") as log:
                 process = owner.enter_context(subprocess.Popen(words, stdout=log, stderr=log, env=environment))
             owner.callback(process.kill)

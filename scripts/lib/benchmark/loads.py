@@ -42,14 +42,14 @@ def kvbench_command(mode: str, **flags: object) -> list[str]:
 
 def try_kvbench(mode: str, ports: list[int], **flags: object) -> tuple[JSON, str]:
     """The report of kvbench, and its complaint if it or any request failed."""
-    flags["endpoint" if mode == "grpc" else "endpoints"] = ",".join(f"127.0.0.1:{port}" for port in ports)
+    flags["endpoint" if mode in ("grpc", "etcd") else "endpoints"] = ",".join(f"127.0.0.1:{port}" for port in ports)
     timeout = 3_600 + float(str(flags.get("duration", 0)))
     done = subprocess.run(kvbench_command(mode, **flags), capture_output=True, text=True, timeout=timeout)
     try:
         report = json.loads(done.stdout)
     except ValueError:
         raise ClusterError(f"kvbench {mode} printed: {(done.stdout + done.stderr).strip()[-500:]}") from None
-    if done.returncode == 0 and (mode == "failover" or not report["failed"]):
+    if done.returncode == 0 and (mode in ("failover", "etcd") or not report["failed"]):
         return report, ""
     return report, f"kvbench {mode} failed: {report.get('failures') or done.stderr.strip()}"
 
@@ -62,7 +62,7 @@ def kvbench(mode: str, ports: list[int], **flags: object) -> JSON:
 
 
 def run_of(report: JSON) -> Run:
-    """Reads a report of `kvbench cluster`, or one of `kvbench grpc`, which has a single kind of operation."""
+    """Reads a report of `kvbench cluster` or `etcd`, or of `kvbench grpc`, which has a single kind of operation."""
     run = Run(report["opsPerSecond"], report["operations"])
     for kind in report.get("kinds", [report]):
         times = kind["latencyMicroseconds"]

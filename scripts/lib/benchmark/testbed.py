@@ -92,12 +92,12 @@ class Testbed(contextlib.ExitStack):
     def cluster(
         self, settings: Mapping[str, str] = QUIET, *, nodes: int = 3, zones: int = 0, program: str | None = None,
         folder: Path | None = None, before_start: Callable[[LocalCluster], None] = lambda cluster: None,
-        has_sentinels: bool = False,
+        has_sentinels: bool = False, has_etcd: bool = False,
     ) -> LocalCluster:
         cluster = LocalCluster(folder or self.new_folder("kv"))
         cluster.program = program
         self.callback(cluster.stop)
-        cluster.define(nodes, "auto", settings, zones, sentinels=has_sentinels)
+        cluster.define(nodes, "auto", settings, zones, sentinels=has_sentinels, etcd=has_etcd)
         before_start(cluster)
         cluster.start(timeout=90)
         return cluster
@@ -116,7 +116,7 @@ class Testbed(contextlib.ExitStack):
 
         return lambda: Target([port], {"server": [pid]})
 
-    def etcd(self, keys: int, value_bytes: int) -> Store:
+    def etcd(self, keys: int = 0, value_bytes: int = 0) -> Store:
         etcd = Etcd(self.new_folder("etcd"), self)
         etcd.fill(keys, value_bytes)
 

@@ -3,7 +3,6 @@
 import itertools
 from dataclasses import dataclass, replace
 from functools import partial
-from pathlib import Path
 
 from benchmark.comparison import compare_metered
 from benchmark.figure import JSON, RATE, RATIO, Figure, Run
@@ -14,7 +13,7 @@ from benchmark.sections.cluster import REDIS
 from benchmark.sections.equal_work import EQUAL_WORK
 from benchmark.testbed import Target, Testbed, settle, store_of, target_of
 from local_cluster import ClusterError, LocalCluster
-from process_usage import resident_bytes
+from process_usage import peak_resident_bytes, resident_bytes
 
 KEY_BYTES, VALUE_BYTES = 32, 256
 SMALL_KEYS = 100_000
@@ -107,7 +106,7 @@ def large(bed: Testbed, plan: Plan) -> Figures:
     yield compare_sizes("get", "get", "GET, after one key in six has been read")
     after_reads = resident_bytes(leader.pid) / 1e6
     yield compare_sizes("set", "set", "SET")
-    peak = int(Path(f"/proc/{leader.pid}/status").read_text().split("VmHWM:")[1].split()[0]) * 1024 / 1e6
+    peak = peak_resident_bytes(leader.pid) / 1e6
     yield Figure("large/memory", "the leader's memory after loading", loaded, "MB",
                  f"{after_reads:,.0f} MB after the reads, peak {peak:,.0f} MB")
 
