@@ -20,9 +20,13 @@ extension NodeReport {
         bytes.append(optional: multiSlotAgeSeconds)
         for ids in [stoppedGroups, handedGroups] { bytes.append(list: ids) { $0.append(varint: UInt64($1.rawValue)) } }
         bytes.append(list: groups) { $0.append($1) }
-        guard version >= 1, !foreignBytes.isEmpty || groups.contains(where: { $0.servedCost > 0 }) else { return bytes }
+        // Keyspaces need no new version, because their feature level excludes older nodes.
+        let hasKeyspaces = groups.contains { !$0.keyspaceBytes.isEmpty }
+        guard version >= 1, hasKeyspaces || !foreignBytes.isEmpty || groups.contains(where: { $0.servedCost > 0 })
+        else { return bytes }
         bytes.append(sizes: foreignBytes)
         for group in groups { bytes.append(varint: group.servedCost) }
+        for group in groups where hasKeyspaces { bytes.append(sizes: group.keyspaceBytes) }
         return bytes
     }
 
@@ -40,6 +44,8 @@ extension NodeReport {
             guard !reader.isAtEnd else { return report }
             report.foreignBytes = try reader.readSizes()
             for index in report.groups.indices { report.groups[index].servedCost = try reader.readVarint() }
+            guard !reader.isAtEnd else { return report }
+            for index in report.groups.indices { report.groups[index].keyspaceBytes = try reader.readSizes() }
             return report
         }
     }

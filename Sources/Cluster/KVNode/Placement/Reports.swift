@@ -4,6 +4,7 @@ import KVEnvironment
 import KVPlacement
 import KVReplication
 import KVService
+import KVShard
 
 /// Makes this node's report, and collects the reports of all members.
 ///
@@ -162,6 +163,9 @@ final class Reports: @unchecked Sendable {
         report.logTime = group.logTime
         report.knowsStandings = shortfalls != nil
         report.shardBytes = shardBytes(of: group)
+        for hosted in group.tablets where hosted.tablet.mark.flags.contains(.holdsEtcd) {
+            report.keyspaceBytes[hosted.shard] = hosted.tablet.indivisibleBytes
+        }
         for id in configuration.replicas {
             guard let node = group.node(of: id) else { continue }
             let role: GroupReport.Role =

@@ -31,7 +31,10 @@ struct SlotLoad {
         let cost = Self.cost(of: item.operation)
         total &+= cost
         // The slot of these operations only selects a shard.
-        if item.operation == .coordinated || item.operation == .round { return cost }
+        switch item.operation {
+        case .coordinated, .round, .etcdRead, .etcdWrite: return cost
+        default: break
+        }
         if item.slot.rawValue == watched.rawValue { watchedCost &+= cost }
         lead &+= item.slot.rawValue == candidate.rawValue ? cost : 0 &- cost
         if lead < 0 { (candidate, lead) = (item.slot, 0 &- lead) }

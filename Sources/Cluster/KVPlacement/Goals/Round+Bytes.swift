@@ -39,7 +39,9 @@ extension Round {
         else { return }
         // A group of this weight can move across any gap that exceeds the tolerance.
         let weight = (share * Shares.tolerance / Assignment.gapMin).binade
-        memory.grain = DriverMemory.Grain(shardWeightMax: weight, groupWeightMax: weight)
+        // Splits cannot be undone, so an imbalance that an etcd keyspace causes only divides groups.
+        let shardWeight = situation.observations.sizes.hasHeavyKeyspace ? .greatestFiniteMagnitude : weight
+        memory.grain = DriverMemory.Grain(shardWeightMax: shardWeight, groupWeightMax: weight)
         wait(.bytes, "\(shareText(host)), so the nodes need smaller groups")
     }
 

@@ -78,7 +78,7 @@ extension Round {
 
     private func reason(for need: Need) -> String {
         if need.isForBalance { return "\(layout.holders.count) nodes need smaller shards to share the data evenly" }
-        return "shard \(need.shard) has \(Words.size(situation.observations.sizes.bytes(of: need.shard))), and"
+        return "shard \(need.shard) has \(Words.size(situation.observations.sizes.divisibleBytes(of: need.shard))), and"
             + " placement.split_size is \(Words.size(situation.settings.splitBytes))"
     }
 

@@ -40,7 +40,7 @@ struct SplitNeeds {
         }
         for (index, group) in layout.groups.enumerated() {
             for shard in group.shards where shard != planned {
-                let (bytes, weight) = (sizes.bytes(of: shard), sizes.weight(of: shard))
+                let (bytes, weight) = (sizes.divisibleBytes(of: shard), sizes.divisibleWeight(of: shard))
                 let isDivisible = ranges.slots(of: shard).count > 1
                 let isWide = !group.isPinned && isDivisible && sizes.width(of: shard) > widthMax
                 let isHeavy = !group.isPinned && weight > memory.grain.shardWeightMax

@@ -76,6 +76,8 @@ package struct GroupReport: Sendable, Equatable {
     package var replicas: [Replica] = []
     /// The size of each shard.
     package var shardBytes: [ShardID: UInt64] = [:]
+    /// For each shard with an etcd keyspace, the part of `shardBytes` that the keyspace takes.
+    package var keyspaceBytes: [ShardID: UInt64] = [:]
     /// The cost of all requests that the leader's replica has served, in reads of strings.
     package var servedCost: UInt64 = 0
 

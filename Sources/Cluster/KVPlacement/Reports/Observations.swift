@@ -38,8 +38,10 @@ package struct Observations: Sendable {
             // A deposed leader may still report the group, so the highest term wins.
             for group in report.groups where group.term >= groups[group.id]?.term ?? 0 { groups[group.id] = group }
         }
+        var keyspaceBytes: [ShardID: UInt64] = [:]
         for group in groups.values.ordered(by: { $0.id < $1.id }) {
             bytes.merge(group.shardBytes) { $1 }
+            keyspaceBytes.merge(group.keyspaceBytes) { $1 }
             // A node that lost its data can appear twice in a group: with its old, unresponsive replica and with a new
             // one. Do not count the node as failing if either replica responds.
             for replica in group.replicas
@@ -49,7 +51,7 @@ package struct Observations: Sendable {
         }
         for place in failing { failingSince[place] = wasFailing[place] ?? now }
         if let ranges { sizes.follow(ranges) }
-        sizes.note(bytes: bytes, foreignBytes: foreignBytes, now: now)
+        sizes.note(bytes: bytes, foreignBytes: foreignBytes, keyspaceBytes: keyspaceBytes, now: now)
         loads.note(groups, now: now)
     }
 

@@ -17,6 +17,8 @@ struct ShardSizes: Sendable {
     private struct Shard {
         /// Nil until the shard is reported.
         var bytes: UInt64?
+        /// The part of `bytes` that an etcd keyspace takes; nil without a keyspace.
+        var keyspaceBytes: UInt64?
         var width = 1.0
         var density: Double?
         /// The most bytes that a replica still has to remove after a split.
@@ -29,6 +31,8 @@ struct ShardSizes: Sendable {
         /// been confirmed.
         var guessedAt: UInt64?
         var deviation: Deviation?
+
+        var divisibleBytes: UInt64? { bytes.map { $0 - min($0, keyspaceBytes ?? 0) } }
     }
 
     /// A constant that is added to shard sizes before they are compared.
@@ -57,15 +61,26 @@ struct ShardSizes: Sendable {
 
     func weight(of shard: ShardID) -> Double { self[shard].width * (self[shard].density ?? 1) }
 
+    /// The shard's size without its etcd keyspace, which no split divides.
+    func divisibleBytes(of shard: ShardID) -> UInt64 { self[shard].divisibleBytes ?? 0 }
+
+    /// The shard's weight without its etcd keyspace, to which any unusual density is attributed.
+    func divisibleWeight(of shard: ShardID) -> Double {
+        self[shard].keyspaceBytes == nil ? weight(of: shard) : min(weight(of: shard), width(of: shard))
+    }
+
+    /// Whether an etcd keyspace makes its shard heavier than the others.
+    var hasHeavyKeyspace: Bool { shards.contains { $0.keyspaceBytes != nil && $0.density ?? 1 > 1 } }
+
     /// Whether the shard was split after its latest report.
     func isEstimated(_ shard: ShardID) -> Bool { self[shard].awaited != nil }
 
-    /// The size of the shards that make up a range; nil if the range is empty, or a size is unknown.
+    /// The divisible size of the shards that make up a range; nil if the range is empty, or a size is unknown.
     func bytes(in slots: Range<Int>, _ ranges: ShardRanges) -> UInt64? {
         var (next, sum) = (slots.lowerBound, UInt64(0))
         while next < slots.upperBound {
             let shard = ranges.shard(of: Slot(rawValue: UInt16(next)))
-            guard let bytes = self[shard].bytes else { return nil }
+            guard let bytes = self[shard].divisibleBytes else { return nil }
             (next, sum) = (ranges.slots(of: shard).upperBound, sum + bytes)
         }
         return slots.isEmpty ? nil : sum
@@ -77,17 +92,28 @@ struct ShardSizes: Sendable {
         while let split = ranges.origin(of: ShardID(UInt32(shards.count))) {
             var half = self[split.shard]
             half.width /= 2
-            if let bytes = half.bytes {
+            if let bytes = half.divisibleBytes {
                 (half.bytes, half.foreignBytes, half.awaited) = (bytes / 2, max(bytes / 2, 1), split.upper)
                 half.isDensityInherited = half.density != 1
             }
-            shards[Int(split.shard.rawValue)] = half
+            var lower = half
+            if let keyspaceBytes = half.keyspaceBytes.take() {
+                // The keyspace stays with the lower half, and so does its weight.
+                lower.bytes? += keyspaceBytes
+                (lower.density, half.density) = (half.density.map { max($0, 2 * $0 - 1) }, 1)
+            }
+            shards[Int(split.shard.rawValue)] = lower
             shards.append(half)
         }
     }
 
     /// Records one round of reports, which may be older or newer than the shard map.
-    mutating func note(bytes: [ShardID: UInt64], foreignBytes: [ShardID: UInt64], now: UInt64) {
+    mutating func note(
+        bytes: [ShardID: UInt64],
+        foreignBytes: [ShardID: UInt64],
+        keyspaceBytes: [ShardID: UInt64],
+        now: UInt64
+    ) {
         for index in shards.indices {
             if let upper = shards[index].awaited, bytes[upper] == nil { continue }
             let id = ShardID(UInt32(index))
@@ -97,6 +123,7 @@ struct ShardSizes: Sendable {
             if shards[index].isDensityInherited, shards[index].foreignBytes == 0 {
                 shards[index] = Shard(bytes: size, width: shards[index].width)
             }
+            shards[index].keyspaceBytes = keyspaceBytes[id]
         }
         weigh(now: now)
     }

@@ -32,6 +32,9 @@ package struct RowSlots: Sendable {
         return largest.withUnsafeBytes { slot(of: $0) }.map { !slots.contains($0) } ?? false
     }
 
+    /// Whether this key and all later ones belong to a single slot.
+    func isInLastPrefix(_ key: [UInt8]) -> Bool { key.first ?? 0 >= lastPrefix }
+
     fileprivate func isOrdered(_ prefix: UInt8) -> Bool { orderedPrefixes.contains(prefix) || prefix == lastPrefix }
 
     fileprivate func slot(of key: ByteView) -> Int {

@@ -4,10 +4,11 @@
 struct ForeignTables {
     private let tables: [(level: Int, file: SSTableFile)]
     private let slotCount: Int
+    private let rule: RowSlots
 
     init(_ version: Version, _ rule: RowSlots, slots: Range<Int>) {
         tables = version.allFiles.filter { $0.file.metadata.mayHoldRows(outside: slots, rule) }
-        slotCount = slots.count
+        (slotCount, self.rule) = (slots.count, rule)
     }
 
     var isEmpty: Bool { tables.isEmpty }
@@ -17,6 +18,7 @@ struct ForeignTables {
         let initial = initialSlotCount > slotCount ? initialSlotCount : 2 * slotCount
         return tables.reduce(0) { sum, table in
             let metadata = table.file.metadata
+            if rule.isInLastPrefix(metadata.smallest) { return sum + metadata.size }
             let own = Double(metadata.size) * Double(slotCount) / Double(metadata.slotCount ?? initial)
             return sum + metadata.size - UInt64(own)
         }

@@ -36,6 +36,16 @@ extension Tablet {
     /// Thread-safe.
     package var foreignBytes: UInt64 { background.withLock { foreignBytes($0) } }
 
+    /// An upper bound for the size of the rows under `RowSlots.lastPrefix`, which no split divides; thread-safe.
+    ///
+    /// The active memtable counts in full, and so does a table that also has other rows.
+    package var indivisibleBytes: UInt64 {
+        let tables = background.withLock { $0.version }.allFiles.lazy.map { $0.file.metadata }
+        return tables.reduce(UInt64(activeBytes.load(ordering: .relaxed))) {
+            $0 + (options.slots?.isInLastPrefix($1.largest) == true ? $1.size : 0)
+        }
+    }
+
     /// Whether cleaning waits because the disk has no room for another table; thread-safe.
     package var isCleaningPaused: Bool {
         background.withLock { tablesToClean($0).map { $0.plan(fits: hasRoomToClean) == nil } ?? false }
