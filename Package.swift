@@ -203,7 +203,7 @@ let tree: [[Module]] = [
             .library,
             [
                 "CConsole", "COpenAPI", "KVAccess", "KVAdminModel", "KVBase", "KVDigest", "KVJSON", "KVListening",
-                "KVRequests",
+                "KVEtcd", "KVRequests",
                 "KVService", "KVTelemetry", "HTTPTypes", "Hummingbird", "HummingbirdCore", "Logging", "NIOCore",
                 "NIOHTTP1", "NIOHTTPTypes", "NIOHTTPTypesHTTP1", "ServiceLifecycle",
             ]
@@ -248,7 +248,7 @@ let tree: [[Module]] = [
             "KVInspection",
             .library,
             [
-                "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVJSON", "KVLog", "KVRaft",
+                "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVEtcd", "KVJSON", "KVLog", "KVRaft",
                 "KVReplication", "KVRequests", "KVShard", "KVStandalone", "KVStorage",
             ]
         ),
@@ -288,7 +288,7 @@ let tree: [[Module]] = [
             [
                 "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVInspection", "KVPlacement",
                 "KVArchive", "KVObjectStore",
-                "KVSetup",
+                "KVEtcd", "KVSetup", "AsyncHTTPClient",
                 "KVPosix", "KVRESPReader", "KVRedisFormat", "ArgumentParser", "NIOCore", "NIOEmbedded", "NIOSSL",
                 "SystemPackage",
             ]
@@ -341,7 +341,8 @@ let tree: [[Module]] = [
             "KVBackupTests",
             .test,
             [
-                "KVAdminModel", "KVBackup", "KVBase", "KVController", "KVEnvironment", "KVInspection", "KVRaft",
+                "KVAdminModel", "KVBackup", "KVBase", "KVController", "KVEnvironment", "KVEtcd", "KVInspection",
+                "KVRaft",
                 "KVRedisFormat", "KVReplication", "KVRequests", "KVShard", "KVSimulation", "KVStorage", "KVTestSupport",
             ]
         ),
@@ -360,7 +361,7 @@ let tree: [[Module]] = [
         Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVRequests"]),
         Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration", "KVTestSupport"]),
         Module("KVControllerTests", .test, ["KVBase", "KVController"]),
-        Module("KVCtlTests", .test, ["KVBase", "KVClient", "KVRedisFormat", "kvctl", "ArgumentParser"]),
+        Module("KVCtlTests", .test, ["KVBase", "KVClient", "KVEtcd", "KVRedisFormat", "kvctl", "ArgumentParser"]),
         Module("KVDigestTests", .test, ["KVDigest"]),
         Module("KVEnvironmentTests", .test, ["KVEnvironment", "KVPosix", "KVSimulation"]),
         Module(

@@ -93,6 +93,7 @@ struct LoggedCommand {
             details += [("collection", .number(parts.head.id)), ("parts", .number(parts.count))]
         case .round(let fields) where depth == 0: note(round: fields)
         case .shardOrder(let order): note(order)
+        case .etcd(_, let command): note(etcd: command)
         case .allowance(let bytes, let readBytes):
             details += [("bytes", .number(bytes)), ("readBytes", .number(readBytes))]
         case .history(let fields):
@@ -202,10 +203,19 @@ struct LoggedCommand {
             text += " \(value.count) bytes"
             if showsValue { text += "  " + keyFormat.show(value) }
         }
+        return text + keyFormat.show(details: details)
+    }
+}
+
+extension KeyFormat {
+    /// Formats names and their values, each after a space.
+    func show(details: [(String, JSONValue)]) -> String {
+        var text = ""
         for (name, value) in details {
             switch value {
             case .text(let word): text += " \(name) \(word)"
             case .number(let number): text += " \(name) \(number)"
+            case .bytes(let bytes): text += " \(name) \(show(bytes))"
             case .list(let values):
                 let numbers = values.compactMap { if case .number(let number) = $0 { "\(number)" } else { nil } }
                 text += " \(name) \(numbers.isEmpty ? "-" : numbers.joined(separator: ","))"

@@ -1,5 +1,6 @@
+package import KVBase
 package import KVEnvironment
-import KVShard
+package import KVShard
 package import KVStorage
 
 /// The file system, clock and randomness for a tool that creates a tablet.
@@ -71,6 +72,10 @@ package struct OfflineTablet {
         options.compactsAutomatically = false
         options.levelZeroStopAt = .max
         tablet = creates ? try Tablet.create(options, mark: mark) : try Tablet.open(options)
+    }
+
+    package func reader(of shard: ShardID) -> ShardReader<Tablet> {
+        ShardStateMachine(shard: shard, store: tablet, epoch: tablet.mark.epoch).reader
     }
 
     /// Writes a batch, flushing as needed.

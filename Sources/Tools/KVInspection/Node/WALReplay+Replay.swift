@@ -1,5 +1,6 @@
 import KVBase
 import KVEnvironment
+import KVEtcd
 import KVLog
 import KVRaft
 import KVReplication
@@ -59,6 +60,10 @@ extension WALReplay {
             if options.shard != nil, result.mark.slots != tablet.report.mark.slots {
                 warnings.append("shard \(tablet.name.shard) is split by these entries; omit --shard to get both halves")
             }
+            if let state = result.keyspace {
+                let keys = SSTDump.count(Int(state.keyCount), "key")
+                warnings.append("etcd keyspace \(tablet.name.shard) has \(keys) at revision \(state.revision)")
+            }
             if result.mark.flags.contains(.locked) {
                 warnings.append(RoundRow.warning(about: "shard \(tablet.name.shard)"))
             }
@@ -110,6 +115,7 @@ private struct ReplaySource {
         let mark: TabletMark
         let entries: UInt64
         let keys: UInt64
+        let keyspace: EtcdState?
         /// The new shards, as of their splits.
         let upperHalves: [Tablet]
     }
@@ -333,8 +339,16 @@ private struct ReplaySource {
                 }
             }
             if let failure { throw failure }
+            let reader = offline.reader(of: source.name.shard)
+            let keyspace = try reader.etcdSlot().map { try reader.etcdView(in: $0).state }
             try offline.finish()
-            return Replayed(mark: replay.mark, entries: entries, keys: countKeys(directory), upperHalves: upperHalves)
+            return Replayed(
+                mark: replay.mark,
+                entries: entries,
+                keys: countKeys(directory),
+                keyspace: keyspace,
+                upperHalves: upperHalves
+            )
         } catch let error as LogReadError {
             let first = (log.groups[group]?.truncation.index ?? 0) + 1
             throw ToolFailure(

@@ -1,5 +1,6 @@
 import KVBase
 package import KVCollections
+import KVEtcd
 import KVJSON
 import KVRequests
 import KVShard
@@ -167,6 +168,7 @@ package final class Output {
             "(collection \(page.id), slot \(page.slot.rawValue)) \(page.part)"
                 + (page.part == .head ? "" : " \(page.number)")
         case .history(let revision): "(history) through revision \(revision)"
+        case .etcd(let name): name.text(keyFormat)
         }
     }
 
@@ -185,6 +187,7 @@ package final class Output {
             ]
         case .history(let revision):
             [(name, .bytes(stored)), ("system", .flag(true)), ("history", .number(revision))]
+        case .etcd(let row): [(name, .bytes(stored)), ("system", .flag(true))] + row.fields
         }
     }
 
@@ -193,7 +196,7 @@ package final class Output {
         guard let stored else { return .null }
         switch StoredKey(stored, isRaw: showsRawKeys) {
         case .user(let key), .raw(let key): return .bytes(key)
-        case .system, .collection, .history: return format == .json ? .bytes(stored) : .text(shownKey(stored))
+        case .system, .collection, .history, .etcd: return format == .json ? .bytes(stored) : .text(shownKey(stored))
         }
     }
 }
@@ -208,6 +211,7 @@ package enum StoredKey: Equatable, Sendable {
     case collection(PageKey)
     /// A row of the change history, identified by the revision of its last change.
     case history(UInt64)
+    case etcd(EtcdRowName)
     /// An uninterpreted key, as in a standalone tablet.
     case raw([UInt8])
 
@@ -215,6 +219,7 @@ package enum StoredKey: Equatable, Sendable {
         switch stored.first {
         case TabletRows.userPrefix where !isRaw: self = .user(Array(stored.dropFirst()))
         case TabletRows.internalPrefix where !isRaw: self = .system(Array(stored.dropFirst()))
+        case EtcdRowFormat.prefix where !isRaw: self = EtcdRowName(stored).map { .etcd($0) } ?? .raw(stored)
         case HistoryFormat.prefix where !isRaw:
             self = stored.withUnsafeBytes(HistoryFormat.revision(ofKey:)).map { .history($0) } ?? .raw(stored)
         default:

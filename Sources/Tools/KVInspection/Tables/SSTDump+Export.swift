@@ -48,6 +48,7 @@ extension SSTDump {
             targets.flatMap(\.findings),
             tornTails: targets.flatMap(\.tornTails),
             "\(Self.count(count, "key"))" + whatLogsHave(beyond: targets) + unfinishedRounds(in: targets)
+                + keyspaces(in: targets)
         )
         guard incompleteCount > 0 else { return verdict }
         return Verdict(
@@ -91,6 +92,11 @@ extension SSTDump {
             newest[shard] = max(newest[shard] ?? 0, epoch)
         }
         return targets.filter { target in shardAndEpoch(target).map { newest[$0.shard] == $0.epoch } ?? true }
+    }
+
+    private func keyspaces(in targets: [SSTableTarget]) -> String {
+        targets.contains { $0.manifest?.mark.flags.contains(.holdsEtcd) == true }
+            ? "; etcd keyspaces are left out, but 'sstdump entries' shows them" : ""
     }
 
     private func unfinishedRounds(in targets: [SSTableTarget]) -> String {

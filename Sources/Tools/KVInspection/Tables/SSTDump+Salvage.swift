@@ -21,7 +21,7 @@ extension SSTDump {
         }
         try fileSystem.makeNewDirectory(directory)
         let manifest = targets.compactMap(\.manifest).first
-        var (keys, hasSpreadCollections) = (0, false)
+        var (keys, hasSpreadCollections, hasKeyspace) = (0, false, false)
         do throws(StorageError) {
             let tablet = try OfflineTablet(
                 host,
@@ -42,6 +42,10 @@ extension SSTDump {
                 batch.put(entry.key, entry.value)
                 if case .collection = stored {
                     hasSpreadCollections = true
+                } else if case .etcd(let name) = stored {
+                    hasKeyspace = true
+                    mark.flags.insert(.holdsEtcd)
+                    if name.kind == .live { keys += 1 }
                 } else {
                     keys += 1
                 }
@@ -89,6 +93,11 @@ extension SSTDump {
             output.note(
                 "keys from \(output.shownKey(expected.smallest)) to \(output.shownKey(expected.largest)) may be missing or stale, and deleted keys"
                     + " may reappear: \(table.path) is unreadable"
+            )
+        }
+        if hasKeyspace, !findings.isEmpty {
+            output.note(
+                "the etcd keyspace may lack values or have an old revision; do not serve it, but restore a backup"
             )
         }
         if hasSpreadCollections, !findings.isEmpty {

@@ -29,6 +29,7 @@ struct StoredRow {
             return ([("owner", .bytes(bytes))], " owner \(keyFormat.show(bytes))")
         }
         if case .history(let revision) = key { return history(through: revision, listsChanges: false, keyFormat) }
+        if case .etcd(let name) = key { return name.description(of: bytes, keyFormat) }
         if let row = RoundRow(key) { return row.description(of: bytes) }
         guard let row = keyRow else { return ([], "") }
         var fields: [(String, JSONValue)] = [("version", .number(row.version))]
@@ -55,6 +56,7 @@ struct StoredRow {
     func content(_ keyFormat: KeyFormat) -> (fields: [(String, JSONValue)], text: String) {
         if case .collection(let page) = key, page.part == .head { return ([], "") }
         if case .history(let revision) = key { return history(through: revision, listsChanges: true, keyFormat) }
+        if case .etcd(let name) = key, let content = name.content(of: bytes, keyFormat) { return content }
         if let content = RoundRow(key)?.content(of: bytes, keyFormat) { return content }
         guard case .user(let name) = key, let row = keyRow, row.kind.type != .string else {
             return ([("value", .bytes(bytes))], "  " + keyFormat.show(bytes))
