@@ -62,6 +62,8 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         public let lastRound: Round?
         /// The shard's slots; nil if it still has those that it got when the cluster was created.
         public let slots: Slots?
+        /// True if the shard has an etcd keyspace, and otherwise nil.
+        public let hasEtcd: Bool?
 
         package init(
             shard: ShardID,
@@ -73,7 +75,8 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
             chainedHash: UInt64,
             files: [File],
             lastRound: Round?,
-            slots: Range<Int>? = nil
+            slots: Range<Int>? = nil,
+            hasEtcd: Bool = false
         ) {
             self.shard = shard.rawValue
             self.epoch = epoch.rawValue
@@ -85,6 +88,7 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
             self.files = files
             self.lastRound = lastRound
             self.slots = slots.map(Slots.init)
+            self.hasEtcd = hasEtcd ? true : nil
         }
     }
 
@@ -128,6 +132,8 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
 
     /// Whether a transaction across groups has used any of the shards.
     package var hasRounds: Bool { groups.contains { $0.tablets.contains { $0.lastRound != nil } } }
+
+    package var hasEtcd: Bool { groups.contains { $0.tablets.contains { $0.hasEtcd == true } } }
 
     package init(
         id: String,

@@ -32,8 +32,9 @@ extension BackupManifest {
             groups: groups.filter { !$0.tablets.isEmpty }.ordered { $0.group < $1.group }
         )
         if snapshots.allSatisfy({ $0.replicas != nil }) { replicas = first.replicas }
+        if snapshots.contains(where: \.hasEtcd) { format = Self.formatWithEtcd }
         guard tablets.contains(where: { $0.slots != nil }) else { return }
-        (format, initialShardCount, shardCount) = (Self.formatWithSplits, shardCount, tablets.count)
+        (format, initialShardCount, shardCount) = (max(format, Self.formatWithSplits), shardCount, tablets.count)
         for (position, group) in self.groups.enumerated() {
             for (number, tablet) in group.tablets.enumerated() {
                 self.groups[position].tablets[number].slots = coverage.slots(of: tablet.shard).map { .init($0) }

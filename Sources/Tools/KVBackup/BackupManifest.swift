@@ -121,6 +121,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     static let formatWithTail = 3
     /// Older releases would compute each shard's slots from the number of shards.
     static let formatWithSplits = 4
+    /// Older releases would restore an etcd keyspace without advancing its revision.
+    static let formatWithEtcd = 5
     package static let fileName = "manifest.json"
 
     package var format = BackupManifest.formatNumber
@@ -182,6 +184,9 @@ package struct BackupManifest: Codable, Equatable, Sendable {
             ? "this backup was saved with --stale, so it may hold only part of a transaction across groups" : nil
     }
 
+    /// Whether the tablets or the tail have an etcd keyspace.
+    package var hasEtcd: Bool { format == Self.formatWithEtcd }
+
     var tablets: [Tablet] { groups.flatMap(\.tablets) }
 
     /// The cluster's setting `cluster.shards`.
@@ -211,7 +216,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     /// Decodes a manifest, and validates the names and numbers that a restore will use.
     /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
-        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithSplits, path)
+        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithEtcd, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
     }
 

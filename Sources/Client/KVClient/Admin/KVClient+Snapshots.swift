@@ -40,9 +40,10 @@ extension KVClient {
         _ limit: Duration
     ) async throws(ClientError) -> HeldSnapshot {
         let withRounds = path + (path.contains("?") ? "&" : "?") + "rounds=true"
-        var answer = try await http.send("POST", withRounds + "&splits=true", [], to: endpoint, within: limit)
-        // A node from before splits, or before transactions across groups, refuses their parameters.
-        for older in [withRounds, path] where answer.status == 400 {
+        let withSplits = withRounds + "&splits=true"
+        var answer = try await http.send("POST", withSplits + "&etcd=true", [], to: endpoint, within: limit)
+        // An older node refuses the parameters of the features that it lacks.
+        for older in [withSplits, withRounds, path] where answer.status == 400 {
             answer = try await http.send("POST", older, [], to: endpoint, within: limit)
         }
         return try Self.decode(answer, endpoint)

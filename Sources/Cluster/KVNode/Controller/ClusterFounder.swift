@@ -2,6 +2,7 @@ import KVBase
 import KVController
 import KVReplication
 import KVService
+import KVShard
 import Logging
 
 /// Proposes the first state of a new cluster.
@@ -63,6 +64,9 @@ final class ClusterFounder: @unchecked Sendable {
         // Restored shards may hold locks, which older releases would ignore.
         if groups.data.contains(where: { (try? $0.lastRounds())?.isEmpty == false }) {
             plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.transactions))
+        }
+        if groups.data.flatMap(\.tablets).contains(where: { $0.tablet.mark.flags.contains(.holdsEtcd) }) {
+            plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.etcd))
         }
         // A restore may have written users, settings and eviction rules.
         plan.featureLevel = max(plan.featureLevel, UInt32(controller.savedState.featureLevel))

@@ -187,7 +187,8 @@ final class Backups: @unchecked Sendable {
                 chainedHash: part.mark.chainedHash,
                 files: part.files.map { HeldSnapshot.File(name: $0.name, size: $0.size) },
                 lastRound: rounds[part.name.shard].map { .init(generation: $0.generation, counter: $0.counter) },
-                slots: part.mark.slots
+                slots: part.mark.slots,
+                hasEtcd: part.mark.flags.contains(.holdsEtcd)
             )
         }
         return (folder, .init(id: group.id, index: checkpoint.index, term: checkpoint.term, tablets: tablets))

@@ -10,6 +10,7 @@ import NIOCore
 //     POST   /admin/v1/snapshots?fence=&stale=&groups=     captures these groups, or all shards, and lists the files
 //                               &rounds=                   the caller keeps transactions across groups whole
 //                               &splits=                   the caller understands split shards; also for the log
+//                               &etcd=                     the caller understands etcd keyspaces
 //     GET    /admin/v1/snapshots/{id}?path=&offset=&count= a piece of a file: checksum · bytes
 //     DELETE /admin/v1/snapshots/{id}                      releases the snapshot
 //     GET    /admin/v1/log?group=&from=&count=             applied entries: checksum · u64 last · u64 applied · entries
@@ -40,8 +41,8 @@ extension HTTPServerContext {
         guard let backup else { throw HTTPFailure(.notFound, "not_found", "this server does not support backups") }
         switch (endpoint, method) {
         case (.snapshots, .post):
-            try target.check(["fence", "stale", "groups", "rounds", "splits"])
-            let (knowsRounds, knowsSplits) = (try target.flag("rounds"), try target.flag("splits"))
+            try target.check(["fence", "stale", "groups", "rounds", "splits", "etcd"])
+            let known = try (rounds: target.flag("rounds"), splits: target.flag("splits"), etcd: target.flag("etcd"))
             let consistency: BackupConsistency
             switch (try target.flag("fence"), try target.flag("stale")) {
             case (false, false): consistency = .current
@@ -55,18 +56,9 @@ extension HTTPServerContext {
                 throw .badRequest("'fence' and 'groups' cannot be used together")
             }
             let made = try await value { backup.beginBackup(consistency, of: groups, completion: $0) }
-            guard knowsSplits || made.initialShardCount == nil else {
-                try await done { backup.endBackup(made.id, completion: $0) }
-                throw .badRequest(Self.splitsRefusal)
-            }
-            guard knowsRounds || !made.hasRounds else {
-                try await done { backup.endBackup(made.id, completion: $0) }
-                throw .badRequest(
-                    "this cluster has run transactions across groups, and an older client could save half of one:"
-                        + " use 'kvctl snapshot save' of the nodes' release"
-                )
-            }
-            return json(.ok, report: made)
+            guard let refusal = Self.refusal(of: made, known) else { return json(.ok, report: made) }
+            try await done { backup.endBackup(made.id, completion: $0) }
+            throw .badRequest(refusal)
         case (.snapshot, .get):
             try target.check(["path", "offset", "count"])
             let (offset, count) = (try number("offset", target) ?? 0, try number("count", target))
@@ -114,6 +106,20 @@ extension HTTPServerContext {
         case (.snapshots, _): throw notAllowed("POST")
         case (.log, _), (.clusterState, _): throw notAllowed("GET")
         default: throw notAllowed("GET, DELETE")
+        }
+    }
+
+    /// Why a client that knows only these features would save the snapshot wrongly; nil if it would not.
+    private static func refusal(of made: HeldSnapshot, _ known: (rounds: Bool, splits: Bool, etcd: Bool)) -> String? {
+        let remedy = "use 'kvctl snapshot save' of the nodes' release"
+        return if made.initialShardCount != nil, !known.splits {
+            splitsRefusal
+        } else if made.hasRounds, !known.rounds {
+            "this cluster has run transactions across groups, and an older client could save half of one: \(remedy)"
+        } else if made.hasEtcd, !known.etcd {
+            "this cluster has an etcd keyspace, which an older client cannot back up: \(remedy)"
+        } else {
+            nil
         }
     }
 

@@ -4,6 +4,8 @@ enum ArchiveFormat {
     static let version = 1
     /// The version of a backup's record if the cluster has split a shard.
     static let versionWithSplits = 2
+    /// The version of a backup's record if a shard has an etcd keyspace.
+    static let versionWithEtcd = 3
 
     static let ownerName = "kv-cluster"
     static let backupsPrefix = "backups/"

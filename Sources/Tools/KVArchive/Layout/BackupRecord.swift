@@ -25,10 +25,12 @@ package struct BackupRecord: Document {
     /// The earliest time that can be restored, in milliseconds since 1970.
     var fromMs: UInt64
 
-    package static let formatVersionMax = ArchiveFormat.versionWithSplits
+    package static let formatVersionMax = ArchiveFormat.versionWithEtcd
 
     package var formatVersion: Int {
-        snapshots.contains { $0.initialShardCount != nil } ? ArchiveFormat.versionWithSplits : ArchiveFormat.version
+        if snapshots.contains(where: \.hasEtcd) { return ArchiveFormat.versionWithEtcd }
+        return snapshots.contains { $0.initialShardCount != nil }
+            ? ArchiveFormat.versionWithSplits : ArchiveFormat.version
     }
 
     /// The manifest of the backup as a folder.

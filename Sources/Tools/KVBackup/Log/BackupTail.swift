@@ -126,7 +126,8 @@ extension BackupManifest {
         let hasMoves = routes.contains { $0.leaves(within: indexes) }
         let needsTail = rounds == nil || hasMoves
         let hasSplits = initialShardCount != nil || routes.contains { !$0.splits(within: indexes).isEmpty }
-        format = hasSplits ? Self.formatWithSplits : needsTail ? Self.formatWithTail : Self.formatWithRounds
+        let usual = hasSplits ? Self.formatWithSplits : needsTail ? Self.formatWithTail : Self.formatWithRounds
+        format = hasEtcd || cut.hasEtcd ? Self.formatWithEtcd : usual
         guard needsTail else { return }
         let visited = Set(routes.flatMap { $0.stays(within: indexes) }.map(\.group))
         let others = lastEntries.filter { visited.contains($0.key) }.ordered { $0.key < $1.key }

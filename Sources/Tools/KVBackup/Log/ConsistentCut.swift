@@ -1,5 +1,6 @@
 import KVBase
 import KVReplication
+import KVRequests
 import KVShard
 
 /// Finds the longest prefixes of the groups' logs that hold no effect without its cause.
@@ -61,6 +62,8 @@ struct ConsistentCut {
     private(set) var timeMs: UInt64 = 0
     /// Whether those entries include a step of a round.
     private(set) var hasRounds = false
+    /// Whether those entries include a write to an etcd keyspace.
+    private(set) var hasEtcd = false
     private(set) var shortfalls: [Shortfall] = []
 
     /// By shard.
@@ -109,6 +112,7 @@ struct ConsistentCut {
                 while let (entry, steps) = reading.waiting, admit(entry, steps, reading) {
                     reading.last = TruncationPoint(index: entry.index, term: entry.term)
                     (timeMs, hasRounds, isAdvancing) = (max(timeMs, entry.time), hasRounds || !steps.isEmpty, true)
+                    hasEtcd = hasEtcd || Self.writesEtcd(entry)
                     try load(reading)
                 }
             }
@@ -181,6 +185,17 @@ struct ConsistentCut {
         }
         // Otherwise the shard was locked in a group that it had left before its capture, or beyond its route's end.
         return isOnRoute ? hasRead(share.index, of: group) : capturedRounds[shard] ?? RoundID() >= round
+    }
+
+    private static func writesEtcd(_ entry: Entry) -> Bool {
+        guard entry.kind == .commands else { return false }
+        return entry.payload.withUnsafeBytes { payload in
+            var reader = EntryReader(payload)
+            while let command = try? reader.next() {
+                if command.request(in: payload).first == Operation.etcdWrite.rawValue { return true }
+            }
+            return false
+        }
     }
 
     private static func steps(in entry: Entry) -> [Step] {

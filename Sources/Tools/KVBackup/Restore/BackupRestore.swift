@@ -160,7 +160,7 @@ package struct BackupRestore {
             )
         }
         let point = try RestorePoint(backup, manifest, at: end, bugs: bugs)
-        let layout = RestoreLayout(manifest, members: plan.members.keys.ordered(), hasRounds: point.hasRounds)
+        let layout = RestoreLayout(manifest, members: plan.members.keys.ordered(), featureLevel: point.featureLevel)
         let (shards, state) = (try point.shards(of: manifest), try clusterState(for: plan))
         return Job(manifest: manifest, plan: plan, point: point, shards: shards, layout: layout, state: state)
     }

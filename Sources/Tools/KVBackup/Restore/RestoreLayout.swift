@@ -17,8 +17,8 @@ struct RestoreLayout {
     private let replicas: Int?
     private let featureLevel: UInt32
 
-    init(_ manifest: BackupManifest, members: [NodeID], hasRounds: Bool = false) {
-        featureLevel = hasRounds ? UInt32(FeatureLevel.transactions) : PlacementPolicy.featureLevel
+    init(_ manifest: BackupManifest, members: [NodeID], featureLevel: UInt8 = 0) {
+        self.featureLevel = max(UInt32(featureLevel), PlacementPolicy.featureLevel)
         nodes = [.controller: members, GroupID(1): members]
         replicas = manifest.replicas
         guard let replicas, replicas < members.count else { return }
@@ -54,7 +54,7 @@ struct RestoreLayout {
         guard !self.owners.isEmpty || !cuts.isEmpty else { return nil }
         var founding = ControllerCommand.Plan(
             cluster: plan.cluster,
-            featureLevel: cuts.isEmpty ? featureLevel : UInt32(FeatureLevel.splits),
+            featureLevel: cuts.isEmpty ? featureLevel : max(featureLevel, UInt32(FeatureLevel.splits)),
             nodes: plan.members.mapValues { ["peer": $0.peer] },
             groups: Dictionary(uniqueKeysWithValues: nodes.keys.map { ($0, founders(of: $0)) }),
             shardMap: try ShardMap(owners: owners.map { .init(group: $0, epoch: Self.firstEpoch) }, cuts: cuts)

@@ -14,7 +14,12 @@ struct RestorePoint {
     private(set) var lastEntries: [UInt32: TruncationPoint]
     /// Whether the data has seen transactions across groups, and so needs their feature level.
     private(set) var hasRounds: Bool
+    /// Whether the data has an etcd keyspace, which needs its feature level too.
+    private(set) var hasEtcd: Bool
     private(set) var warnings: [String]
+
+    /// The feature level that the restored rows need.
+    var featureLevel: UInt8 { hasEtcd ? FeatureLevel.etcd : hasRounds ? FeatureLevel.transactions : 0 }
 
     var indexes: [UInt32: LogIndex] { lastEntries.mapValues(\.index) }
 
@@ -29,6 +34,7 @@ struct RestorePoint {
         try backup.checkTail(of: manifest)
         let earliest = manifest.earliestCut
         (lastEntries, hasRounds, warnings) = (earliest, manifest.rounds != nil, manifest.warning.map { [$0] } ?? [])
+        hasEtcd = manifest.hasEtcd
         guard let end, try !Self.isReached(end, by: manifest) else {
             // A backup without a tail does not depend on its log, which may be damaged.
             let hasTail = manifest.tail != nil || manifest.groups.contains { $0.tail?.index ?? 0 > $0.index }
@@ -78,6 +84,7 @@ struct RestorePoint {
             )
         }
         (lastEntries, hasRounds) = (lastEntries.filter { visited.contains($0.key) }, hasRounds || cut.hasRounds)
+        hasEtcd = hasEtcd || cut.hasEtcd
     }
 
     /// Whether the backup is already at this point; throws for a point before the backup.

@@ -95,6 +95,8 @@ final class WorkingTablet {
             )
         }
         mark.slots = slots
+        // A keyspace stays with the lower half.
+        if shard.rawValue != route.shard { mark.flags.remove(.holdsEtcd) }
         try narrow(to: mark)
     }
 
@@ -137,8 +139,13 @@ final class WorkingTablet {
         mark.revision = Revisions.next(after: mark.revision, from: versionsFrom)
         (mark.appliedIndex, mark.appliedTerm, mark.epoch) = (position.index, position.term, RestoreLayout.firstEpoch)
         mark.flags.remove(.frozen)
-        let decisions = route.shard == 0 ? try shards.renumberingDecisions(in: offline.tablet) : nil
-        try convert(into: path, as: mark, adding: decisions)
+        var additions = route.shard == 0 ? try shards.renumberingDecisions(in: offline.tablet) : nil
+        if mark.flags.contains(.holdsEtcd) {
+            var rows = additions ?? WriteBatch()
+            try offline.reader(of: shard).continueEtcdRevisions(from: versionsFrom, in: &rows)
+            additions = rows
+        }
+        try convert(into: path, as: mark, adding: additions)
     }
 
     /// Abandons the entries that are not flushed yet.
