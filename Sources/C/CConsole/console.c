@@ -23,6 +23,9 @@ static const unsigned char commands_js[] = {
 static const unsigned char dom_js[] = {
 #embed "Page/dom.js"
 };
+static const unsigned char etcd_js[] = {
+#embed "Page/etcd.js"
+};
 static const unsigned char events_js[] = {
 #embed "Page/events.js"
 };
@@ -112,6 +115,7 @@ static const kv_console_file files[] = {
     {"changes.js", changes_js, sizeof changes_js},
     {"commands.js", commands_js, sizeof commands_js},
     {"dom.js", dom_js, sizeof dom_js},
+    {"etcd.js", etcd_js, sizeof etcd_js},
     {"events.js", events_js, sizeof events_js},
     {"feed.js", feed_js, sizeof feed_js},
     {"format.js", format_js, sizeof format_js},

@@ -2,6 +2,7 @@ import HTTPTypes
 import Hummingbird
 import KVAccess
 import KVBase
+import KVEtcd
 import KVJSON
 import KVRequests
 import KVService
@@ -32,6 +33,7 @@ struct HTTPServerContext: HTTPResponder {
     var relay: HTTPServer.Relay?
     let admin: (any AdminService)?
     let backup: (any BackupService)?
+    let etcd: (any EtcdService)?
     var scheduling: (any BackupScheduling)?
     let operations: (any OperationsService)?
     /// Runs Redis commands; nil if the node serves none.
@@ -67,6 +69,7 @@ struct HTTPServerContext: HTTPResponder {
         self.users = users
         self.admin = admin
         self.backup = backup
+        etcd = service as? any EtcdService
         self.operations = operations
         self.settings = settings
         self.registry = registry
@@ -135,6 +138,7 @@ struct HTTPServerContext: HTTPResponder {
             return try await administer(found, request, context, target)
         }
         if let response = try await scheduleRoute(request, context, target, &endpoint) { return response }
+        if let response = try await etcdRoute(request, context, target, &endpoint) { return response }
         if let found = backupEndpoint(path) {
             endpoint = found
             return try await backUp(found, method, target)
@@ -168,7 +172,7 @@ struct HTTPServerContext: HTTPResponder {
         case .metrics:
             let format = ExpositionFormat(accept: request.headers[.accept] ?? "")
             return text(.ok, scrapes.text(format), contentType: format.contentType)
-        case .overview, .traffic, .events, .browse, .login,
+        case .overview, .traffic, .events, .browse, .browsedKeyspaces, .browsedValue, .login, .etcd, .etcdImport,
             .key, .increment, .batch, .session, .openapi, .query, .members, .member, .leadership, .stop, .users, .user,
             .shards, .shardMoves, .shardSplits, .groups, .groupRecovery, .authentication, .unknown, .logLevel,
             .slowRequests,

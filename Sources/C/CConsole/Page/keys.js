@@ -3,6 +3,7 @@
 import { changeIfUnchanged } from "./api.js";
 import { ChangesView } from "./changes.js";
 import { button, databaseChoice, h, menu } from "./dom.js";
+import { EtcdValueView, keyspaceIn, offerKeyspace, offerKeyspaces } from "./etcd.js";
 import { openForm, wordField } from "./forms.js";
 import { KeyList } from "./listing.js";
 import { collections, typeLabel, typeNames } from "./types.js";
@@ -25,7 +26,12 @@ export function keysPage() {
   const search = () => location.replace(address(Object.fromEntries(Object.entries(controls).map(([name, control]) => [name, control.value]))));
 
   const menus = {
-    db: databaseChoice(search),
+    db: databaseChoice(() => {
+      // etcd's keys are usually paths.
+      const keyspace = keyspaceIn(controls.db.value);
+      if (!keyspace !== !keyspaceIn(chosen.db)) controls.by.value = keyspace ? "/" : defaults.by;
+      search();
+    }),
     type: menu("Type", [["", "all"], ...typeOptions], search),
     by: menu("Folders by", delimiters.map((text) => [text, text]), search),
   };
@@ -37,13 +43,13 @@ export function keysPage() {
     },
   });
   const controls = { db: menus.db.select, prefix: input, type: menus.type.select, by: menus.by.select };
+  const newKey = button("New key", create, "primary");
   const [listPlace, feed] = [h("div"), h("div")];
   const detail = h("section.card", { id: "value", "aria-label": "The open key" });
   const element = h("div.stack",
     h("h1.unseen", "Keys"),
     h("form.toolbar.filters", { role: "search", onsubmit: (event) => (event.preventDefault(), search(), list.load()) },
-      menus.db.element, h("label.field.grow", h("span", "Keys that start with"), input), menus.type.element, menus.by.element,
-      button("New key", create, "primary")),
+      menus.db.element, h("label.field.grow", h("span", "Keys that start with"), input), menus.type.element, menus.by.element, newKey),
     h("div.browser", listPlace, h("div.stack", detail, feed)));
 
   function follow(events) {
@@ -77,22 +83,30 @@ export function keysPage() {
   async function show(query) {
     const among = (name, allowed) => (allowed.includes(query.get(name)) ? query.get(name) : defaults[name]);
     const asked = { db: `${Number(query.get("db")) & 15}`, prefix: query.get("prefix") ?? "", type: among("type", typeNames), by: among("by", delimiters) };
+    const keyspace = keyspaceIn(query.get("db"));
+    if (keyspace) {
+      Object.assign(asked, { db: query.get("db"), type: "" });
+      offerKeyspace(controls.db, keyspace);
+    }
+    if (!chosen) offerKeyspaces(controls.db);
+    newKey.hidden = menus.type.element.hidden = Boolean(keyspace);
     const isNewList = Object.keys(asked).some((name) => asked[name] !== chosen?.[name]);
     const hadFocus = listPlace.contains(document.activeElement);
     chosen = asked;
     const [database, prefix] = [Number(chosen.db), unescaped(chosen.prefix)];
     value?.stop();
-    value = query.has("key") ? new ValueView(database, unescaped(query.get("key")), () => list.load()) : null;
+    const name = unescaped(query.get("key") ?? "");
+    value = !query.has("key") ? null : keyspace ? new EtcdValueView(keyspace, name) : new ValueView(database, name, () => list.load());
     detail.replaceChildren(value?.element ?? h("p.empty", "Choose a key to see its value."));
     detail.classList.toggle("unchosen", !value);
     if (isNewList) {
       for (const [name, control] of Object.entries(controls)) if (control !== input || document.activeElement !== input) control.value = chosen[name];
       list?.stop();
       changes?.stop();
-      list = new KeyList({ database, prefix, type: chosen.type, delimiter: chosen.by === "none" ? "" : chosen.by }, links);
-      changes = new ChangesView(database, prefix, links.key, follow);
+      list = new KeyList({ database, keyspace, prefix, type: chosen.type, delimiter: chosen.by === "none" ? "" : chosen.by }, links);
+      changes = keyspace ? null : new ChangesView(database, prefix, links.key, follow);
       listPlace.replaceChildren(list.element);
-      feed.replaceChildren(changes.element);
+      feed.replaceChildren(changes?.element ?? "");
       list.load();
       if (hadFocus) list.element.focus({ preventScroll: true });
     }

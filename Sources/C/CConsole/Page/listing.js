@@ -17,7 +17,7 @@ export class KeyList {
   #loadCount = 0;
   #openKey;
 
-  /** `selection` has the database, prefix, delimiter and type. `links` gives the addresses of a `key` and a `folder`. */
+  /** `selection` has the database or etcd keyspace, prefix, delimiter and type. `links` gives the addresses of a `key` and a `folder`. */
   constructor(selection, links) {
     Object.assign(this, { selection, links });
   }
@@ -42,11 +42,12 @@ export class KeyList {
   }
 
   async #extend(page) {
-    const { database, prefix, delimiter, type } = this.selection;
+    const { database, keyspace, prefix, delimiter, type } = this.selection;
     const bytes = Object.entries({ prefix, delimiter, start: page.next ?? "" }).map(([name, word]) => `${name}=${percentEncoded(bytesOf(word))}`);
-    const answer = await request(`v1/browse?database=${database}&limit=${pageEntries - page.entries.length}&${bytes.join("&")}${type && `&type=${type}`}`);
+    const place = keyspace ? `keyspace=${keyspace}` : `database=${database}`;
+    const answer = await request(`v1/browse?${place}&limit=${pageEntries - page.entries.length}&${bytes.join("&")}${type && `&type=${type}`}`);
     const entries = answer.entries.map((entry) => ({ ...entry, name: wordIn(entry, entry.type ? "key" : "folder") }));
-    await measure(database, entries.filter((entry) => entry.type));
+    if (!keyspace) await measure(database, entries.filter((entry) => entry.type));
     page.entries.push(...entries);
     page.examined += answer.examined;
     page.next = answer.next === undefined ? undefined : { base64: answer.next };
@@ -93,9 +94,9 @@ export class KeyList {
   }
 
   #absence() {
-    const { prefix, type } = this.selection;
+    const { keyspace, prefix, type } = this.selection;
     if (this.#pager.cursor) return "There are no more keys.";
-    return type ? `No ${typeLabel(type)} was found here.` : prefix ? "No key starts with this prefix." : "This database has no keys yet.";
+    return type ? `No ${typeLabel(type)} was found here.` : prefix ? "No key starts with this prefix." : `This ${keyspace ? "keyspace" : "database"} has no keys yet.`;
   }
 
   /** The folders that contain the prefix, outermost first. */
@@ -120,7 +121,7 @@ export class KeyList {
       expiresAt && `expires in ${duration(Math.max(0, expiresAt - Date.now()))}`,
     ];
     return h("a.key", { href: this.links.key(name), "aria-current": this.#openKey !== undefined && isSame(name, this.#openKey) && "true" },
-      label, " ", h(`span.type.is-${type}`, typeLabel(type)), " ", h("span.muted", facts.filter(Boolean).join(" · ")));
+      label, " ", h(`span.type.is-${type}`, this.selection.keyspace ? "etcd" : typeLabel(type)), " ", h("span.muted", facts.filter(Boolean).join(" · ")));
   }
 }
 

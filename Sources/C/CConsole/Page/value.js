@@ -12,7 +12,7 @@ import { collections, typeLabel } from "./types.js";
 import { brief, bytesOf, hexDump, isPlain, textOf } from "./words.js";
 
 /** A longer string or element is shown only in part, and cannot be edited here. */
-const shownBytesMax = 128 * 1024;
+export const shownBytesMax = 128 * 1024;
 const dumpedBytesMax = 4096;
 const downloadPieceBytes = 1024 * 1024;
 const cellLengthMax = 400;
@@ -208,9 +208,7 @@ export class ValueView {
         if (!replies[2]) throw new Error("The key changed before it was downloaded. Reload it, and try again.");
         pieces.push(bytesOf(replies[2][0]));
       }
-      const href = URL.createObjectURL(new Blob(pieces, { type: "application/octet-stream" }));
-      h("a", { href, download: `${brief(key.name, 60).replace(/[^\w-]+/g, "_")}.bin` }).click();
-      URL.revokeObjectURL(href);
+      saveFile(key.name, pieces);
     } catch (error) {
       this.#content.append(problem(error));
     }
@@ -236,7 +234,13 @@ function cell(word) {
   return word.length > cellLengthMax ? `${word.slice(0, cellLengthMax)}…` : word;
 }
 
-function stringBody({ start, length }, isFormatted) {
+export function saveFile(name, pieces) {
+  const href = URL.createObjectURL(new Blob(pieces, { type: "application/octet-stream" }));
+  h("a", { href, download: `${brief(name, 60).replace(/[^\w-]+/g, "_")}.bin` }).click();
+  URL.revokeObjectURL(href);
+}
+
+export function stringBody({ start, length }, isFormatted) {
   if (length === 0) return h("p.empty", "The value is empty.");
   const bytes = bytesOf(start);
   const text = textOf(bytes, bytes.length < length);

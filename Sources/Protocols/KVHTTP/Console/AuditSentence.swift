@@ -45,6 +45,7 @@ private struct AdminChange {
 
     var text: String? {
         if path.first == "snapshots" { return nil }
+        if path.first == "etcd" { return etcdImport }
         // An unknown route's query is left out, because it has not been checked for secrets.
         return user ?? member ?? placement ?? setting
             ?? "sent \(method) \(target.path)\(subject.isEmpty ? "" : " with \(subject)")"
@@ -103,6 +104,16 @@ private struct AdminChange {
         case ("placement", "removeGroup"): "removed \(group)"
         case ("placement", "drain"): "asked to drain \(host)"
         case ("placement", "cancelDrain"): "cancelled the draining of \(host)"
+        default: nil
+        }
+    }
+
+    private var etcdImport: String? {
+        let keyspace = "etcd keyspace \(target.text("keyspace") ?? "0")"
+        return switch field("step") {
+        case "begin": "began an import into \(keyspace)"
+        case "finish": "finished the import into \(keyspace)"
+        case "cancel": "cancelled the import into \(keyspace)"
         default: nil
         }
     }

@@ -8,17 +8,23 @@ import KVService
 extension HTTPServerContext {
     private static let browsedEntriesMax = 100
 
-    /// `GET /v1/browse`: a page of one database's keys and folders, as far as the client may read them.
+    /// `GET /v1/browse`: a page of the readable keys and folders of a database or an etcd keyspace.
     func browse(_ target: Target) async throws(HTTPFailure) -> Response {
-        try target.check(["database", "prefix", "delimiter", "type", "start", "limit"])
+        try target.check(["database", "keyspace", "prefix", "delimiter", "type", "start", "limit"])
         guard let database = Int(target.text("database") ?? "0").flatMap({ Database($0) }), database != .system else {
             throw .badRequest("'database' is '\(target.text("database") ?? "")'; expected 0 to \(Database.count - 1)")
         }
         var listing = try Self.listing(target)
-        while let request = listing.request {
-            let page: ScanPage = try await value { [service] in service.scan(request, in: database, completion: $0) }
-            listing.take(page)
-            page.charge?.end()
+        if let number = try target.keyspace() {
+            let browser = try KeyspaceBrowser(number, as: "scan", self)
+            while let request = listing.request { listing.take(try await browser.scan(request)) }
+        } else {
+            while let request = listing.request {
+                let page: ScanPage = try await value { [service] in service.scan(request, in: database, completion: $0)
+                }
+                listing.take(page)
+                page.charge?.end()
+            }
         }
         var text = JSONText()
         text.object { json in

@@ -1,0 +1,139 @@
+import Hummingbird
+import KVAccess
+import KVBase
+import KVEtcd
+import KVJSON
+import KVRequests
+import KVService
+
+/// Reads an etcd keyspace for the console, as far as the client may.
+struct KeyspaceBrowser {
+    /// Nil if the cluster has never used a keyspace.
+    private let keyspace: (any EtcdKeyspace)?
+    /// Nil if the client may read everything.
+    private let principal: Principal?
+    /// Grants apply to these bytes, followed by the key.
+    private let scope: [UInt8]
+
+    /// A user with ACL rules also needs the Redis command `command`.
+    init(_ number: Int, as command: String, _ server: HTTPServerContext) throws(HTTPFailure) {
+        (keyspace, scope) = (server.usedEtcd?.etcdKeyspace(number), Array("etcd:\(number):".utf8))
+        switch (server.service as? ClientSession)?.standing {
+        case .free: principal = nil
+        case .limited(let user): do { principal = try user.running([command]) } catch { throw HTTPFailure(error) }
+        case .locked, nil: throw HTTPFailure(ServiceError(.unauthenticated, "authentication required: log in again"))
+        }
+    }
+
+    /// The ranges in which keys may be readable, ascending and disjoint.
+    fileprivate var readableRanges: [KeyRange] {
+        (principal?.readablePrefixes ?? [[]]).filter { $0.starts(with: scope) || scope.starts(with: $0) }
+            .map { KeyRange(prefix: Array($0.dropFirst(scope.count))) }
+    }
+
+    private func mayRead(_ key: [UInt8]) -> Bool {
+        (scope + key).withUnsafeBytes { principal?.mayDo(.read, with: $0) ?? true }
+    }
+
+    /// Lists keys without their values; a page is empty only at the end, so that it reveals no unreadable key.
+    func scan(_ request: ScanRequest) async throws(HTTPFailure) -> ScanPage {
+        let wanted = KeyRange(prefix: request.prefix).intersection(KeyRange(start: request.start, end: nil))
+        var ranges = readableRanges.compactMap { wanted?.intersection($0) }
+        while let keys = ranges.first {
+            var range = EtcdRange(EtcdKeyRange(keys.start.isEmpty ? [0] : keys.start, end: keys.end ?? [0]))
+            (range.limit, range.isKeysOnly) = (Int64(request.limit), true)
+            let found = try await read(range).map(\.key)
+            if found.count == request.limit, let last = found.last {
+                ranges[0].start = last + [0]
+            } else {
+                ranges.removeFirst()
+            }
+            let rows = found.filter(mayRead).map { ScanPage.Row(key: $0, value: [], version: 0, expiresAt: 0) }
+            if !rows.isEmpty { return ScanPage(rows: rows, hasMore: !ranges.isEmpty) }
+        }
+        return ScanPage(rows: [], hasMore: false)
+    }
+
+    fileprivate func get(_ key: [UInt8]) async throws(HTTPFailure) -> KeyValue? {
+        guard mayRead(key) else {
+            let text = "reading this key needs a grant on '\(String(decoding: scope, as: UTF8.self))' and the key"
+            throw HTTPFailure(ServiceError(.permissionDenied, text))
+        }
+        return key.isEmpty ? nil : try await read(EtcdRange(EtcdKeyRange(key))).first
+    }
+
+    private func read(_ range: EtcdRange) async throws(HTTPFailure) -> [KeyValue] {
+        guard let keyspace else { return [] }
+        // Counting would read the whole range. Only a range inside a transaction keeps the count that it is given.
+        var range = range
+        range.revision = 0  //KC
+        let command = EtcdCommand.step(.transaction(EtcdTransaction(if: [], then: [.range(range)])))
+        let reply = try await EtcdFailure.unwrap { keyspace.run(command, completion: $0) }
+        do {
+            // The fields `responses`, `response_range` and `kvs` lead from a `TxnResponse` to its keys.
+            let path: [UInt64] = [3, 1, 2]
+            let messages = try path.reduce([reply.message]) { outer, field in
+                try outer.flatMap { try ProtobufFields($0).bytes[field] ?? [] }
+            }
+            return try messages.map { KeyValue(fields: try ProtobufFields($0)) }
+        } catch { throw HTTPFailure(ServiceError(.internalError, "cannot read the keyspace's answer: \(error)")) }
+    }
+}
+
+/// The fields of a protobuf message that has only varints and byte strings, by their numbers.
+private struct ProtobufFields {
+    var numbers: [UInt64: UInt64] = [:]
+    var bytes: [UInt64: [[UInt8]]] = [:]
+
+    init(_ message: [UInt8]) throws {
+        try message.withUnsafeBytes { buffer in
+            var reader = ByteReader(buffer)
+            while !reader.isAtEnd {
+                let tag = try reader.readVarint()
+                if tag & 7 == 0 {
+                    numbers[tag >> 3] = try reader.readVarint()
+                } else {
+                    bytes[tag >> 3, default: []].append(Array(try reader.readLengthPrefixed()))
+                }
+            }
+        }
+    }
+}
+
+/// etcd's message `KeyValue`.
+private struct KeyValue {
+    let fields: ProtobufFields
+
+    var key: [UInt8] { fields.bytes[1]?.first ?? [] }
+
+    func write(to json: inout JSONText) {
+        json.field("createRevision", fields.numbers[2] ?? 0)
+        json.field("modRevision", fields.numbers[3] ?? 0)
+        json.field("version", fields.numbers[4] ?? 0)
+        json.field("value", Base64.encode(fields.bytes[5]?.first ?? []))
+        if let lease = fields.numbers[6] { json.field("lease", hexadecimal(lease)) }
+    }
+}
+
+extension HTTPServerContext {
+    func browseKeyspaces(_ target: Target) async throws(HTTPFailure) -> Response {
+        try target.check([])
+        let numbers = try await usedKeyspaces().map(\.keyspace).filter {
+            (try? KeyspaceBrowser($0, as: "scan", self))?.readableRanges.isEmpty == false
+        }
+        return json(.ok, fields: ["keyspaces": numbers])
+    }
+
+    func browseValue(_ target: Target) async throws(HTTPFailure) -> Response {
+        try target.check(["keyspace", "key"])
+        guard let number = try target.keyspace(), let key = target.bytes("key") else {
+            throw .badRequest("the parameters 'keyspace' and 'key' are required")
+        }
+        guard let found = try await KeyspaceBrowser(number, as: "get", self).get(key) else {
+            throw HTTPFailure(.notFound, "not_found", "etcd keyspace \(number) has no such key")
+        }
+        var text = JSONText()
+        text.object(found.write)
+        return json(.ok, text)
+    }
+}
