@@ -149,6 +149,7 @@ struct SnapshotInspectCommand: ParsableCommand {
                     : "the groups may have been saved at different moments; \(remedy)\n"
             )
             write((state?.text ?? "no users or lasting settings") + "\n")
+            if manifest.hasEtcd { write("includes etcd keyspaces\n") }
             if let warning = manifest.warning { write("warning: \(warning)\n") }
             if let obstacle { write("warning: the saved log cannot be restored to its end: \(obstacle)\n") }
             for (group, log) in zip(manifest.groups, logs) {

@@ -38,6 +38,10 @@ actor ClusterMirror {
     func run() async throws {
         defer { line.end() }
         let isResumed = try await prepare()
+        // An older source does not know the request, and has no keyspace.
+        if state.source != nil, (try? await source.readableEtcdKeyspaces())?.isEmpty == false {
+            tell("warning: " + EtcdKeyspaceCommand.omission)
+        }
         if options.followsWith == nil {
             _ = try await list(deletesOthers: options.deletesOthers)
         } else {

@@ -23,6 +23,8 @@ struct ExportCommand: AsyncParsableCommand {
 
             The rdb format is the file that Redis and Valkey load. It has all databases, types, expiries and function \
             libraries. It is made from a snapshot, so it needs administrator rights and temporary disk space.
+
+            No format has etcd keyspaces; save them with 'kvctl snapshot'.
             """
     )
 

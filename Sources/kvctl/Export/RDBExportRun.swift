@@ -89,12 +89,14 @@ struct RDBExportRun: Sendable {
             output.append
         )
         try output.commit()
+        let omission = export.manifest.hasEtcd ? EtcdKeyspaceCommand.omission : nil
         return Summary(
             records: outcome.keys,
             bytes: output.byteCount,
             libraries: outcome.libraries,
             skippedLibraries: outcome.skippedLibraries.isEmpty ? nil : outcome.skippedLibraries,
-            warnings: [export.manifest.warning, outcome.firstAmbiguousStream.map(warning(about:))].compactMap { $0 }
+            warnings: [export.manifest.warning, omission, outcome.firstAmbiguousStream.map(warning(about:))].compactMap
+            { $0 }
         )
     }
 

@@ -46,12 +46,8 @@ struct RedisSourceOptions: ParsableArguments {
             settings.sentinelLogin = RedisLogin(user: user, password: parts.last.map { Array($0) })
         }
         guard address.usesTLS || shared.fromTls || shared.fromCa != nil || fromCert != nil else { return settings }
-        settings.tls = try RedisTLS(
-            givenHost: address.endpoint.host,
-            authorityFile: shared.fromCa,
-            certificateFile: fromCert,
-            keyFile: fromKey
-        )
+        let tls = try SourceTLS(authorityFile: shared.fromCa, certificateFile: fromCert, keyFile: fromKey)
+        settings.tls = RedisTLS(tls, givenHost: address.endpoint.host)
         return settings
     }
 }

@@ -229,7 +229,10 @@ final class HTTPAccess: Sendable {
     }
 
     /// Reads from the first node that can serve the request, skipping nodes that are down, leaderless or overloaded.
-    func read(_ path: String) async throws(ClientError) -> Answer {
+    func read(_ path: String) async throws(ClientError) -> Answer { try await repeating("GET", path, nil) }
+
+    /// Like `read`, for any request that is safe to repeat.
+    func repeating(_ method: String, _ path: String, _ body: [UInt8]?) async throws(ClientError) -> Answer {
         guard !endpoints.isEmpty else { throw .noHTTPEndpoint }
         let deadline = ContinuousClock.now + timeout
         var backOff = BackOff(from: .milliseconds(20), to: .milliseconds(500))
@@ -239,7 +242,7 @@ final class HTTPAccess: Sendable {
                 let left = deadline - ContinuousClock.now
                 guard left > .zero else { throw last }
                 do throws(ClientError) {
-                    let answer = try await fetch(path, from: endpoint, within: min(left, attemptTimeout))
+                    let answer = try await send(method, path, body, to: endpoint, within: min(left, attemptTimeout))
                     guard [429, 502, 503, 504].contains(answer.status) else { return answer }
                     last = .unavailable("\(endpoint): \(Self.message(answer))")
                 } catch {

@@ -107,6 +107,8 @@ final class DrillCluster {
         return Self.keyspaces(in: String(decoding: text, as: UTF8.self))
     }
 
+    func etcdKeyspaces() async throws -> [EtcdKeyspaceStatus] { try await client.etcdKeyspaces() }
+
     /// Reads lines such as `db0:keys=3,expires=1,avg_ttl=9`.
     static func keyspaces(in info: String) -> [Keyspace] {
         info.split(whereSeparator: \.isNewline).filter { $0.hasPrefix("db") }.compactMap { line in

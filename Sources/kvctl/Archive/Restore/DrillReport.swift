@@ -1,4 +1,5 @@
 import KVBackup
+import KVClient
 
 /// The contents and the addresses of a drill's cluster.
 struct DrillReport: Encodable {
@@ -9,6 +10,8 @@ struct DrillReport: Encodable {
     private let until: String
     private let keys: UInt64
     private let databases: [DrillCluster.Keyspace]
+    /// Nil if none is in use.
+    private let etcdKeyspaces: [EtcdKeyspaceStatus]?
     private let state: BackedUpState.Summary?
     /// Empty if the nodes stop after the check.
     private let members: [DrillCluster.Member]
@@ -18,6 +21,7 @@ struct DrillReport: Encodable {
         _ restored: DrillRestore.Outcome,
         _ cluster: DrillCluster,
         keyspaces: [DrillCluster.Keyspace],
+        etcd: [EtcdKeyspaceStatus],
         keepsRunning: Bool
     ) {
         source = restored.source
@@ -26,6 +30,7 @@ struct DrillReport: Encodable {
         until = restored.until
         keys = keyspaces.reduce(0) { $0 + $1.keys }
         databases = keyspaces
+        etcdKeyspaces = etcd.isEmpty ? nil : etcd
         state = restored.state
         members = keepsRunning ? cluster.members : []
         passwordFile = keepsRunning && restored.hasUsers ? restored.folder.administrator : nil
@@ -34,9 +39,12 @@ struct DrillReport: Encodable {
     func show(_ output: OutputFormat) throws {
         guard case .table = output else { return try writeJSON(self) }
         write("restored \(source) to \(until), from the backup of \(backup) of cluster \(sourceCluster)\n")
-        if databases.isEmpty { write("no keys\n") }
+        if databases.isEmpty, etcdKeyspaces == nil { write("no keys\n") }
         for space in databases {
             write("database \(space.database): \(counted(Int(space.keys), "key")), \(space.expiring) with an expiry\n")
+        }
+        for space in etcdKeyspaces ?? [] {
+            write("etcd keyspace \(space.keyspace): \(counted(Int(space.keys), "key")), revision \(space.revision)\n")
         }
         write((state?.text ?? "the backup has no users or lasting settings") + "\n")
         if let state, state.users > 0, !state.loginRequired {

@@ -75,6 +75,7 @@ struct SnapshotDrillCommand: AsyncParsableCommand {
                     restored,
                     cluster,
                     keyspaces: try await cluster.keyspaces(),
+                    etcd: try await cluster.etcdKeyspaces(),
                     keepsRunning: !check
                 )
                 try report.show(choice.format)

@@ -124,7 +124,9 @@ final class RedisSocket {
         guard let session else { return piece }
         let plaintext: [UInt8]
         do { plaintext = try session.decrypt(piece) } catch {
-            throw hasAnswered ? lost("\(error)") : CtlFailure.cannotReach(endpoint, TLSSession.advice(for: error))
+            throw hasAnswered
+                ? lost("\(error)")
+                : CtlFailure.cannotReach(endpoint, SourceTLS.advice(for: error, plainScheme: "redis"))
         }
         // The next read reports a broken connection, after the caller has seen what the server said last.
         try? transmit(session.takeOutput())

@@ -1,4 +1,3 @@
-import ArgumentParser
 import NIOCore
 import NIOEmbedded
 import NIOSSL
@@ -9,37 +8,7 @@ struct RedisTLS: Sendable {
     /// The host in `--from`.
     private let givenHost: String
 
-    /// Loads the PEM files; without `authorityFile`, the system's authorities are trusted.
-    init(givenHost: String, authorityFile: String?, certificateFile: String?, keyFile: String?) throws {
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.minimumTLSVersion = .tlsv12
-        if let authorityFile { configuration.trustRoots = .certificates(try Self.certificates(in: authorityFile)) }
-        if let certificateFile {
-            configuration.certificateChain = try Self.certificates(in: certificateFile).map { .certificate($0) }
-            let file = keyFile ?? certificateFile
-            let bytes = Array(try givenText(file).utf8)
-            // Without a callback, the library would ask for a passphrase on the terminal.
-            let key = try? NIOSSLPrivateKey(bytes: bytes, format: .pem) { (answer: NIOSSLPassphraseSetter<[UInt8]>) in
-                answer([])
-            }
-            guard let key else {
-                throw ValidationError("\(file) has no unencrypted private key in PEM format; pass one with --from-key")
-            }
-            configuration.privateKey = .privateKey(key)
-        }
-        do { context = try NIOSSLContext(configuration: configuration) } catch {
-            throw ValidationError("cannot set up TLS: \(error); check that --from-key belongs to --from-cert")
-        }
-        self.givenHost = givenHost
-    }
-
-    private static func certificates(in file: String) throws -> [NIOSSLCertificate] {
-        let bytes = Array(try givenText(file).utf8)
-        guard let found = try? NIOSSLCertificate.fromPEMBytes(bytes), !found.isEmpty else {
-            throw ValidationError("\(file) has no certificate in PEM format")
-        }
-        return found
-    }
+    init(_ tls: SourceTLS, givenHost: String) { (context, self.givenHost) = (tls.context, givenHost) }
 
     /// Starts a handshake with the server `host`, which is connected at `peer`.
     ///
@@ -89,21 +58,5 @@ final class TLSSession {
         var output: [UInt8] = []
         while let piece = try channel.readOutbound(as: ByteBuffer.self) { output += Array(buffer: piece) }
         return output
-    }
-
-    /// Says why a handshake failed, and what to do.
-    static func advice(for error: any Error) -> String {
-        let text = "\(error)"
-        if text.contains("CERTIFICATE_VERIFY_FAILED") {
-            return "its certificate has expired or is from an untrusted CA; pass that CA's certificate with --from-ca"
-        }
-        if text.contains("failedToValidateHostname") {
-            return "its certificate is for another host; use a name or an address that the certificate has"
-        }
-        if text.contains("WRONG_VERSION_NUMBER") { return "this port does not use TLS; write redis:// in --from" }
-        if ["CERTIFICATE", "UNKNOWN_CA", "HANDSHAKE_FAILURE"].contains(where: { text.contains($0) }) {
-            return "it demands a client certificate that it trusts; pass one with --from-cert and --from-key"
-        }
-        return "the TLS handshake failed: \(text)"
     }
 }

@@ -1,0 +1,132 @@
+import KVEtcd
+
+/// Copies the state of an etcd at one revision into a keyspace.
+actor EtcdImport {
+    /// Runs a step in the keyspace, and returns the keyspace's revision.
+    typealias Target = @Sendable (EtcdImportStep) async throws -> Int64
+
+    struct Summary: Encodable, Equatable {
+        var keys = 0
+        var leases = 0
+        var bytes: UInt64 = 0
+        var sourceRevision: Int64 = 0
+        var sourceChanged = false
+        var revision: Int64 = 0
+    }
+
+    /// The size of a step, unless one key is larger.
+    private static let stepBytes = 1 << 20
+    private static let stepLeasesMax = 256
+    /// A key's own step needs room for its numbers too.
+    private static let keyAndValueBytesMax = EtcdLimits.commandBytesMax - 1_024
+    private static let leaseReadersMax = 8
+
+    /// Nil unless the import has finished.
+    private(set) var summary: Summary?
+    private(set) var hasBegun = false
+
+    private let source: EtcdSource
+    private let acceptsChanges: Bool
+    private let target: Target
+    private var done = Summary()
+    private var leases: Set<Int64> = []
+    private var line = ProgressLine()
+
+    init(_ source: EtcdSource, acceptsChanges: Bool, _ target: @escaping Target) {
+        (self.source, self.acceptsChanges, self.target) = (source, acceptsChanges, target)
+    }
+
+    func run() async throws {
+        defer { line.end() }
+        let (revision, keyCount) = try await source.state()
+        done.sourceRevision = revision
+        // The leases are listed after the revision is fixed, so a key's lease is either listed or has ended since.
+        let ids = try await source.leaseIDs()
+        _ = try await target(.begin)
+        hasBegun = true
+        try await copy(leases: ids)
+        var page = try await source.page(from: [0], at: revision)
+        while let start = page.next {
+            async let following = source.page(from: start, at: revision)
+            try await copy(page, of: keyCount)
+            page = try await following
+        }
+        try await copy(page, of: keyCount)
+        try note(latestRevision: await source.state().revision)
+        done.revision = try await target(.finish(sourceRevision: revision, keyCount: keyCount))
+        done.leases = leases.count
+        summary = done
+    }
+
+    private func note(latestRevision: Int64) throws {
+        guard latestRevision != done.sourceRevision else { return }
+        done.sourceChanged = true
+        guard !acceptsChanges else { return }
+        throw CtlFailure(
+            .notFound,
+            "source_changed",
+            "the source went from revision \(done.sourceRevision) to \(latestRevision) during the import; stop its writers."
+                + " If only leases are expiring, or later changes may be lost, pass --force"
+        )
+    }
+
+    private func copy(leases ids: [Int64]) async throws {
+        for first in stride(from: 0, to: ids.count, by: Self.stepLeasesMax) {
+            let found = try await read(leases: ids[first...].prefix(Self.stepLeasesMax))
+            _ = try await target(.add(leases: found, keys: []))
+            leases.formUnion(found.map(\.id))
+            line.show(share: Double(first) / Double(ids.count), "\(leases.count) of \(ids.count) leases")
+        }
+    }
+
+    private nonisolated func read(leases ids: ArraySlice<Int64>) async throws -> [EtcdImportStep.Lease] {
+        try await withThrowingTaskGroup(of: EtcdImportStep.Lease?.self) { [source] group in
+            var found: [EtcdImportStep.Lease] = []
+            for (number, id) in ids.enumerated() {
+                if number >= Self.leaseReadersMax, case let lease?? = try await group.next() { found.append(lease) }
+                group.addTask { try await source.lease(id) }
+            }
+            for try await case let lease? in group { found.append(lease) }
+            return found
+        }
+    }
+
+    private func copy(_ page: EtcdSource.Page, of total: Int64) async throws {
+        try note(latestRevision: page.latestRevision)
+        try page.keys.forEach(Self.checkSize)
+        var rest = page.keys[...]
+        while !rest.isEmpty {
+            var bytes = 0
+            let keys = rest.prefix { key in
+                guard bytes == 0 || bytes + key.byteCount <= Self.stepBytes else { return false }
+                bytes += key.byteCount
+                return true
+            }
+            // A lease that has ended at the source gets the shortest time, so that its keys soon go here too.
+            let ended = keys.map(\.put.lease).filter { $0 != 0 && leases.insert($0).inserted }
+                .map { EtcdImportStep.Lease(id: $0, seconds: EtcdLimits.leaseSeconds.lowerBound) }
+            _ = try await target(.add(leases: ended, keys: Array(keys)))
+            rest = rest.dropFirst(keys.count)
+            done.keys += keys.count
+            done.bytes += UInt64(bytes)
+            line.show(
+                share: Double(done.keys) / Double(max(1, total)),
+                "\(done.keys) of \(total) keys, \(sizeText(done.bytes))"
+            )
+        }
+    }
+
+    private static func checkSize(of key: EtcdImportStep.Key) throws {
+        guard key.put.key.count > EtcdLimits.keyBytesMax || key.byteCount > keyAndValueBytesMax else { return }
+        throw CtlFailure(
+            .error,
+            "too_large",
+            "the key that starts with '\(shownText(Array(key.put.key.prefix(200))))' is too large: a key can have"
+                + " \(EtcdLimits.keyBytesMax) bytes, and \(keyAndValueBytesMax) with its value; delete it at the source"
+        )
+    }
+}
+
+extension EtcdImportStep.Key {
+    var byteCount: Int { put.key.count + put.value.count }
+}
