@@ -5,7 +5,7 @@ from collections import defaultdict, deque
 from benchmark.figure import JSON
 from check_steps import CheckError
 from etcd_checks.client import Stream, revision_of
-from etcd_checks.differences import events_at_compacted_revision
+from etcd_checks.differences import comparable_events
 from etcd_checks.pair import Pair
 
 NO_PUT, NO_DELETE = 0, 1
@@ -90,8 +90,8 @@ class ComparedWatches:
     def finish(self) -> None:
         for watch, request in self.watches.items():
             last, compacted = self.write_last_event(request), self.pair.random.compacted
-            found = [events_at_compacted_revision(box.events_through(watch, last), compacted) for box in self.inboxes]
-            self.pair.compare("Watch", request, [{"events": events} for events in found])
+            found = [comparable_events(box.events_through(watch, last), compacted) for box in self.inboxes]
+            self.pair.compare("Watch", request, found)
             if not self.is_json:
                 self.send({"cancel_request": {"watch_id": watch}})
         for inbox in self.inboxes:
