@@ -310,8 +310,12 @@ let tree: [[Module]] = [
     folder(
         "Tests/Support",
         Module("CCallgrind", .c),
-        // A dictionary behind the service's interface, for the tests of the protocols.
-        Module("KVFakeService", .library, ["KVAdminModel", "KVBase", "KVCollections", "KVRequests", "KVService"]),
+        // A dictionary behind the service's interface, for the tests of the protocols; the model of etcd keyspaces.
+        Module(
+            "KVFakeService",
+            .library,
+            ["KVAdminModel", "KVBase", "KVCollections", "KVEtcd", "KVRequests", "KVService"]
+        ),
         // An object store in memory, whose calls fail on demand.
         Module("KVFakeObjectStore", .library, ["KVObjectStore"]),
         Module("KVLinearizability", .library),
@@ -363,6 +367,7 @@ let tree: [[Module]] = [
         Module("KVControllerTests", .test, ["KVBase", "KVController"]),
         Module("KVCtlTests", .test, ["KVBase", "KVClient", "KVEtcd", "KVRedisFormat", "kvctl", "ArgumentParser"]),
         Module("KVDigestTests", .test, ["KVDigest"]),
+        Module("KVEtcdTests", .test, ["KVBase", "KVEtcd", "KVFakeService", "KVRequests", "KVTestSupport"]),
         Module("KVEnvironmentTests", .test, ["KVEnvironment", "KVPosix", "KVSimulation"]),
         Module(
             "KVGRPCTests",
@@ -480,9 +485,9 @@ let tree: [[Module]] = [
             "KVClusterSimulation",
             .library,
             [
-                "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVLinearizability",
-                "KVNode", "KVRaft", "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation", "KVStorage",
-                "KVTransport", "Logging",
+                "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVEtcd", "KVFakeService",
+                "KVLinearizability", "KVNode", "KVRaft", "KVReplication", "KVRequests", "KVService", "KVShard",
+                "KVSimulation", "KVStorage", "KVTransport", "Logging",
             ]
         ),
         Module(
@@ -523,7 +528,7 @@ let tree: [[Module]] = [
                 "KVArchive",
                 "KVAccess", "KVSetup",
                 "KVAdminModel", "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment",
-                "KVObjectStore",
+                "KVEtcd", "KVObjectStore",
                 "KVFakeService", "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader",
                 "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService",
                 "KVShard", "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging",
@@ -593,7 +598,7 @@ let computing: Set<String> = [
     "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVController", "KVRequests", "KVService", "KVShard",
     "KVTransport", "KVReplication", "KVNode",
     "KVCollections", "KVPlacement", "KVScript", "KVStandalone", "KVSimulation", "KVLinearizability",
-    "KVClusterSimulation",
+    "KVClusterSimulation", "KVEtcd",
     "KVRedisFormat",
 ]
 

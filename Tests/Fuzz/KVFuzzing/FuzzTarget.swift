@@ -12,7 +12,7 @@ package struct FuzzTarget: Sendable {
     package static let all: [FuzzTarget] =
         StorageTargets.all + LogTargets.all + RecordTargets.all + NetworkTargets.all + HTTPTargets.all
         + SessionTargets.all + ScriptTargets.all + CallTargets.all + RedisFormatTargets.all + CollectionTargets.all
-        + ExecutorTargets.all + ChangeFeedTargets.all + HistoryTargets.all + RoundTargets.all
+        + ExecutorTargets.all + ChangeFeedTargets.all + HistoryTargets.all + RoundTargets.all + KeyspaceTargets.all
         + ACLTargets.all + ConsoleTargets.all + SetupTargets.all + ObjectStoreTargets.all
         + ArchiveTargets.all + EvictionTargets.all + ClusterStateTargets.all + UsageTargets.all
 

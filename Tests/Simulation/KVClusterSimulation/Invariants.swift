@@ -82,7 +82,7 @@ struct Invariants {
     /// Checks the quarantines, leaders and served shards of all running nodes.
     mutating func inspect(_ cluster: SimulatedCluster) {
         let options = cluster.options
-        if violation == nil, options.race == nil { violation = cluster.rounds?.violation }
+        if violation == nil, options.race == nil { violation = cluster.rounds?.violation ?? cluster.etcd?.violation }
         for host in cluster.live {
             let isDiskAtFault = !options.faults.isDisjoint(with: .disk)
             // Quarantines for disk damage or for a missed shard move are expected. Divergence between replicas is a

@@ -150,6 +150,33 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// A leader takes a follower that has accepted sleep for responsive.
     case countsSleepAsAnswer = "counts-sleep-as-answer"
 
+    /// Each key of a transaction takes a revision of its own.
+    case revisionPerKey = "revision-per-key"
+    /// A transaction that changes nothing takes a revision.
+    case emptyWriteTakesRevision = "empty-write-takes-revision"
+    /// A range does not see the earlier writes of its log entry.
+    case rangeMissesStagedRows = "range-misses-staged-rows"
+    /// A read in the past counts the present keys beyond its limit.
+    case countIgnoresRevision = "count-ignores-revision"
+    /// A request for progress is answered before the watches have their events.
+    case progressOvertakesEvents = "progress-overtakes-events"
+    /// A watch with a future start revision gets earlier events.
+    case futureWatchStartsEarly = "future-watch-starts-early"
+    /// The changes at the compacted revision are collected too.
+    case collectsCompactedRevision = "collects-compacted-revision"
+    /// A watch continues after compacted events, instead of ending.
+    case watchSkipsCompacted = "watch-skips-compacted"
+    /// An expiry ends a lease even if a renewal was logged before it.
+    case expiresRenewedLease = "expires-renewed-lease"
+    /// Lease timers follow the logged time, which can jump.
+    case leaseByLoggedTime = "lease-by-logged-time"
+    /// A key stays attached to the lease that a put has replaced.
+    case putKeepsOldLease = "put-keeps-old-lease"
+    /// A serializable read uses a replica that lacks a write which the same node has acknowledged.
+    case staleReadMissesOwnWrite = "stale-read-misses-own-write"
+    /// A recovered keyspace repeats revisions that clients have seen.
+    case recoveryKeepsRevision = "recovery-keeps-revision"
+
     /// Enables the bug, and the faults needed to expose it.
     package func plant(in options: inout SimulationOptions) {
         switch self {
@@ -259,6 +286,19 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .splitsWithinRequest: options.plant(.splitsWithinRequest, around: .joinedWrites)
         case .sleepsThroughDeath: options.plant(.sleepsThroughDeath, during: .frozenLeader)
         case .countsSleepAsAnswer: options.plant(.countsSleepAsAnswer, during: .lostReplicas)
+        case .revisionPerKey: options.plant(.revisionPerKey, for: .transactions)
+        case .emptyWriteTakesRevision: options.plant(.emptyWriteTakesRevision, for: .transactions)
+        case .rangeMissesStagedRows: options.plant(.rangeMissesStagedRows, for: .transactions)
+        case .countIgnoresRevision: options.plant(.countIgnoresRevision, for: .transactions)
+        case .progressOvertakesEvents: options.plant(.progressOvertakesEvents, for: .watches)
+        case .futureWatchStartsEarly: options.plant(.futureWatchStartsEarly, for: .watches)
+        case .collectsCompactedRevision: options.plant(.collectsCompactedRevision, for: .collection)
+        case .watchSkipsCompacted: options.plant(.watchSkipsCompacted, for: .watches)
+        case .expiresRenewedLease: options.plant(.expiresRenewedLease, for: .leases)
+        case .leaseByLoggedTime: options.plant(.leaseByLoggedTime, for: .leases)
+        case .putKeepsOldLease: options.plant(.putKeepsOldLease, for: .collection)
+        case .staleReadMissesOwnWrite: options.plant(.staleReadMissesOwnWrite, for: .laggingReplica)
+        case .recoveryKeepsRevision: options.plant(.recoveryKeepsRevision, for: .recovery)
         }
     }
 }
@@ -279,6 +319,12 @@ extension SimulationOptions {
     fileprivate mutating func plant(_ bug: PlantedBugs, during race: SleepRace) {
         bugs.insert(bug)
         sleepRace = sleepRace ?? race
+    }
+
+    /// If the run uses random etcd clients, they must find the bug instead of the scenario.
+    fileprivate mutating func plant(_ bug: PlantedBugs, for scenario: EtcdScenario) {
+        bugs.insert(bug)
+        if !etcd { etcdScenario = etcdScenario ?? scenario }
     }
 
     fileprivate mutating func plantWithPlacement(_ bug: PlantedBugs) {

@@ -51,6 +51,8 @@ final class SimulatedCluster: @unchecked Sendable {
     let rounds: RoundLedger?
     /// Follows the logged evictions, if the options ask for the `eviction` workload.
     let evictions: EvictionLedger?
+    /// Follows one keyspace, if the options ask for the `etcd` workload.
+    let etcd: EtcdLedger?
     /// Called for every entry that a node applies.
     var onApply: (NodeID, GroupID, AppliedEntry) -> Void
     /// Called after a node has opened its data, before it takes part in the cluster.
@@ -82,6 +84,8 @@ final class SimulatedCluster: @unchecked Sendable {
         }
         let randomness = world.randomness.split()
         self.randomness = randomness
+        let hasFastClocks = options.faults.contains(.clock)
+        etcd = options.etcd ? EtcdLedger(keyspace: randomness.below(2), world, hasFastClocks: hasFastClocks) : nil
         let founders = (1...options.nodes).map { NodeID(UInt64($0)) }
         let spares = options.faults.isDisjoint(with: [.membership, .placement]) ? 0 : options.spareNodes
         let ids = (1...(options.nodes + spares)).map { NodeID(UInt64($0)) }
@@ -130,9 +134,11 @@ final class SimulatedCluster: @unchecked Sendable {
         settings.loopWorkMin = 1
         if options.usesLoops { (settings.sleepingGroupsMin, settings.group.ticksBeforeSleep) = (1, 5) }
         settings.group.asksQuickestForReads = options.usesLoops
-        if options.faults.contains(.moves), !options.collections, !options.changes, !options.eviction, !options.splits {
-            settings.featureLevel = 2
-        }
+        (settings.etcdLimits.fragmentBytes, settings.etcdLimits.unreadBytesMax) = (200, 512)
+        let needsLevel = options.collections || options.changes || options.eviction || options.splits || options.etcd
+        if options.faults.contains(.moves), !needsLevel { settings.featureLevel = 2 }
+        // A wiped member could never confirm a higher level.
+        if options.etcd, options.faults.contains(.wipe) { settings.usualFeatureLevel = UInt32(FeatureLevel.etcd) }
         if options.transactions {
             (settings.group.atomicLimits.entryBytesMax, settings.group.atomicLimits.partBytes) = (600, 100)
         }
@@ -310,9 +316,12 @@ final class SimulatedCluster: @unchecked Sendable {
                 log: logger(of: host)
             )
             let apply = onApply
-            node.onApply = { [rounds, evictions] group, entry, _ in
+            node.onApply = { [rounds, evictions, etcd] group, entry, payload in
                 apply(host.id, group, entry)
                 evictions?.applied(entry, in: group)
+                if let etcd, let replica = host.node?.hostedReplica(of: group) {
+                    etcd.applied(entry, payload, by: replica)
+                }
                 if let rounds, let replica = host.node?.hostedReplica(of: group) {
                     rounds.applied(entry, by: replica, on: host)
                 }

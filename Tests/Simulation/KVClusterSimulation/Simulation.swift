@@ -18,6 +18,7 @@ package enum Simulation {
         if let race = options.race { return try race.run(seed: seed, options) }
         if let race = options.splitRace { return try race.run(seed: seed, options) }
         if let race = options.sleepRace { return try race.run(seed: seed, options) }
+        if let scenario = options.etcdScenario { return try scenario.run(seed: seed, options) }
         if options.checksAtomicity { return try AtomicityRun(seed: seed, options).run() }
         if options.upgrades { return try CollectionUpgradeRun(seed: seed, options).run() }
         if options.faults.contains(.placement) { return try PlacementRun(seed: seed, options).run() }

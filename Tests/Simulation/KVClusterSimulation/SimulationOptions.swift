@@ -61,11 +61,13 @@ package struct SimulationOptions: Sendable {
         if let race { return "--race \(race.rawValue)" }
         if let splitRace { return "--split-race \(splitRace.rawValue)" }
         if let sleepRace { return "--sleep-race \(sleepRace.rawValue)" }
-        return faultArguments
-            + (transactions
-                ? " --transactions" : applications ? " --applications" : collections ? " --collections" : "")
-            + (changes ? " --changes" : "") + (eviction ? " --eviction" : "") + (usesLoops ? " --loops" : "")
-            + (splits ? " --splits" : "")
+        if let etcdScenario { return "--etcd-scenario \(etcdScenario.rawValue)" }
+        let types =
+            transactions ? " --transactions" : applications ? " --applications" : collections ? " --collections" : ""
+        let flags = [
+            (changes, "changes"), (eviction, "eviction"), (usesLoops, "loops"), (splits, "splits"), (etcd, "etcd"),
+        ]
+        return faultArguments + types + flags.filter(\.0).map { " --\($0.1)" }.joined()
     }
 
     private var faultArguments: String {
@@ -104,6 +106,9 @@ package struct SimulationOptions: Sendable {
         clients = min(clients, 3)
     }
 
+    /// Adds the clients of `EtcdWorkload`; fewer other clients make a run last until leases expire.
+    package mutating func useEtcd() { (etcd, clients) = (true, min(clients, 3)) }
+
     /// The number of founding nodes; `PlacementRun` chooses its own, up to 12.
     package var nodes = 3
     /// The number of extra hosts that may join if `membership` or `placement` is on.
@@ -128,6 +133,9 @@ package struct SimulationOptions: Sendable {
     package var race: TransactionRace?
     package var splitRace: SplitRace?
     package var sleepRace: SleepRace?
+    package var etcdScenario: EtcdScenario?
+    /// Whether clients use an etcd keyspace.
+    package private(set) var etcd = false
     /// Whether an administrator splits shards throughout the run.
     package var splits = false
     /// Whether the change stream is on, with consumers that follow it.

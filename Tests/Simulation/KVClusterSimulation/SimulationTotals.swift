@@ -94,6 +94,7 @@ package struct SimulationTotals: Sendable {
     var rounds: [RoundCount: Int] = [:]
     var changes: [ChangeCount: Int] = [:]
     var eviction: [EvictionCount: Int] = [:]
+    var etcd: [EtcdCount: Int] = [:]
 
     package init() {}
 
@@ -156,6 +157,7 @@ package struct SimulationTotals: Sendable {
         applications.merge(other.applications, uniquingKeysWith: +)
         rounds.merge(other.rounds, uniquingKeysWith: +)
         changes.merge(other.changes, uniquingKeysWith: +)
+        etcd.merge(other.etcd, uniquingKeysWith: +)
         eviction.merge(other.eviction, uniquingKeysWith: +)
     }
 
@@ -170,6 +172,9 @@ package struct SimulationTotals: Sendable {
     package var missingOfChanges: [String] {
         ChangeCount.allCases.filter { changes[$0, default: 0] == 0 }.map(\.rawValue)
     }
+
+    /// The expected events that never happened in runs with an etcd keyspace.
+    package var missingOfEtcd: [String] { EtcdCount.allCases.filter { etcd[$0, default: 0] == 0 }.map(\.rawValue) }
 
     /// The expected events that never happened in runs with eviction.
     package var missingOfEviction: [String] {
@@ -271,6 +276,7 @@ package struct SimulationTotals: Sendable {
             ("nodes started anew after they stopped", restarts), ("nodes with a damaged log", refusals),
         ].map { "\($0.0): \($0.1)" }.joined(separator: "\n")
             + rows(placement) + rows(collections) + rows(applications) + rows(rounds) + rows(changes) + rows(eviction)
+            + rows(etcd)
     }
 
     private func rows<Event: CaseIterable & RawRepresentable<String>>(_ counts: [Event: Int]) -> String {

@@ -10,6 +10,7 @@ struct Workload {
     private(set) var applications: ApplicationWorkload?
     private(set) var changes: ChangeWorkload?
     private var eviction: EvictionWorkload?
+    private var etcd: EtcdWorkload?
 
     /// Starts the clients; they pass each broken invariant to `report`.
     mutating func begin(_ cluster: SimulatedCluster, report: @escaping (String, String) -> Void) {
@@ -31,6 +32,7 @@ struct Workload {
         if options.applications { applications = ApplicationWorkload(cluster, report: report) }
         if options.changes { changes = ChangeWorkload(cluster, report: report) }
         if let ledger = cluster.evictions { eviction = EvictionWorkload(cluster, ledger, report: report) }
+        if let ledger = cluster.etcd { etcd = EtcdWorkload(cluster, ledger, report: report) }
     }
 
     /// Stops new requests; open requests still get their answers.
@@ -40,6 +42,7 @@ struct Workload {
         applications?.caller.isStopped = true
         changes?.caller.isStopped = true
         eviction?.end()
+        etcd?.caller.isStopped = true
     }
 
     /// How many operations have ended, with any outcome.
@@ -57,7 +60,7 @@ struct Workload {
     ///
     /// The caller must wait for the cluster to settle after each check.
     var audits: [(_ hosts: @escaping () -> [SimulatedCluster.Host], _ wait: ApplicationWorkload.Wait) throws -> Void] {
-        [applications?.audit, eviction?.audit, changes?.audit].compactMap { $0 }
+        [etcd?.audit, applications?.audit, eviction?.audit, changes?.audit].compactMap { $0 }
     }
 
     func checkHistory() throws {
@@ -81,6 +84,7 @@ struct Workload {
         totals.rounds = applications?.caller.cluster.rounds?.counts ?? [:]
         totals.changes = changes?.counts ?? [:]
         totals.eviction = eviction?.counts ?? [:]
+        totals.etcd = etcd?.ledger.counts ?? [:]
         return totals
     }
 }

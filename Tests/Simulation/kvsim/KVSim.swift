@@ -75,6 +75,12 @@ struct KVSim: ParsableCommand {
     @Flag(help: "Overfill caches next to protected data while their rules change. Combine it with any scenario.")
     var eviction = false
 
+    @Flag(help: "Use an etcd keyspace, with transactions, watches and leases. Combine it with any scenario.")
+    var etcd = false
+
+    @Option(help: "Run one fixed sequence of steps in an etcd keyspace, without random faults.")
+    var etcdScenario: EtcdScenario?
+
     @Flag(help: "Run groups on two loops, and read blocks from the page cache. Combine it with any scenario.")
     var loops = false
 
@@ -124,6 +130,9 @@ struct KVSim: ParsableCommand {
         if isRace, splits || hasOtherScenario || placement || transactions || eviction || upgrade || atomicity {
             throw ValidationError("a race makes its own faults; leave out the other scenarios")
         }
+        if etcd, upgrade || atomicity || isRace {
+            throw ValidationError("--etcd needs random faults; leave out --upgrade, --atomicity and fixed sequences")
+        }
         if transactions, upgrade || atomicity || nodes < 2 {
             throw ValidationError("--transactions needs at least two nodes, and excludes --upgrade and --atomicity")
         }
@@ -136,7 +145,7 @@ struct KVSim: ParsableCommand {
     /// Whether each seed chooses its own scenario.
     private var isVaried: Bool { !(hasOtherScenario || placement || upgrade || atomicity || isRace || bug != nil) }
 
-    private var isRace: Bool { race != nil || splitRace != nil || sleepRace != nil }
+    private var isRace: Bool { race != nil || splitRace != nil || sleepRace != nil || etcdScenario != nil }
 
     private var hasOtherScenario: Bool { usual || wipe || membership || moves || stuckDisk || leases || disk || kept }
 
@@ -166,7 +175,8 @@ struct KVSim: ParsableCommand {
         if applications { options.useApplications() }
         if transactions { options.useTransactions() }
         if eviction { options.useEviction() }
-        (options.race, options.sleepRace) = (race, sleepRace)
+        if etcd { options.useEtcd() }
+        (options.race, options.sleepRace, options.etcdScenario) = (race, sleepRace, etcdScenario)
         (options.splits, options.splitRace) = (splits, splitRace)
         options.changes = changes
         options.usesLoops = loops
@@ -227,6 +237,7 @@ struct KVSim: ParsableCommand {
         if splits, totals.splits == 0 { missing.append("shard split") }
         if changes { missing += totals.missingOfChanges }
         if eviction { missing += totals.missingOfEviction }
+        if etcd { missing += totals.missingOfEtcd }
         if !missing.isEmpty, seeds >= (isVaried || placement ? 240 : 20) {
             print("these events never happened, so they were not tested: \(missing.joined(separator: ", "))")
             throw ExitCode(1)
@@ -237,4 +248,5 @@ struct KVSim: ParsableCommand {
 extension TransactionRace: ExpressibleByArgument {}
 extension SplitRace: ExpressibleByArgument {}
 extension SleepRace: ExpressibleByArgument {}
+extension EtcdScenario: ExpressibleByArgument {}
 extension PlantedBug: ExpressibleByArgument {}

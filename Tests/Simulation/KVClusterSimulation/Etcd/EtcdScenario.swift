@@ -1,0 +1,28 @@
+/// A fixed sequence of steps in an etcd keyspace; the seed only varies the timing.
+///
+/// The method of `EtcdStage` with the scenario's name describes it.
+package enum EtcdScenario: String, CaseIterable, Sendable {
+    case transactions, watches, collection, leases, failover, travel, recovery, upgrade, retention
+    case laggingReplica = "lagging-replica"
+    case stalledClients = "stalled-clients"
+
+    func run(seed: UInt64, _ options: SimulationOptions) throws -> SimulationTotals {
+        let stage = try EtcdStage(self, seed: seed, options)
+        switch self {
+        case .transactions: try stage.transactions()
+        case .watches: try stage.watches()
+        case .collection: try stage.collection()
+        case .leases: try stage.leases()
+        case .failover: try stage.failover()
+        case .travel: try stage.travel()
+        case .recovery: try stage.recovery()
+        case .upgrade: try stage.upgrade()
+        case .retention: try stage.retention()
+        case .laggingReplica: try stage.laggingReplica()
+        case .stalledClients: try stage.stalledClients()
+        }
+        var totals = SimulationTotals()
+        (totals.runs, totals.etcd) = (1, stage.ledger.counts)
+        return totals
+    }
+}
