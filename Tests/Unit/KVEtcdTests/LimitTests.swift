@@ -56,6 +56,12 @@ import Testing
         }
     }
 
+    @Test func `each level of nesting counts its response as work`() throws {
+        try store.write(.set("a", filler(1 << 20)))
+        let step = (0..<65).reduce(EtcdStep.list()) { inner, _ in .all([inner]) }
+        #expect(try store.refusal(of: .step(step)) == .responseTooLarge)
+    }
+
     @Test func `empty ranges count as work`() throws {
         try store.withEntry { writer in
             _ = try writer.apply(.step(.all([EtcdStep](repeating: .remove("a", to: "b"), count: 16_000))))

@@ -114,6 +114,8 @@ struct StepRun {
             case .delete: (3, view.state.revision)
             case .transaction: (4, 0)
             }
+        // Each level of nesting copies the response again.
+        if case .transaction = choice.step { try view.charge(response.count) }
         header.append(field: 3, revision)
         response.append(field: 1, bytes: header)
         wrapped.append(field: field, bytes: response)
