@@ -14,7 +14,7 @@ import time
 import urllib.request
 
 from http2_frames import (ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, PREFACE, RST, SETTINGS,
-                          WINDOW, call_headers, field, frame, message)
+                          call_headers, field, frame, message)
 
 PORT, HTTP_PORT = int(sys.argv[1]), int(sys.argv[2])
 SECONDS = 60

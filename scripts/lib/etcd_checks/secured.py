@@ -34,7 +34,7 @@ class SecuredCluster:
     def kvctl(self, *words: str) -> None:
         user, password = self.administrator.split(":")
         with mock.patch.dict(os.environ, KVCTL_USER=user, KVCTL_PASSWORD=password):
-            self.cluster.kvctl(*words, standard_input=self.password)
+            self.cluster.kvctl(*words, "--timeout", "1m", standard_input=self.password)
 
     def command(self, *words: str | Path) -> list[str | Path]:
         endpoints = ",".join(f"https://127.0.0.1:{node.etcd}" for node in self.cluster.nodes)

@@ -51,7 +51,9 @@ class Trial(Testbed):
         self.loops: list[Future[None]] = []
 
     def kv(self, nodes: int = 3, settings: Mapping[str, str] | None = None) -> LocalCluster:
-        return self.cluster(settings or {}, nodes=nodes, has_etcd=True)
+        # A single node is never killed, so only an overloaded machine could make its requests time out.
+        patience = {"request.timeout": "100s", "request.leader_wait": "1m"} if nodes == 1 else {}
+        return self.cluster({**patience, **(settings or {})}, nodes=nodes, has_etcd=True)
 
     def single_etcd(self) -> int:
         """Starts an etcd of one member, and returns its port."""
