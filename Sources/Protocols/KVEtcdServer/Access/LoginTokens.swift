@@ -8,7 +8,7 @@ import Synchronization
 
 /// Signs and verifies the tokens of `Authenticate`, which every node accepts; thread-safe.
 ///
-/// A token is `user:credential version:expiry:HMAC`. The first login stores the random key in a record of group 0, which
+/// A token is `user:credential version:expiry:HMAC`. The first login stores the key in a record of group 0, which
 /// backups omit.
 final class LoginTokens: Sendable {
     /// etcd extends a token with each use, and some clients never log in again.

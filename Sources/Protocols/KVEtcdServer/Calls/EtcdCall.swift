@@ -28,7 +28,7 @@ extension LastingCall {
 
 /// One call: it identifies the caller, hands requests to the method, and runs commands with the caller's permissions.
 ///
-/// Input is always consumed immediately and charged to a budget. Pausing would let each of a connection's 10,000 streams
+/// Input is consumed immediately and charged to a budget. Pausing would let each of a connection's 10,000 streams
 /// buffer a whole window.
 ///
 /// SENDABLE: used only on the connection's event loop, except for `onLoop`.
@@ -121,7 +121,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
     /// Runs `body` unless the call has ended; an error ends the call.
     func attempt(_ body: () throws -> Void) {
         guard !hasEnded else { return }
-        do { try body() } catch { finish(EtcdError(error)) }
+        do { try body() } catch { finish(method.status(for: error)) }
     }
 
     /// Runs `job` on the call's event loop; any thread may call this.

@@ -1,3 +1,4 @@
+import KVEtcd
 import NIOCore
 import SwiftProtobuf
 
@@ -38,6 +39,12 @@ final class EtcdMethod: Sendable {
     var number: Int { Int(bitPattern: ObjectIdentifier(self)) }
     var isUnary: Bool { if case .unary = shape { true } else { false } }
     var isDuplex: Bool { if case .duplex = shape { true } else { false } }
+
+    /// The status for an error; etcd's services Lock and Election keep a refusal's text, but not its code.
+    func status(for error: any Error) -> EtcdError {
+        guard case EtcdFailure.refused(let refusal) = error, path.hasPrefix("/v3") else { return EtcdError(error) }
+        return EtcdError(.unknown, refusal.message)
+    }
 
     static let byPath = Dictionary(uniqueKeysWithValues: all.map { ($0.path, $0) })
     static let byGatewayPath = Dictionary(

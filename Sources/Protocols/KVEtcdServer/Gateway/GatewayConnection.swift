@@ -32,16 +32,25 @@ final class GatewayConnection: ChannelInboundHandler, TimedConnection, @unchecke
 
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
 
-    func handlerRemoved(context: ChannelHandlerContext) {
-        self.context = nil
-        call.take()?.connectionClosed()
+    func handlerRemoved(context: ChannelHandlerContext) { detach() }
+
+    /// NIO has answered a malformed request, and would trap on a second response.
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        detach()
+        context.flush()
+        context.close(promise: nil)
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+    private func detach() {
+        context = nil
+        client.server.limits.unread.remove(exchange(&unreadBytes, with: 0))
+        call.take()?.connectionClosed()
+    }
 
     // MARK: Requests
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard self.context != nil else { return }
         switch Self.unwrapInboundIn(data) {
         case .head(let head):
             (request, isInBody, hasSentHead) = (head, true, false)
@@ -110,6 +119,7 @@ final class GatewayConnection: ChannelInboundHandler, TimedConnection, @unchecke
         unreadBytes += size
         _ = client.server.limits.unread.add(size)
         write(.body(.byteBuffer(request.method == .HEAD ? ByteBuffer() : body))) { [self] in
+            guard context != nil else { return }
             client.server.limits.unread.remove(size)
             (unreadBytes, movedAt) = (unreadBytes - size, .now())
             if call?.unreadBytes == 0 { call?.handler?.outputDrained() }

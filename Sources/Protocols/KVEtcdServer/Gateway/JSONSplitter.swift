@@ -33,13 +33,13 @@ struct JSONSplitter {
             }
             guard first == UInt8(ascii: "{") else { throw EtcdError.invalidJSON("expected an object") }
         }
-        for byte in buffer.readableBytesView.dropFirst(scannedBytes) {
-            try scan(byte)
-            guard depth == 0 else { continue }
-            objectCount = 0
-            return buffer.readBytes(length: exchange(&scannedBytes, with: 0))
+        let arrived = buffer
+        try arrived.withUnsafeReadableBytes { bytes in
+            while scannedBytes < bytes.count, depth > 0 || scannedBytes == 0 { try scan(bytes[scannedBytes]) }
         }
-        return nil
+        guard depth == 0 else { return nil }
+        objectCount = 0
+        return buffer.readBytes(length: exchange(&scannedBytes, with: 0))
     }
 
     private mutating func scan(_ byte: UInt8) throws {

@@ -42,6 +42,8 @@ final class Contender: LastingCall, @unchecked Sendable {
     private let value: Data?
     private let response: Response
     private var entry = QueueEntry(key: [], lease: 0, createRevision: 0)
+    /// The revision at which the value was written, which a campaign's response reports, as in etcd.
+    private var valueRevision: Int64 = 0
     private var owesDeletion = false
     private var isGivingUp = false
     private var waiter: ChangeWaiter?
@@ -74,8 +76,12 @@ final class Contender: LastingCall, @unchecked Sendable {
         try run(entry.ifUnchanged(entry.put(value ?? Data()), else: [read])) { [self] answer, reply in
             let existing = answer.responses.first?.responseRange.kvs.first
             (entry.createRevision, owesDeletion) = (existing?.createRevision ?? reply.revision, answer.succeeded)
+            valueRevision = reply.revision
             guard let value, let existing, existing.value != value else { return try look() }
-            try run(entry.ifUnchanged(entry.put(value))) { [self] _, _ in try look() }
+            try run(entry.ifUnchanged(entry.put(value))) { [self] _, reply in
+                valueRevision = reply.revision
+                try look()
+            }
         }
     }
 
@@ -89,7 +95,9 @@ final class Contender: LastingCall, @unchecked Sendable {
             guard answer.succeeded else { throw Self.expired }
             guard let previous = answer.responses.first?.responseRange.kvs.first else {
                 owesDeletion = false
-                return try call.send(response(entry), at: reply)
+                var header = reply
+                if value != nil { header.revision = valueRevision }
+                return try call.send(response(entry), at: header)
             }
             var watch = EtcdWatch(EtcdKeyRange(Array(previous.key)), from: reply.revision + 1)
             watch.omitsPuts = true
@@ -121,7 +129,7 @@ final class Contender: LastingCall, @unchecked Sendable {
     private func giveUp(_ error: any Error) {
         isGivingUp = true
         waiter.take()?.callEnded()
-        guard exchange(&owesDeletion, with: false) else { return call.finish(EtcdError(error)) }
+        guard exchange(&owesDeletion, with: false) else { return call.attempt { throw error } }
         call.server.keyspace.run(entry.deletion, completion: call.resuming { _ in throw error })
     }
 }

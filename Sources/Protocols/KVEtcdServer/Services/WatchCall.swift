@@ -10,8 +10,6 @@ import KVService
 ///
 /// SENDABLE: used only on the call's event loop; the methods of the sink switch to it.
 final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
-    /// Reading is reported in steps of this size, which is far below the size at which events pause.
-    private static let reportBytes = 64 << 10
     /// About the memory that an unread response takes in addition to its bytes.
     private static let responseBytes = 256
     private static let denial = "rpc error: code = PermissionDenied desc = \(EtcdError.denied.message)"
@@ -50,7 +48,7 @@ final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
 
     func outputDrained() {
         call.release(exchange(&unreadAnswerCount, with: 0) * Self.responseBytes)
-        if unreportedBytes >= Self.reportBytes { stream?.clientRead(bytes: exchange(&unreportedBytes, with: 0)) }
+        if unreportedBytes > 0 { stream?.clientRead(bytes: exchange(&unreportedBytes, with: 0)) }
     }
 
     func callEnded() { stream.take()?.close() }
