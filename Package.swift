@@ -370,6 +370,15 @@ let tree: [[Module]] = [
         Module("KVEtcdTests", .test, ["KVBase", "KVEtcd", "KVFakeService", "KVRequests", "KVTestSupport"]),
         Module("KVEnvironmentTests", .test, ["KVEnvironment", "KVPosix", "KVSimulation"]),
         Module(
+            "KVEtcdServerTests",
+            .test,
+            [
+                "KVAccess", "KVBase", "KVEtcd", "KVEtcdServer", "KVFakeService", "KVGRPC", "KVRequests", "KVService",
+                "KVTelemetry", "KVTestSupport", "Logging", "NIOCore", "NIOEmbedded", "NIOHPACK", "NIOHTTP2",
+                "SwiftProtobuf",
+            ]
+        ),
+        Module(
             "KVGRPCTests",
             .test,
             [

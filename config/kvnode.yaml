@@ -198,6 +198,42 @@ grpc:
   # Takes a duration from 100ms to 1h. Environment: KVNODE_GRPC_WRITE_TIMEOUT. Live.
   write_timeout: 60s
 
+# The listener for etcd's v3 API: docs/use/etcd.md. It uses the timeouts of grpc.
+etcd:
+  # The address to listen on, for both gRPC and JSON. Port 0 picks a free port.
+  # Takes host:port. Environment: KVNODE_ETCD_LISTEN.
+  # Default: The listener is off.
+  # listen: "kv1.example.net:2379"
+  # The address given to clients, if it differs from the listen address.
+  # Takes host:port. Environment: KVNODE_ETCD_ADVERTISE.
+  # Default: The same as etcd.listen.
+  # advertise: "kv1.example.net:2379"
+  # The keyspace to serve. Each has its own keys and revisions. It must be less than cluster.shards.
+  # Takes a number from 0 to 1023. Environment: KVNODE_ETCD_KEYSPACE.
+  keyspace: 0
+  # Enables TLS. Requires tls.certificate and tls.key.
+  # Takes true or false. Environment: KVNODE_ETCD_TLS.
+  tls: false
+  # The PEM file with the CA certificates that verify clients. Every client then needs a certificate, whose
+  # common name selects a user. Do not use the CA of tls.ca.
+  # Takes text of 1 to 4096 bytes. Environment: KVNODE_ETCD_CLIENT_CA.
+  # Default: Clients need no certificate.
+  # client_ca: "/etc/kv/etcd-clients.pem"
+  # How long old versions are kept. With 0ms, they stay until a client compacts them, as Kubernetes does. Use
+  # the same value on all nodes.
+  # Takes a duration from 0ms to 8760h. Environment: KVNODE_ETCD_RETENTION.
+  retention: 0ms
+  # The maximum size of a write, like etcd's --max-request-bytes.
+  # Takes a size from 1KiB to 10MiB. Environment: KVNODE_ETCD_REQUEST_BYTES.
+  request_bytes: 1536KiB
+  # The maximum number of comparisons, or of operations in one branch, like etcd's --max-txn-ops.
+  # Takes a number from 2 to 16384. Environment: KVNODE_ETCD_TRANSACTION_OPERATIONS.
+  transaction_operations: 128
+  # The maximum size of a range's response. If a sixth of memory.limit is less, that applies. The JSON gateway
+  # allows a quarter of the result.
+  # Takes a size from 16MiB to 256MiB. Environment: KVNODE_ETCD_RESPONSE_BYTES.
+  response_bytes: 256MiB
+
 # The listener for other nodes, and the connections to them.
 peer:
   # The address to listen on. Port 0 picks a free port.

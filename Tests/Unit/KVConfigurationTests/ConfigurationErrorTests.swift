@@ -22,7 +22,7 @@ struct ConfigurationErrorTests {
         Case(
             least + "election_timeout: 5s",
             "f.yaml:2:1: unknown key \"election_timeout\"; expected one of insecure, node, cluster, placement, resp, "
-                + "resp_cluster, resp_sentinel, http, grpc, peer, tls, auth, raft, log, memory, storage, limits, request, threads, logging, metrics, alarms; nearest: raft.election_timeout"
+                + "resp_cluster, resp_sentinel, http, grpc, etcd, peer, tls, auth, raft, log, memory, storage, limits, request, threads, logging, metrics, alarms; nearest: raft.election_timeout"
         ),
         Case(
             least + "resp_sentinel:\n  master_name: my master",

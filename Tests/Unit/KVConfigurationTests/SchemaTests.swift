@@ -26,6 +26,15 @@ struct SchemaTests {
         #expect(setting.documentation.hasSuffix("."))
     }
 
+    @Test(arguments: [
+        ("KEYSPACE", "16", "less than cluster.shards, 16"), ("CLIENT_CA", "ca.pem", "etcd.tls to be true too"),
+        ("LISTEN", "10.0.0.1:2379", "but etcd.tls is off"),
+    ]) func `the etcd listener's contradictions are refused`(_ name: String, _ value: String, _ text: String) {
+        let environment = ["KVNODE_NODE_ID": "1", "KVNODE_NODE_DATA_DIR": "data", "KVNODE_ETCD_\(name)": value]
+        let error = #expect(throws: (any Error).self) { try ConfigurationLoader.load(.init(environment: environment)) }
+        #expect(String(describing: error).contains(text))
+    }
+
     /// Counts the settable fields of a configuration, recursively.
     private func leafCount(_ value: Any) -> Int {
         Mirror(reflecting: value).children.reduce(0) { count, child in

@@ -1,10 +1,11 @@
 import Foundation
-import KVTLS
 import Logging
 import NIOCore
 import NIOPosix
 import NIOSSL
 import Testing
+
+@testable import KVTLS
 
 private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
@@ -93,6 +94,26 @@ struct TLSContextsTests {
         #expect(try await call(server) { try two.secureDialedPeer($0, "127.0.0.1") } == "hello")
         #expect(try await call(server) { try two.secureDialedPeer($0, "localhost") } == "hello")
         try await server.close()
+    }
+
+    @Test func `an etcd client needs a certificate of the clients' CA, which must not be the nodes' CA`() async throws {
+        let (nodes, clients) = (try await Certificates(["n1"]), try await Certificates(["n2"]))
+        defer { for certificates in [nodes, clients] { certificates.remove() } }
+        var (files, clientFiles) = (nodes.files("n1"), clients.files("n2"))
+        for refused in ["ca.pem", "n1.pem"] {
+            files.clientAuthority = nodes.path(refused)
+            #expect(throws: TLSError.self) { try TLSContexts(files, logger: logger) }
+        }
+        (files.clientAuthority, clientFiles.authority) = (clients.path("ca.pem"), nodes.path("ca.pem"))
+        let (node, user) = (try TLSContexts(files, logger: logger), try TLSContexts(clientFiles, logger: logger))
+        let server = try await listen { try node.secureEtcdClients($0) }
+        #expect(try await call(server) { try user.secureDialedPeer($0, "127.0.0.1") } == "hello")
+        await #expect(throws: (any Error).self) {
+            try await call(server) { try node.secureDialedPeer($0, "127.0.0.1") }
+        }
+        await #expect(throws: (any Error).self) { try await call(server, client(nodes)) }
+        try await server.close()
+        #expect(try CertificateSubject(NIOSSLCertificate.fromPEMFile(clients.path("n2.pem"))[0])?.commonName == "n2")
     }
 
     @Test func `a node under another name than was dialled is not believed`() async throws {

@@ -1,0 +1,113 @@
+import KVAccess
+import KVEtcd
+import KVService
+import SwiftProtobuf
+import Synchronization
+import Testing
+
+@testable import KVEtcdServer
+
+struct EtcdAccessTests {
+    private static let denied = "7 etcdserver: permission denied"
+
+    private func makeBench(certificate: String? = "app") -> EtcdBench {
+        let bench = EtcdBench(needsLogin: true) { $0.certifiedName = { _ in certificate } }
+        let grants = [AccessGrant(.all, prefix: bytes("etcd:0:a/")), AccessGrant(.write, prefix: bytes("etcd:0:w"))]
+        bench.change(.addUser("app", isAdministrator: false, passwordHash: "password", grants: grants))
+        return bench
+    }
+
+    @Test(arguments: [
+        ("kv/range", "key: 'a/x' range_end: 'a0'", true), ("kv/range", "key: 'a/' range_end: 'a00'", false),
+        ("kv/range", #"key: 'a/' range_end: '\0'"#, false), ("kv/put", "key: 'w'", true),
+        ("kv/put", "key: 'w' prev_kv: true", false), ("kv/deleterange", "key: 'w' prev_kv: true", false),
+        ("kv/txn", "compare { key: 'w' }", false), ("kv/txn", "compare { key: 'a/' }", true),
+        ("kv/txn", "failure { request_txn { failure { request_put { key: 'b' } } } }", false),
+        ("kv/compaction", "", false), ("lease/leases", "", false), ("lease/grant", "", true),
+        ("lock/lock", "name: 'b'", false), ("lock/unlock", "key: 'b'", false), ("election/observe", "name: 'w'", false),
+    ]) func `grants cover every key that a request names`(_ path: String, _ request: String, _ isAllowed: Bool) throws {
+        let bench = makeBench()
+        #expect(try bench.call(path, request).status == (isAllowed ? nil : Self.denied))
+        #expect(bench.keyspace.commands.count == (isAllowed ? 1 : 0))
+    }
+
+    @Test func `the prefix of a range is a prefix of all its keys`() {
+        let letters: [[UInt8]] = [[0], [1], [254], [255]]
+        let keys = letters + letters.flatMap { first in letters.map { first + $0 } }
+        for range in keys.flatMap({ key in keys.map { EtcdKeyRange(key, end: $0) } }) {
+            let prefix = KeyRights.coveringPrefix(of: range)
+            #expect(keys.allSatisfy { !range.contains($0) || $0.starts(with: prefix) }, "\(range)")
+        }
+    }
+
+    @Test func `a pattern for one key does not allow the range under it`() throws {
+        let bench = makeBench(certificate: "ruled")
+        let catalog = CommandCatalog(["get", "set", "del", "scan"].map { .init($0, categories: []) })
+        bench.server.authenticator.control.adopt(catalog)
+        let edit = try UserEdit.parse("ruled", text: bytes("on +get +scan ~etcd:0:a ~etcd:0:b*"), catalog)
+        bench.change(.setUsers([edit], isLoginDemanded: false))
+        #expect(try bench.call("kv/range", "key: 'a'").status == nil)
+        #expect(try bench.call("kv/range", "key: 'b' range_end: 'c'").status == nil)
+        #expect(try bench.call("kv/range", "key: 'a' range_end: 'b'").status == Self.denied)
+        #expect(try bench.call("kv/put", "key: 'a'").status == Self.denied)
+    }
+
+    @Test(arguments: [
+        ("lease/revoke", "ID: 4"), ("lease/keepalive", "ID: 4"), ("lease/timetolive", "ID: 4 keys: true"),
+        ("kv/put", "key: 'w' lease: 4"),
+    ]) func `a lease with a forbidden key cannot be used`(_ path: String, _ request: String) throws {
+        let bench = makeBench()
+        let call = try bench.call(path, request)
+        try bench.keyspace.answer(Etcdserverpb_LeaseTimeToLiveResponse(textFormatString: "keys: ['a/1', 'b']"))
+        #expect(try call.status == Self.denied)
+        #expect(bench.keyspace.commands == [.timeToLive(lease: 4, withKeys: true)])
+    }
+
+    @Test(arguments: [true, false]) func `a revoked grant ends the stream that still watches its keys`(
+        _ isCancelled: Bool
+    ) throws {
+        let bench = makeBench()
+        let call = try bench.call("watch", "create_request { key: 'b' }", "create_request { key: 'a/' }")
+        let reason = "rpc error: code = PermissionDenied desc = etcdserver: permission denied"
+        #expect(bench.keyspace.watchRequests.first == .refused(reason: reason))
+        for text in ["watch_id: -1 created: true canceled: true", "created: true", "canceled: \(isCancelled)"] {
+            try bench.keyspace.deliver(Etcdserverpb_WatchResponse(textFormatString: text))
+        }
+        bench.change(.revoke("app", prefixes: [bytes("etcd:0:a/")]))
+        try bench.keyspace.deliver(Etcdserverpb_WatchResponse())
+        let (messages, status) = try call.read()
+        #expect((messages.count, status) == (isCancelled ? (4, nil) : (3, Self.denied)))
+    }
+
+    @Test func `a login's token works until the password changes`() throws {
+        let bench = makeBench(certificate: nil)
+        func status(_ token: String) throws -> String? {
+            try bench.call("maintenance/status", "", metadata: ["token": token]).status
+        }
+        #expect(try bench.call("auth/authenticate", "name: 'app' password: 'wrong'").status?.hasPrefix("3 ") == true)
+        let answers = try bench.call("auth/authenticate", "name: 'app' password: 'password'").read().messages
+        let token = try Etcdserverpb_AuthenticateResponse(#require(answers.first)).token
+        #expect(try status(token) == "0")
+        #expect(try status("") == "3 etcdserver: user name is empty")
+        bench.change(.setPassword("app", hash: "another"))
+        #expect(try status(token) == "16 etcdserver: invalid auth token")
+        #expect(try makeBench(certificate: "stranger").call("maintenance/status", "").status == Self.denied)
+    }
+
+    @Test func `a token is invalid if it is changed, old or from another cluster`() {
+        let now = Mutex<UInt64>(0)
+        let issued = Mutex("")
+        let tokens = LoginTokens(nil) { now.withLock { $0 } }
+        tokens.issue(for: Principal("app", credentialVersion: 2)) { result in
+            issued.withLock { $0 = (try? result.get()) ?? "" }
+        }
+        let token = issued.withLock { $0 }
+        #expect(tokens.verify(token)?.0 == Principal("app", credentialVersion: 2))
+        for forged in ["x" + token, String(token.dropLast()), "app:2:86400:", ":::", ""] {
+            #expect(tokens.verify(forged) == nil)
+        }
+        #expect(LoginTokens(nil) { 0 }.verify(token) == nil)
+        now.withLock { $0 = 86_400 }
+        #expect(tokens.verify(token) == nil)
+    }
+}

@@ -1,0 +1,90 @@
+import Foundation
+import KVEtcd
+import NIOCore
+import SwiftProtobuf
+import Testing
+
+@testable import KVEtcdServer
+@testable import KVGRPC
+
+struct EtcdStreamTests {
+    private let bench = EtcdBench { $0.callBytesMax = 100_000 }
+    private var keyspace: ScriptedKeyspace { bench.keyspace }
+
+    @Test func `a half-closed watch goes on, and reports only the bytes that the client has read`() throws {
+        let creation = "create_request { key: 'a' start_revision: 2 filters: NODELETE prev_kv: true watch_id: 4 }"
+        let call = try bench.call("watch", creation, "", "progress_request {}", "cancel_request { watch_id: 5 }")
+        var watch = EtcdWatch(EtcdKeyRange(bytes("a")), from: 2)
+        (watch.omitsDeletions, watch.wantsPrevious, watch.id) = (true, true, 4)
+        #expect(keyspace.watchRequests == [.create(watch), .progress, .cancel(id: 5)])
+        try keyspace.deliver(
+            Etcdserverpb_WatchResponse.with { $0.events = [.with { $0.kv.value = Data(count: 70_000) }] }
+        )
+        keyspace.sink?.leaderIsMissing()
+        #expect(keyspace.readBytes == 0)
+        #expect(try call.status == nil)
+        #expect(keyspace.readBytes == 70_012)
+        call.table.stop()
+        #expect(try call.status == "14 etcdserver: server stopped")
+        #expect(keyspace.sink == nil)
+    }
+
+    @Test func `a watch ends at its deadline, or without a leader if it asks for one`() throws {
+        let strict = try bench.call("watch", metadata: ["hasleader": "true"])
+        keyspace.sink?.leaderIsMissing()
+        #expect(try strict.status == "14 etcdserver: no leader")
+        let timed = try bench.call("watch", metadata: ["grpc-timeout": "5S"])
+        timed.table.look(.now() + .seconds(6))
+        #expect(try timed.status == "4 context deadline exceeded")
+        #expect(keyspace.sink == nil)
+    }
+
+    @Test func `renewals are answered in order, and their number is limited`() throws {
+        let call = try bench.call("lease/keepalive", "ID: 1", "ID: 2")
+        for id: Int64 in [2, 1] { try keyspace.answer(Etcdserverpb_LeaseKeepAliveResponse.with { $0.id = id }) }
+        let (messages, status) = try call.read()
+        #expect(try messages.map { try Etcdserverpb_LeaseKeepAliveResponse($0).id } == [1, 2])
+        #expect(status == "0")
+        let flood = try BenchCall(
+            bench.server,
+            "/etcdserverpb.Lease/LeaseKeepAlive",
+            .init(repeating: [], count: 1_000)
+        )
+        #expect(try flood.status == "8 etcdserver: too many requests")
+        #expect(keyspace.pending.count == 256)
+    }
+
+    @Test(arguments: [true, false])
+    func `a lock is granted after the older key is gone, if its own key still exists`(_ exists: Bool) throws {
+        let call = try bench.call("lock/lock", "name: 'l' lease: 255")
+        try answer("succeeded: true")
+        try answer("succeeded: true responses { response_range { kvs { key: 'l/1' } } }")
+        var watch = EtcdWatch(EtcdKeyRange(bytes("l/1")), from: 8)
+        watch.omitsPuts = true
+        #expect(keyspace.watchRequests == [.create(watch)])
+        try keyspace.deliver(Etcdserverpb_WatchResponse(textFormatString: "events { type: DELETE }"))
+        #expect(try call.status == nil)
+        try answer("succeeded: \(exists)")
+        if !exists { try answer("") }
+        let (messages, status) = try call.read()
+        #expect(try messages.map { try V3lockpb_LockResponse($0).key } == (exists ? [Data("l/ff".utf8)] : []))
+        #expect(status == (exists ? "0" : "2 mutex: session is expired"))
+        #expect(keyspace.pending.isEmpty && bench.server.callBudget.bytes == 0)
+    }
+
+    @Test(arguments: [true, false]) func `a cancelled lock deletes its key only if it created it`(_ isNew: Bool) throws
+    {
+        try bench.call("lock/lock", "name: 'l' lease: 255").table.reset(1, .cancel)
+        try answer("succeeded: \(isNew)")
+        let deletion = QueueEntry(key: bytes("l/ff"), lease: 255, createRevision: 7).deletion
+        #expect(keyspace.commands.dropFirst() == (isNew ? [deletion] : []))
+    }
+
+    @Test func `a refusal inside a lock has the code UNKNOWN`() throws {
+        let call = try bench.call("lock/lock", "name: 'l' lease: 255")
+        keyspace.fail(.refused(.leaseNotFound))
+        #expect(try call.status == "2 etcdserver: requested lease not found")
+    }
+
+    private func answer(_ text: String) throws { try keyspace.answer(Etcdserverpb_TxnResponse(textFormatString: text)) }
+}

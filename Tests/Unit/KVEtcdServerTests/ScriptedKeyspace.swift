@@ -1,0 +1,44 @@
+import KVBase
+import KVEtcd
+import SwiftProtobuf
+
+/// Records commands and watch requests, and lets a test answer them.
+///
+/// SENDABLE: each test uses it on one thread.
+final class ScriptedKeyspace: EtcdKeyspace, EtcdWatchStream, @unchecked Sendable {
+    var leader: NodeID? = NodeID(2)
+    private(set) var commands: [EtcdCommand] = []
+    private(set) var pending: [Completion] = []
+    private(set) var sink: (any EtcdWatchSink)?
+    private(set) var watchRequests: [EtcdWatchRequest] = []
+    private(set) var readBytes = 0
+
+    func run(_ command: EtcdCommand, completion: @escaping Completion) {
+        commands.append(command)
+        pending.append(completion)
+    }
+
+    func status(completion: @escaping @Sendable (Result<EtcdStatus, EtcdFailure>) -> Void) {
+        var status = EtcdStatus()
+        (status.leader, status.term) = (leader, 3)
+        completion(.success(status))
+    }
+
+    func openWatchStream(_ sink: any EtcdWatchSink) -> any EtcdWatchStream {
+        self.sink = sink
+        return self
+    }
+
+    func send(_ request: EtcdWatchRequest) { watchRequests.append(request) }
+    func clientRead(bytes: Int) { readBytes += bytes }
+    func close() { sink = nil }
+
+    /// Answers the newest command.
+    func answer(_ response: some Message) throws { pending.popLast()?(.success(try reply(response))) }
+    func fail(_ failure: EtcdFailure) { pending.popLast()?(.failure(failure)) }
+    func deliver(_ response: some Message) throws { sink?.deliver([try reply(response)]) }
+
+    private func reply(_ response: some Message) throws -> EtcdReply {
+        EtcdReply(revision: 7, term: 3, message: try response.serializedBytes())
+    }
+}
