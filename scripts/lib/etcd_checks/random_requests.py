@@ -15,6 +15,8 @@ class RandomRequests(Random):
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
         self.present, self.compacted = 1, 0
+        # Whether the transaction that is being built has a deletion so far.
+        self.has_deleted = False
         self.choose_keys()
 
     def choose_keys(self) -> None:
@@ -79,9 +81,15 @@ class RandomRequests(Random):
             return {"request_txn": self.transaction(depth + 1)}
         kinds = ("request_range", self.read), ("request_put", self.put), ("request_delete_range", self.delete)
         name, make = self.choices(kinds, (3, 3, 1))[0]
-        return {name: make()}
+        request = make()
+        self.has_deleted |= make == self.delete
+        # etcd 3.4 crashes if a put keeps the value or lease of a key that its transaction has deleted.
+        if self.has_deleted:
+            request = {field: value for field, value in request.items() if not field.startswith("ignore_")}
+        return {name: request}
 
     def transaction(self, depth: int = 0) -> JSON:
+        self.has_deleted &= depth > 0
         # An empty operation comes alone. kv reports it before any other fault, and etcd reports faults in their order.
         if depth == 0 and self.chance(0.005):
             return {self.choice(("success", "failure")): [{}]}
