@@ -254,7 +254,8 @@ final class ClusterView: @unchecked Sendable {
     func rise(to needed: UInt32, for feature: String) throws(ServiceError) -> ControllerCommand {
         var levels = connected.mapValues(\.featureLevel)
         levels[settings.node] = settings.featureLevel
-        for id in controller.state.nodes.keys.ordered() {
+        // Before the first entry of group 0 is applied, the members are unknown, so check the connected nodes.
+        for id in controller.state.nodes.isEmpty ? levels.keys.ordered() : controller.state.nodes.keys.ordered() {
             guard let level = levels[id] else {
                 throw ServiceError(
                     .conflict,
