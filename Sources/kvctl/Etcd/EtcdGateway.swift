@@ -40,7 +40,7 @@ final class EtcdGateway: Sendable {
             let reason =
                 error is NIOSSLError || error is NIOSSLExtraError || error is BoringSSLError
                 ? SourceTLS.advice(for: error, plainScheme: "http")
-                : "\(error); check that etcd is running, and that --from is one of its client URLs"
+                : "\(error); check that etcd is running, and that --from has its client port and scheme"
             throw CtlFailure(.cannotConnect, "cannot_connect", "cannot reach the source \(url): \(reason)")
         }
     }

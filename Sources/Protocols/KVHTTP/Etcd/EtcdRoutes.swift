@@ -37,7 +37,9 @@ extension HTTPServerContext {
     }
 
     /// Nil if the cluster has never used a keyspace; some of its nodes may then be too old to be asked.
-    var usedEtcd: (any EtcdService)? { service.featureLevel >= FeatureLevel.etcd ? etcd : nil }
+    ///
+    /// A restored cluster has level 0 until group 0 is initialized.
+    var usedEtcd: (any EtcdService)? { (1..<FeatureLevel.etcd).contains(service.featureLevel) ? nil : etcd }
 
     func usedKeyspaces(only wanted: Int? = nil) async throws(HTTPFailure) -> [EtcdKeyspaceStatus] {
         guard let usedEtcd else { return [] }
