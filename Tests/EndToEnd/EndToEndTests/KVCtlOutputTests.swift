@@ -212,6 +212,7 @@ private enum Script {
         ("user admin app perhaps", ""), ("user revoke app app/", ""), ("user remove app", ""),
         ("user token app --remove 1f", ""), ("user token app -o json", ""), ("auth enable", ""),
         ("auth disable -o json", ""), ("auth perhaps", ""),
+        ("etcd status", ""), ("etcd import --cancel", ""),
         ("digest", ""), ("digest -o json", ""),
         ("alarm list", ""), ("alarm list -o json", ""), ("alarm clear --timeout 1s", ""), ("alarm mute", ""),
         ("log-level", ""), ("log-level debug -o json", ""), ("slow", ""), ("slow -o yaml", ""),
@@ -317,6 +318,11 @@ private enum Script {
             #"{"shard":"0","newShard":"2","firstSlot":0,"cut":4096,"lastSlot":8191}"#,
             status: 202
         )
+        pages["GET /admin/v1/etcd"] = page(
+            #"{"keyspaces":[{"keyspace":0,"importing":true,"revision":1,"compactedRevision":0,"keys":120,"leases":3,"#,
+            #""liveBytes":65536,"storedBytes":65536,"leader":"1"}]}"#
+        )
+        pages["POST /admin/v1/etcd/import"] = page(#"{"revision":1}"#)
         pages["POST /admin/v1/leadership"] = page(#"{"transfers":[{"group":"1","target":"2","leader":"2"}]}"#)
         pages["GET /admin/v1/users"] = page(
             #"{"enabled":true,"users":[{"name":"admin","admin":true,"hasPassword":true,"grants":[],"tokens":[]},"#,

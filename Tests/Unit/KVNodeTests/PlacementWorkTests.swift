@@ -51,6 +51,9 @@ import Testing
         #expect(report.encoded(version: 0) == bytes)
         #expect(report.encoded == bytes + [1, 17, 18, 19])
         #expect(try NodeReport(decoding: report.encoded) == report)
+        report.groups[0].keyspaceBytes = [ShardID(15): 20]
+        #expect(report.encoded == bytes + [1, 17, 18, 19, 1, 15, 20])
+        #expect(try NodeReport(decoding: report.encoded) == report)
     }
 
     @Test func `the status arrives as it was sent`() throws {

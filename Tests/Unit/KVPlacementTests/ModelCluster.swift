@@ -36,6 +36,8 @@ struct ModelCluster {
     var shardBytes: [UInt64]
     /// The size of single slots, which is part of `shardBytes` and which no split divides.
     var largeSlots: [Int: UInt64] = [:]
+    /// Whether the bytes of slot 0 in `largeSlots` are an etcd keyspace.
+    var hasKeyspace = false
     /// The cost per second of each shard's requests.
     var shardLoads: [ShardID: Double] = [:]
     /// How many rounds the replicas take to clean after a split.
@@ -226,6 +228,7 @@ struct ModelCluster {
             var report = GroupReport(id: group, leader: leader, term: 1)
             report.servedCost = servedCosts[group] ?? 0
             report.shardBytes = sizes[group] ?? [:]
+            if hasKeyspace, report.shardBytes[ShardID(0)] != nil { report.keyspaceBytes[ShardID(0)] = largeSlots[0] }
             report.replicas = placements.map { id, placement in
                 var replica = GroupReport.Replica(
                     id: id,

@@ -132,6 +132,20 @@ import Testing
         }
     }
 
+    @Test(arguments: [4, 9, 40] as [UInt64])
+    func `an etcd keyspace causes no split, and is not taken for a huge key`(gibibytes: UInt64) throws {
+        var cluster = try cluster(nodes: 6)
+        (cluster.hasKeyspace, cluster.largeSlots[0]) = (true, gibibytes * gibibyte)
+        cluster.shardBytes[0] += gibibytes * gibibyte
+        for _ in 0..<4 { cluster.settle(every: 600 * second) }
+        #expect(cluster.shardBytes.count == 16 && !cluster.explanations.contains("split"))
+
+        // The shard's ordinary keys still count.
+        cluster.shardBytes[0] += 9 * gibibyte
+        for _ in 0..<4 { cluster.settle(every: 600 * second) }
+        #expect(cluster.shardBytes.count == 17 && !cluster.explanations.contains("split"))
+    }
+
     @Test func `unequal shards are split until the nodes are even`() throws {
         var cluster = try ModelCluster("----", shards: 4)
         cluster.settings.splitBytes = 100 * gibibyte

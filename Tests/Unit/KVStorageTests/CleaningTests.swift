@@ -72,6 +72,23 @@ struct CleaningTests {
         return nil
     }
 
+    @Test func `the rows under the last prefix stay with their slot, and only the other half cleans them`() throws {
+        let bench = try SplitBench(adjust: Self.largeTables)
+        try bench.fill(kind: 5)
+        let lower = bench.halves[0]
+        let tables = lower.tablet.currentView.version.allFiles.map(\.file.metadata)
+        try bench.split(lower, at: 32)
+        let upper = bench.halves[1]
+        #expect(try TabletHarness.contents(upper.tablet).isEmpty)
+        #expect(upper.tablet.foreignBytes >= 256 * 200 && lower.tablet.indivisibleBytes >= 256 * 200)
+        bench.pass(60)
+        #expect(upper.tablet.currentView.version.allFiles.isEmpty)
+        #expect(
+            lower.tablet.foreignBytes == 0 && lower.tablet.currentView.version.allFiles.map(\.file.metadata) == tables
+        )
+        #expect(try TabletHarness.contents(lower.tablet).count == 256)
+    }
+
     @Test(arguments: 1...UInt64(16))
     func `halves agree with a model through splits, snapshots and crashes`(seed: UInt64) throws {
         #expect(try runModel(seed: seed) == nil)

@@ -9,7 +9,7 @@ import Testing
 /// The tablets into which one tablet of 64 slots is split, on one simulated node, with a model of each.
 ///
 /// A key is `kind · two bytes · number`. Kind 1 has its slot last, kinds 2 and 3 have it first, and kinds 0 and 4 have
-/// none.
+/// none. All keys of kind 5 have slot 0.
 final class SplitBench {
     typealias Rows = [[UInt8]: [UInt8]]
 
@@ -94,7 +94,8 @@ final class SplitBench {
         for number in 0..<count {
             var (batch, rows) = (WriteBatch(), halves[0].rows)
             for slot in 0..<UInt8(64) {
-                let (key, value) = (kind == 1 ? [1, 0, number, slot] : [kind, 0, slot, number], noise(200))
+                let ordered = kind == 5 ? [kind, 0, 0, slot, number] : [kind, 0, slot, number]
+                let (key, value) = (kind == 1 ? [1, 0, number, slot] : ordered, noise(200))
                 batch.put(key, value)
                 rows[key] = value
             }
