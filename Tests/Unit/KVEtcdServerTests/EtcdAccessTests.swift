@@ -1,6 +1,7 @@
 import KVAccess
 import KVEtcd
 import KVService
+import NIOHPACK
 import SwiftProtobuf
 import Synchronization
 import Testing
@@ -10,8 +11,8 @@ import Testing
 struct EtcdAccessTests {
     private static let denied = "7 etcdserver: permission denied"
 
-    private func makeBench(certificate: String? = "app") -> EtcdBench {
-        let bench = EtcdBench(needsLogin: true) { $0.certifiedName = { _ in certificate } }
+    private func makeBench(certificate: String? = "app", tokens: LoginTokens = LoginTokens(nil)) -> EtcdBench {
+        let bench = EtcdBench(needsLogin: true, tokens: tokens) { $0.certifiedName = { _ in certificate } }
         let grants = [AccessGrant(.all, prefix: bytes("etcd:0:a/")), AccessGrant(.write, prefix: bytes("etcd:0:w"))]
         bench.change(.addUser("app", isAdministrator: false, passwordHash: "password", grants: grants))
         return bench
@@ -94,10 +95,33 @@ struct EtcdAccessTests {
         #expect(try makeBench(certificate: "stranger").call("maintenance/status", "").status == Self.denied)
     }
 
-    @Test func `a token is invalid if it is changed, old or from another cluster`() {
+    @Test func `an expired token is refused, and a watch learns that from its creation`() throws {
         let now = Mutex<UInt64>(0)
+        let bench = makeBench(tokens: LoginTokens(nil) { now.withLock { $0 } })
+        let answers = try bench.call("auth/authenticate", "name: 'app' password: 'password'").read().messages
+        let login: HPACKHeaders = ["token": try Etcdserverpb_AuthenticateResponse(#require(answers.first)).token]
+        now.withLock { $0 = LoginTokens.lifeSeconds }
+        for path in ["maintenance/status", "kv/range", "lease/keepalive", "election/observe"] {
+            #expect(try bench.call(path, "", metadata: login).status == "16 etcdserver: invalid auth token")
+        }
+        let call = try bench.call("watch", "create_request { key: 'a/' }", metadata: login)
+        let reason = "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token"
+        #expect(bench.keyspace.watchRequests == [.refused(reason: reason)] && bench.keyspace.commands.isEmpty)
+        try bench.keyspace.deliver(Etcdserverpb_WatchResponse(textFormatString: "created: true canceled: true"))
+        let (messages, status) = try call.read()
+        #expect(messages.count == 1 && status == nil)
+    }
+
+    @Test func `the certificate of a user that is turned off is refused`() throws {
+        let bench = makeBench()
+        let edit = try UserEdit.parse("app", text: bytes("off"), CommandCatalog())
+        bench.change(.setUsers([edit], isLoginDemanded: false))
+        #expect(try bench.call("maintenance/status", "").status == Self.denied)
+    }
+
+    @Test func `a token is invalid if it is changed or from another cluster`() {
         let issued = Mutex("")
-        let tokens = LoginTokens(nil) { now.withLock { $0 } }
+        let tokens = LoginTokens(nil) { 0 }
         tokens.issue(for: Principal("app", credentialVersion: 2)) { result in
             issued.withLock { $0 = (try? result.get()) ?? "" }
         }
@@ -107,7 +131,5 @@ struct EtcdAccessTests {
             #expect(tokens.verify(forged) == nil)
         }
         #expect(LoginTokens(nil) { 0 }.verify(token) == nil)
-        now.withLock { $0 = 86_400 }
-        #expect(tokens.verify(token) == nil)
     }
 }

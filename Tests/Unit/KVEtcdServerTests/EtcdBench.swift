@@ -25,7 +25,11 @@ final class EtcdBench {
     let server: EtcdServer
     private var users = AccessState()
 
-    init(needsLogin: Bool = false, _ adjust: (inout EtcdSettings) -> Void = { _ in }) {
+    init(
+        needsLogin: Bool = false,
+        tokens: LoginTokens = LoginTokens(nil),
+        _ adjust: (inout EtcdSettings) -> Void = { _ in }
+    ) {
         var settings = EtcdSettings()
         adjust(&settings)
         let control = AccessControl(isDemanded: needsLogin)
@@ -37,7 +41,7 @@ final class EtcdBench {
             keyspace,
             FakeService(),
             authenticator,
-            LoginTokens(nil),
+            tokens,
             member,
             settings,
             MetricRegistry(),

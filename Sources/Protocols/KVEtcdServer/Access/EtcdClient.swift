@@ -20,6 +20,8 @@ final class EtcdClient {
     }
 
     /// Accepts a token from `Authenticate` or from `kvctl user token`.
+    ///
+    /// An expired token of a valid user gives a caller without any rights.
     func caller(with token: String) throws -> Caller {
         let control = server.authenticator.control
         guard control.isChecking, !token.isEmpty else { return withoutToken }
@@ -34,6 +36,7 @@ final class EtcdClient {
         guard let (principal, endSeconds) = login, control.renewed(principal) != nil else {
             throw EtcdError.invalidToken
         }
+        guard server.tokens.now() < endSeconds else { return Caller(.expiredToken, server) }
         let caller = Caller(.token(principal), server)
         lastLogin = (token, endSeconds, caller)
         return caller
@@ -46,6 +49,7 @@ final class Caller {
         case nothing
         case certificate(String)
         case token(Principal)
+        case expiredToken
     }
 
     let session: ClientSession
@@ -60,6 +64,8 @@ final class Caller {
         if case .token(let principal) = proof { session.begin(as: principal) }
     }
 
+    var hasExpiredToken: Bool { if case .expiredToken = proof { true } else { false } }
+
     /// The user's current rights; nil if the user may do everything.
     /// - Throws: if the caller must log in.
     func restriction() throws -> KeyRights? {
@@ -70,10 +76,10 @@ final class Caller {
             session.begin(as: control.principal(name))
         }
         switch (session.standing, proof) {
+        case (_, .expiredToken), (.locked, .token): throw EtcdError.invalidToken
         case (.free, _): return nil
         case (.limited(let principal), _): return KeyRights(principal: principal, scope: scope)
         case (.locked, .nothing): throw EtcdError.userEmpty
-        case (.locked, .token): throw EtcdError.invalidToken
         case (.locked, .certificate) where control.hasUsers: throw EtcdError.denied
         case (.locked, .certificate): throw EtcdError(.unavailable, "kv: this node knows no users yet; try again")
         }

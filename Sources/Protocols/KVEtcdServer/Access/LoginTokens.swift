@@ -39,12 +39,12 @@ final class LoginTokens: Sendable {
         }
     }
 
-    /// Returns nil if the token is forged or has expired; the caller must check the credential version.
+    /// Returns nil if the token is forged; the caller must check its expiry and the credential version.
     func verify(_ token: String) -> (Principal, endSeconds: UInt64)? {
         let parts = token.split(separator: ":", omittingEmptySubsequences: false).dropLast()
         guard parts.count >= 3, let expected = signed(parts.joined(separator: ":")),
             isEqualInConstantTime(Array(expected.utf8), Array(token.utf8)),
-            let version = UInt64(parts[parts.count - 2]), let end = UInt64(parts[parts.count - 1]), now() < end
+            let version = UInt64(parts[parts.count - 2]), let end = UInt64(parts[parts.count - 1])
         else { return nil }
         return (Principal(parts.dropLast(2).joined(separator: ":"), credentialVersion: version), end)
     }

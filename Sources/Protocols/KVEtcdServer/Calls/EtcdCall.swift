@@ -66,7 +66,8 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
         attempt {
             if method.needsLogin {
                 if let token = metadata.token { caller = try client.caller(with: token) }
-                _ = try caller.restriction()
+                // A stream refuses each request instead. jetcd logs in again only if a watch's creation is refused.
+                if !(caller.hasExpiredToken && method.isDuplex) { _ = try caller.restriction() }
             }
             try charge(Self.ownBytes)
             if case .duplex(let make) = method.shape { lasting = make(self) }

@@ -13,6 +13,7 @@ final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
     /// About the memory that an unread response takes in addition to its bytes.
     private static let responseBytes = 256
     private static let denial = "rpc error: code = PermissionDenied desc = \(EtcdError.denied.message)"
+    private static let expiry = "rpc error: code = Unauthenticated desc = \(EtcdError.invalidToken.message)"
 
     private let call: EtcdCall
     private var stream: (any EtcdWatchStream)?
@@ -35,9 +36,10 @@ final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
     func receive(_ message: UnsafeRawBufferPointer) throws {
         guard var request = try RequestDecoding.watchRequest(message) else { return }
         if case .create(let watch) = request {
-            let isAllowed = try call.caller.restriction()?.allows(.read, watch.keys) ?? true
+            let hasExpired = call.caller.hasExpiredToken
+            let isAllowed = try !hasExpired && call.caller.restriction()?.allows(.read, watch.keys) != false
             requested.append(isAllowed ? watch.keys : nil)
-            if !isAllowed { request = .refused(reason: Self.denial) }
+            if !isAllowed { request = .refused(reason: hasExpired ? Self.expiry : Self.denial) }
         }
         if call.unreadBytes > 0 {
             unreadAnswerCount += 1
@@ -74,6 +76,7 @@ final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
 
     /// Ends the stream if the user has lost the right to read any of its ranges.
     private func checkRights() throws {
+        guard !call.caller.hasExpiredToken else { return }
         let current = call.server.authenticator.control.generation
         guard exchange(&generation, with: current) != current, let rights = try call.caller.restriction() else {
             return
