@@ -23,36 +23,17 @@ def order_of_leases(method: str, answer: JSON) -> None:
         answer.get(name, []).sort(key=str)
 
 
-def status_of_failed_precondition(method: str, answer: JSON) -> None:
-    """kv's gateway answers 400, as later versions of etcd do."""
-    if answer.get("status") == 412:
-        answer["status"] = 400
-
-
 def events_at_compacted_revision(events: list[JSON], compacted: int) -> list[JSON]:
     """At the compacted revision, etcd 3.4 loses deletions and previous values. kv keeps them."""
     return [event for event in events if int(event["kv"]["mod_revision"]) != compacted]
 
 
-def key_changed_twice(events: list[JSON]) -> list[JSON]:
-    """If one revision changes a key twice, kv's second event has the first change as its previous value.
-
-    etcd gives both events the value from before the revision.
-    """
-    seen = set()
-    for event in events:
-        if (change := (event["kv"]["key"], event["kv"]["mod_revision"])) in seen:
-            event.pop("prev_kv", None)
-        seen.add(change)
-    return events
-
-
 def comparable_events(events: list[JSON], compacted: int) -> JSON:
-    return {"events": key_changed_twice(events_at_compacted_revision(events, compacted))}
+    return {"events": events_at_compacted_revision(events, compacted)}
 
 
 def mask(method: str, answer: JSON) -> None:
-    for difference in (identities, remaining_time, order_of_leases, status_of_failed_precondition):
+    for difference in (identities, remaining_time, order_of_leases):
         difference(method, answer)
 
 

@@ -30,6 +30,8 @@ package struct EtcdEventPage: Sendable {
         guard first >= oldest else { return }
         var (place, bytes, readBytes) = (EtcdPlace(first), 0, 0)
         while place.revision <= view.state.revision, bytes < Self.bytesMax, readBytes < Self.readBytesMax {
+            // As in etcd, all events of a key have the previous version from before their revision.
+            var firstChanges: [HashedBytes: EtcdChange] = [:]
             while let row = try view.rows.row(view.format.change(place)) {
                 place.position += 1
                 readBytes += row.count
@@ -37,8 +39,11 @@ package struct EtcdEventPage: Sendable {
                 guard keys.contains(change.key) else { continue }
                 var event = EtcdEvent(revision: place.revision, key: change.key, isDeletion: change.head == nil)
                 let head = change.head ?? EtcdHead(place: place)
-                event.lacksPrevious = change.previous != nil && bytes > EtcdLimits.workBytesMax
-                let previous = event.lacksPrevious ? nil : change.previous
+                let name = HashedBytes(bytes: change.key[...])
+                let firstChange = firstChanges[name] ?? change
+                firstChanges[name] = firstChange
+                event.lacksPrevious = firstChange.previous != nil && bytes > EtcdLimits.workBytesMax
+                let previous = event.lacksPrevious ? nil : firstChange.previous
                 let previousValue = try previous.map(view.value) ?? []
                 event.message.reserveCapacity(row.count + change.key.count + previousValue.count + 32)
                 event.message.append(field: 1, event.isDeletion)

@@ -43,7 +43,8 @@ extension EtcdError {
 
     var httpStatus: HTTPResponseStatus {
         switch code {
-        case .invalidArgument, .outOfRange, .failedPrecondition: .badRequest
+        case .invalidArgument, .outOfRange: .badRequest
+        case .failedPrecondition: .preconditionFailed
         case .unauthenticated: .unauthorized
         case .permissionDenied: .forbidden
         case .notFound: .notFound

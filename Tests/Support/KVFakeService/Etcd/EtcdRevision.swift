@@ -103,10 +103,12 @@ package struct EtcdRevision: Sendable {
 
     /// The `Event` messages of this revision that a watch must get.
     package func events(for watch: EtcdWatch) -> [ProtobufFields] {
-        events.compactMap { new, old in
+        events.compactMap { new, _ in
             guard new.isIn(watch.keys), !(new.version == 0 ? watch.omitsDeletions : watch.omitsPuts) else { return nil }
             let event = ProtobufFields().with(1, new.version == 0).with(2, [new.message])
-            guard let old, watch.wantsPrevious else { return event }
+            guard let old = events.first(where: { $0.new.key == new.key })?.old, watch.wantsPrevious else {
+                return event
+            }
             return event.with(3, [old.message])
         }
     }
