@@ -66,7 +66,7 @@ struct KeyspaceBrowser {
         guard let keyspace else { return [] }
         // Counting would read the whole range. Only a range inside a transaction keeps the count that it is given.
         var range = range
-        range.revision = 0  //KC
+        range.knownCount = 0
         let command = EtcdCommand.step(.transaction(EtcdTransaction(if: [], then: [.range(range)])))
         let reply = try await EtcdFailure.unwrap { keyspace.run(command, completion: $0) }
         do {
