@@ -283,6 +283,8 @@ package final class TLSContexts: Sendable {
         var etcdClients = clients
         // The JSON gateway speaks only HTTP/1.1. Its clients may offer both protocols, but gRPC clients offer only h2.
         etcdClients.applicationProtocols = ["http/1.1", "h2"]
+        // A pooled HTTP/1 client does not answer close_notify, and would delay the node's stop by the default of 5 s.
+        etcdClients.shutdownTimeout = .seconds(1)
         let roots = try files.authority.map { path throws(TLSError) in try certificates(read[2], path) } ?? []
         var expiries = [own, files.authority.flatMap { expiry(of: roots, $0) }]
         if let path = files.clientAuthority, let text = read.last {
