@@ -23,6 +23,8 @@ struct RangeStop {
 ///
 /// Later parts are reads at the first part's revision, so no replica holds a cursor, and the leader may change.
 package struct RangeAssembly: Sendable {
+    private static let reservedPartsMax: Int64 = 32
+
     /// The request for the next part; nil once `result` is complete.
     package private(set) var next: EtcdRange?
     package private(set) var result = EtcdResult()
@@ -35,8 +37,9 @@ package struct RangeAssembly: Sendable {
 
     package mutating func add(_ part: EtcdResult, _ counts: inout PageCounts) throws {
         guard var range = next.take() else { return }
+        let isFirst = remainingCount == nil
         // Joining two protobuf messages joins their lists.
-        if remainingCount == nil { result = part } else { result.message += part.message }
+        if isFirst { result = part } else { result.message += part.message }
         guard !part.details.isEmpty else { return }
         let stop = try part.details.decoded(RangeStop.read)
         let remaining = (remainingCount ?? stop.totalCount) - stop.returnedCount
@@ -45,9 +48,16 @@ package struct RangeAssembly: Sendable {
         if range.revision <= 0 { range.revision = part.revision }
         guard stop.isCut else { return counts.note(remaining, for: range) }
         if range.limit > 0 { range.limit -= stop.returnedCount }
+        if isFirst { reserveRoom(for: range.limit > 0 ? min(range.limit, remaining) : remaining, after: stop) }
         // A count of 0 is not encoded, so that of the first part stands.
         range.knownCount = 0
         next = range
+    }
+
+    /// Growing the message step by step would touch over twice as much new memory, which costs more than the reads.
+    private mutating func reserveRoom(for keyCount: Int64, after first: RangeStop) {
+        let parts = min(keyCount / max(1, first.returnedCount) + 2, Self.reservedPartsMax)
+        result.message.reserveCapacity(Int(max(0, parts)) * result.message.count)
     }
 }
 
