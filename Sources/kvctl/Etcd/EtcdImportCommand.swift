@@ -115,6 +115,7 @@ struct EtcdImportCommand: AsyncParsableCommand {
                 + " as of the source's revision \(summary.sourceRevision)\n"
                 + "etcd keyspace \(keyspace) is open at revision \(summary.revision)\n"
         )
+        if keyspace != 0 { write("to serve it, set etcd.keyspace to \(keyspace) on the nodes\n", to: .standardError) }
         if summary.sourceChanged { write("warning: the source's later changes were not copied\n", to: .standardError) }
     }
 }

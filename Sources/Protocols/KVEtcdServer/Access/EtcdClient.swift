@@ -1,6 +1,8 @@
 import KVAccess
 import KVRequests
 import KVService
+import KVTelemetry
+import Logging
 import NIOCore
 
 /// The client at the other end of a connection; use it only on the connection's event loop.
@@ -13,6 +15,7 @@ final class EtcdClient {
     let withoutToken: Caller
     /// Spares later calls the check of the token's signature.
     private var lastLogin: (token: String, endSeconds: UInt64, caller: Caller)?
+    private var hasLoggedDenial = false
 
     init(_ channel: any Channel, _ server: EtcdServer) {
         (self.server, loop, host) = (server, channel.eventLoop, channel.remoteAddress?.ipAddress ?? "")
@@ -41,6 +44,16 @@ final class EtcdClient {
         lastLogin = (token, endSeconds, caller)
         return caller
     }
+
+    /// Explains the connection's first denial in the log, because clients must get etcd's bare text.
+    func noteDenial(of caller: Caller) {
+        guard !exchange(&hasLoggedDenial, with: true) else { return }
+        let advice = "the user must exist, and have a grant for 'etcd:\(server.settings.keyspace):' followed by the key"
+        server.logger.notice(
+            "an etcd call was denied: \(advice)",
+            metadata: .keys([.address: host, .user: caller.name])
+        )
+    }
 }
 
 /// The user of a call, whose permissions can change while the call lasts; use it only on the connection's event loop.
@@ -65,6 +78,8 @@ final class Caller {
     }
 
     var hasExpiredToken: Bool { if case .expiredToken = proof { true } else { false } }
+
+    var name: String { if case .certificate(let name) = proof { name } else { session.principal?.name ?? "" } }
 
     /// The user's current rights; nil if the user may do everything.
     /// - Throws: if the caller must log in.

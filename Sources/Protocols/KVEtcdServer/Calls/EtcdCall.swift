@@ -181,6 +181,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
 
     func finish(_ error: EtcdError?) {
         guard !hasEnded else { return }
+        if error == .denied { client.noteDenial(of: caller) }
         close(error?.code ?? .ok)
         line.end(error)
     }
