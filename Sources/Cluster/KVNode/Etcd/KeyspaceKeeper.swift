@@ -15,7 +15,7 @@ final class KeyspaceKeeper: @unchecked Sendable {
     /// Compacted versions stay this long, so that a watch that is only slightly behind still gets its events.
     private static let collectionDelayNanoseconds: UInt64 = 250_000_000
     private static let collectionPauseNanoseconds: UInt64 = 4_000_000
-    /// The number of changes that one command collects; it grows with the rate of writes, to keep ahead of them.
+    /// The number of versions that one command collects; it grows with the rate of writes, to keep ahead of them.
     private static let pieceCounts: ClosedRange<Int64> = 100...4_000
 
     let part: ShardEtcd

@@ -18,18 +18,19 @@ package struct EtcdGarbage: Equatable, Sendable {
     private var freedBytes: Int64 = 0
     private var versions: [Version] = []
 
-    /// Examines the next `count` changes below a compacted revision.
+    /// Finds up to `count` versions that the next changes below a compacted revision have replaced.
     ///
     /// The changes at that revision stay whole, because a watch may start there.
     package init(in view: EtcdView, below revision: Int64, count: Int) throws {
         let excess: Int64 = view.plantedBugs.contains(.collectsCompactedRevision) ? 1 : 0
         start = view.state.collected
         end = max(start, EtcdPlace(min(revision, view.state.compacted) + excess))
-        guard start < end else { return }
+        // Equal sizes show that no old version is stored.
+        guard start < end, view.state.storedBytes > view.state.liveBytes else { return }
         let cursor = try view.rows.cursor(from: view.format.change(start), below: view.format.change(end))
-        var (examined, keyBytes, readBytes) = (0, 0, 0)
+        var (keyBytes, readBytes) = (0, 0)
         while case .change(let place, let change) = try cursor.decodedRow() {
-            guard examined < count, keyBytes < Self.keyBytesMax, readBytes < Self.readBytesMax else {
+            guard versions.count < count, keyBytes < Self.keyBytesMax, readBytes < Self.readBytesMax else {
                 end = place
                 return
             }
@@ -38,9 +39,8 @@ package struct EtcdGarbage: Equatable, Sendable {
                 versions.append(Version(key: change.key, place: previous.place, end: place, isDeleted: isDeleted))
                 freedBytes += Int64(change.key.count * (isDeleted ? 2 : 1) + previous.valueBytes)
             }
-            examined += 1
             keyBytes += change.key.count
-            readBytes += change.head?.valueBytes ?? 0
+            readBytes += EtcdView.keyOverheadBytes + (change.head?.valueBytes ?? 0)
             try cursor.next()
         }
     }

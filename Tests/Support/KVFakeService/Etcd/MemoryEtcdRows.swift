@@ -55,7 +55,7 @@ package final class MemoryEtcdRows: EtcdRowSource {
         try command.isWrite ? withEntry { try $0.apply(command) } : view().answer(command)
     }
 
-    /// Collects the garbage of `count` changes.
+    /// Collects up to `count` old versions.
     package func collect(count: Int = .max) throws {
         try run(.collect(EtcdGarbage(in: view(), below: .max, count: count)))
     }

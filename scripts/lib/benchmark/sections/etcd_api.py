@@ -105,6 +105,9 @@ def large_keyspace(bed: Testbed, plan: Plan) -> Figures:
 
     progress(f"  writing {keys * VALUE_BYTES / 1e9:.1f} GB")
     yield rate("fill", f"writing {keys:,} objects of 2 KB", in_flight=16)
+    # A compaction reads all changes since the last one, and Kubernetes compacts every five minutes.
+    revision = post(node.etcd, "maintenance/status", {}, timeout=60)["header"]["revision"]
+    post(node.etcd, "kv/compaction", {"revision": revision, "physical": True}, timeout=60)
     yield rate("get", "linearizable gets, 64 in flight")
     yield rate("update", "conditional updates, watched and compacted", watch=True, compact_every=plan.seconds * 0.4)
     peaks = [peak_resident_bytes(node.pid)]
