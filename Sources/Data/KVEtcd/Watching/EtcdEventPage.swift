@@ -30,7 +30,7 @@ package struct EtcdEventPage: Sendable {
         guard first >= oldest else { return }
         var (place, bytes, readBytes) = (EtcdPlace(first), 0, 0)
         while place.revision <= view.state.revision, bytes < Self.bytesMax, readBytes < Self.readBytesMax {
-            // As in etcd, all events of a key have the previous version from before their revision.
+            // As in etcd, an event has the version from before its revision, unless it creates the key.
             var firstChanges: [HashedBytes: EtcdChange] = [:]
             while let row = try view.rows.row(view.format.change(place)) {
                 place.position += 1
@@ -42,8 +42,9 @@ package struct EtcdEventPage: Sendable {
                 let name = HashedBytes(bytes: change.key[...])
                 let firstChange = firstChanges[name] ?? change
                 firstChanges[name] = firstChange
-                event.lacksPrevious = firstChange.previous != nil && bytes > EtcdLimits.workBytesMax
-                let previous = event.lacksPrevious ? nil : firstChange.previous
+                let earlier = head.createRevision == place.revision ? nil : firstChange.previous
+                event.lacksPrevious = earlier != nil && bytes > EtcdLimits.workBytesMax
+                let previous = event.lacksPrevious ? nil : earlier
                 let previousValue = try previous.map(view.value) ?? []
                 event.message.reserveCapacity(row.count + change.key.count + previousValue.count + 32)
                 event.message.append(field: 1, event.isDeletion)

@@ -106,6 +106,7 @@ package struct EtcdRevision: Sendable {
         events.compactMap { new, _ in
             guard new.isIn(watch.keys), !(new.version == 0 ? watch.omitsDeletions : watch.omitsPuts) else { return nil }
             let event = ProtobufFields().with(1, new.version == 0).with(2, [new.message])
+            if new.created == number { return event }
             guard let old = events.first(where: { $0.new.key == new.key })?.old, watch.wantsPrevious else {
                 return event
             }
