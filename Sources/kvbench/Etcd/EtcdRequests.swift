@@ -33,7 +33,12 @@ struct EtcdRequests {
     }
 
     func page(from key: Int, limit: Int, revision: UInt64, isKeysOnly: Bool) -> [UInt8] {
-        var request = get(key)
+        var request = get(max(0, key - 1))
+        if key > 0 {
+            // Kubernetes continues with the last key and a zero byte. The key's length follows the field's tag.
+            request[1] += 1
+            request.append(0)
+        }
         append(key: keyCount, field: 2, to: &request)
         request.append(field: 3, UInt64(limit))
         request.append(field: 4, revision)
