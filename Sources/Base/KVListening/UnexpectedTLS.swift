@@ -1,7 +1,5 @@
-import KVTelemetry
 package import Logging
 package import NIOCore
-import Synchronization
 
 /// Logs a TLS handshake on a plaintext port, since the client could not read an error reply.
 ///
@@ -13,30 +11,20 @@ package final class UnexpectedTLS: ChannelInboundHandler, RemovableChannelHandle
 
     /// Limits the warning to one line a minute for each listener.
     package final class Notice: Sendable {
-        private static let silence = TimeAmount.minutes(1)
-
-        private let logger: Logger
+        private let notices: ClientNotices
         private let setting: String
-        private let saidAt = Mutex<NIODeadline?>(nil)
 
         /// Creates the reporter for one listener; `setting` is the name of the option that would enable TLS on that
         /// listener.
         package init(_ logger: Logger, _ setting: String) {
-            self.logger = logger
+            notices = ClientNotices(logger)
             self.setting = setting
         }
 
         fileprivate func say(_ client: SocketAddress?) {
-            let now = NIODeadline.now()
-            let isNew = saidAt.withLock { saidAt in
-                if let last = saidAt, now - last < Self.silence { return false }
-                saidAt = now
-                return true
-            }
-            guard isNew else { return }
             let text =
                 "a client tried TLS on a plaintext port: turn \(setting) on, or have the client connect without TLS"
-            logger.notice("\(text)", metadata: .keys([.address: client?.ipAddress ?? "?"]))
+            notices.log(text, from: client)
         }
     }
 

@@ -65,9 +65,7 @@ extension CertificateFacts {
     static func explain(_ error: any Error, own: CertificateFacts, other: CertificateFacts?, at now: Int64) -> String {
         if let fault = own.fault(of: "this node's certificate", at: now) { return "TLS: \(fault)" }
         if let fault = other?.fault(of: "the other node's certificate", at: now) { return "TLS: \(fault)" }
-        let text = "\(error)"
-        guard let marker = text.firstRange(of: "OPENSSL_internal:") else { return "TLS: \(text)" }
-        let name = String(text[marker.upperBound...].prefix { $0.isLetter || $0.isNumber || $0 == "_" })
+        guard let name = HandshakeFailure.failed(error).code else { return "TLS: \(error)" }
         let advice =
             switch name {
             case "WRONG_VERSION_NUMBER": "the other node does not use TLS: peer.tls must be the same on all nodes"

@@ -33,6 +33,7 @@ final class FirstBytes: ChannelInboundHandler, RemovableChannelHandler {
     typealias OutboundOut = ByteBuffer
 
     private let answers: Bool
+    private let onPlaintext: () -> Void
     /// Whether any byte has arrived; health checks of load balancers connect and close without sending.
     private var hasHeard = false
     private var isRefused = false
@@ -42,7 +43,7 @@ final class FirstBytes: ChannelInboundHandler, RemovableChannelHandler {
     /// If `answers` is true, a plaintext client gets an error response.
     ///
     /// Otherwise an error is passed to the next handler.
-    init(answers: Bool) { self.answers = answers }
+    init(answers: Bool, onPlaintext: @escaping () -> Void) { (self.answers, self.onPlaintext) = (answers, onPlaintext) }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes = Self.unwrapInboundIn(data)
@@ -53,6 +54,7 @@ final class FirstBytes: ChannelInboundHandler, RemovableChannelHandler {
             return context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
         }
         isRefused = true
+        onPlaintext()
         guard answers, let answer = ClearText.answer(to: bytes) else {
             context.fireErrorCaught(TLSError("the other side sent plaintext, but this port requires TLS"))
             return context.close(promise: nil)

@@ -18,23 +18,29 @@ final class HandshakeWatch: ChannelInboundHandler, @unchecked Sendable {
     private let firstBytes: FirstBytes?
     /// Rewords an error for operators.
     private let explain: ((any Error, any Channel) -> any Error)?
+    /// Called at most once.
+    private var report: ((HandshakeFailure) -> Void)?
     private var timer: ConnectionTimer?
     private var isDone = false
 
     init(
         _ timeout: TimeAmount,
         _ firstBytes: FirstBytes? = nil,
-        explain: ((any Error, any Channel) -> any Error)? = nil
+        explain: ((any Error, any Channel) -> any Error)? = nil,
+        report: ((HandshakeFailure) -> Void)? = nil
     ) {
         self.timeout = timeout
         self.firstBytes = firstBytes
         self.explain = explain
+        self.report = report
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
         let channel = context.channel
         timer = ConnectionTimer(on: context.eventLoop, in: timeout) { [weak self] in
-            if self?.isDone == false { channel.close(promise: nil) }
+            guard let self, !isDone else { return }
+            note(.timedOut)
+            channel.close(promise: nil)
         }
     }
 
@@ -50,10 +56,15 @@ final class HandshakeWatch: ChannelInboundHandler, @unchecked Sendable {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if let error = error as? NIOSSLError, case .uncleanShutdown = error { return }
+        note(.failed(error))
         // A load balancer's port check does not count as a failed handshake.
         if firstBytes?.isSettled != true || error is TLSError {
             context.fireErrorCaught(explain?(error, context.channel) ?? error)
         }
         if !isDone { context.close(promise: nil) }
+    }
+
+    private func note(_ failure: HandshakeFailure) {
+        if !isDone, firstBytes?.isSettled == false { report.take()?(failure) }
     }
 }

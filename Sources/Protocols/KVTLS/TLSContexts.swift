@@ -1,4 +1,5 @@
 import Glibc
+import KVListening
 package import Logging
 package import NIOCore
 import NIOSSL
@@ -39,6 +40,7 @@ package final class TLSContexts: Sendable {
     private let use: CertificateUse
     private let state: Mutex<State>
     private let logger: Logger
+    private let notices: ClientNotices
     private let handshakeTimeout: TimeAmount
 
     /// Reads the certificate files.
@@ -57,6 +59,7 @@ package final class TLSContexts: Sendable {
         self.node = node
         self.use = use
         self.logger = logger
+        notices = ClientNotices(logger)
         self.handshakeTimeout = handshakeTimeout
         let read = try Self.read(files)
         let contexts = try Self.contexts(files, read)
@@ -224,11 +227,21 @@ package final class TLSContexts: Sendable {
     private static let nodeNamePrefix = "kv-node-"
 
     private func accept(_ handler: NIOSSLServerHandler, on channel: any Channel, isPeer: Bool = false) throws {
-        let firstBytes = FirstBytes(answers: !isPeer)
+        // The peer transport logs its own failures.
+        let report = isPeer ? nil : reporter(for: channel)
+        let firstBytes = FirstBytes(answers: !isPeer) { report?(.plaintext) }
         var explain: ((any Error, any Channel) -> any Error)?
         if isPeer { explain = { [self] in self.explain($0, $1) } }
-        let watch = HandshakeWatch(handshakeTimeout, firstBytes, explain: explain)
+        let watch = HandshakeWatch(handshakeTimeout, firstBytes, explain: explain, report: report)
         try channel.pipeline.syncOperations.addHandlers([firstBytes, handler, watch])
+    }
+
+    private func reporter(for channel: any Channel) -> (HandshakeFailure) -> Void {
+        // A closed channel no longer knows its addresses.
+        let (client, port) = (channel.remoteAddress, channel.localAddress?.port ?? 0)
+        return { [notices] failure in
+            notices.log("a TLS handshake failed on port \(port): \(failure.cause)", from: client, error: failure.code)
+        }
     }
 
     /// Why a connection to or from another node failed, in words for an operator.

@@ -9,6 +9,19 @@ import Testing
 
 private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
+private struct StreamedLog: LogHandler {
+    let lines: AsyncStream<String>.Continuation
+    var metadata: Logger.Metadata = [:]
+    var logLevel = Logger.Level.notice
+
+    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+        get { metadata[key] }
+        set { metadata[key] = newValue }
+    }
+
+    func log(event: LogEvent) { lines.yield("\(event.message)") }
+}
+
 private final class Echo: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -114,6 +127,30 @@ struct TLSContextsTests {
         await #expect(throws: (any Error).self) { try await call(server, client(nodes)) }
         try await server.close()
         #expect(try CertificateSubject(NIOSSLCertificate.fromPEMFile(clients.path("n2.pem"))[0])?.commonName == "n2")
+    }
+
+    @Test func `each cause of a client's failed handshake is logged once`() async throws {
+        let (nodes, clients) = (try await Certificates(["n1"]), try await Certificates(["--clients", "app"]))
+        defer { for certificates in [nodes, clients] { certificates.remove() } }
+        #expect(!FileManager.default.fileExists(atPath: clients.path("administrator")))
+        var files = nodes.files("n1")
+        files.clientAuthority = clients.path("ca.pem")
+        let (stream, sink) = AsyncStream<String>.makeStream()
+        let log = Logger(label: "test") { _ in StreamedLog(lines: sink) }
+        let node = try TLSContexts(files, handshakeTimeout: .hours(1), logger: log)
+        let server = try await listen { try node.secureEtcdClients($0) }
+        let mistakes: [(String, @Sendable (any Channel) throws -> Void)] = [
+            ("sent plaintext", { _ in }), ("sent no certificate", try client(nodes)),
+            ("certificate was refused", { try node.secureDialedPeer($0, "127.0.0.1") }),
+            ("this node's certificate", try client(clients)),
+        ]
+        var lines = stream.makeAsyncIterator()
+        for (cause, secure) in mistakes {
+            for _ in 0..<2 { _ = try? await call(server, secure) }
+            let line = await lines.next() ?? ""
+            #expect(line.contains(cause))
+        }
+        try await server.close()
     }
 
     @Test func `a node under another name than was dialled is not believed`() async throws {
