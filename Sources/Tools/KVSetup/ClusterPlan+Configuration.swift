@@ -54,7 +54,7 @@ extension ClusterPlan {
             let peers = (others.isEmpty ? [node] : others).map { $0.host.endpoint(.peer).description }
             lines.append(Line("cluster.join", peers.joined(separator: " ")))
         }
-        for listener in Host.Listener.allCases {
+        for listener in node.host.listeners {
             lines.append(Line("\(listener.section).listen", node.host.socket(listener).description))
             lines.append(Line("\(listener.section).advertise", node.host.endpoint(listener).description))
             // resp.tls also covers the sentinel.

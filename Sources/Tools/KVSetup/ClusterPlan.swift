@@ -34,6 +34,9 @@ package struct ClusterPlan: Codable, Equatable, Sendable {
 
     package var nodes: [Node] { everyNode.filter { !$0.isRemoved } }
 
+    /// Whether all nodes have the listener `etcd`, so that an added node should have it too.
+    package var servesEtcd: Bool { nodes.allSatisfy(\.host.servesEtcd) }
+
     /// Plans a new cluster; each of `settings` is `path=value`.
     ///
     /// By default, the nodes run in place if their addresses are loopback addresses.
@@ -168,7 +171,7 @@ package struct ClusterPlan: Codable, Equatable, Sendable {
         }
         var owners: [HostPort: String] = [:]
         for node in nodes {
-            for listener in Host.Listener.allCases {
+            for listener in node.host.listeners {
                 let place = node.host.isLoopback ? node.host.socket(listener) : node.host.endpoint(listener)
                 let owner = "the \(listener) port of node \(node.id)"
                 guard let other = owners.updateValue(owner, forKey: place) else { continue }

@@ -8,6 +8,7 @@ package struct Host: Codable, Equatable, Sendable {
         case http
         case grpc
         case peer
+        case etcd
 
         var defaultPort: Int {
             switch self {
@@ -16,6 +17,7 @@ package struct Host: Codable, Equatable, Sendable {
             case .http: 8080
             case .grpc: 9080
             case .peer: 7400
+            case .etcd: 2379
             }
         }
 
@@ -30,11 +32,15 @@ package struct Host: Codable, Equatable, Sendable {
     private(set) var listen: String?
     /// More names for this host's certificate.
     package internal(set) var aliases: [String] = []
-    /// The ports that differ from the defaults, by listener.
+    /// The ports that differ from the defaults, by listener; `etcd` is listed whenever that listener is on.
     private var ports: [String: Int] = [:]
 
     /// Parses a host; `:PORT` sets the Redis port, and shifts the other ports by the same amount.
-    package init(_ text: String) throws(SetupError) {
+    package init(_ text: String) throws(SetupError) { try self.init(text, servesEtcd: false) }
+
+    /// The option `etcd=PORT` turns that listener on even if `servesEtcd` is false.
+    package init(_ text: String, servesEtcd: Bool) throws(SetupError) {
+        if servesEtcd { ports = [Listener.etcd.rawValue: Listener.etcd.defaultPort] }
         let parts = text.split(separator: ",").map(Self.trimmed).filter { !$0.isEmpty }
         let first = String(parts.first ?? "")
         if let name = HostName.canonical(first) {
@@ -42,7 +48,7 @@ package struct Host: Codable, Equatable, Sendable {
         } else if let given = HostPort(first), let name = HostName.canonical(given.host) {
             address = name
             let shift = given.port - Listener.resp.defaultPort
-            for listener in Listener.allCases { set(listener, listener.defaultPort + shift) }
+            for listener in listeners { set(listener, listener.defaultPort + shift) }
         } else {
             throw SetupError(
                 "'\(first)' is not a host; expected a name or an IP address, such as kv1.example.net, 10.0.0.1:6401 or"
@@ -52,6 +58,10 @@ package struct Host: Codable, Equatable, Sendable {
         for option in parts.dropFirst() { try take(option) }
         try check()
     }
+
+    var servesEtcd: Bool { ports[Listener.etcd.rawValue] != nil }
+
+    var listeners: [Listener] { Listener.allCases.filter { $0 != .etcd || servesEtcd } }
 
     package func endpoint(_ listener: Listener) -> HostPort {
         HostPort(host: address, port: ports[listener.rawValue] ?? listener.defaultPort)
@@ -77,7 +87,7 @@ package struct Host: Codable, Equatable, Sendable {
         if let listen, HostName.canonical(listen) != listen || !HostName.isAddress(listen) {
             throw SetupError("\(address): listen=\(listen) is not an IP address; give one such as 10.0.0.1 or ::")
         }
-        for listener in Listener.allCases where !(1...65_535).contains(endpoint(listener).port) {
+        for listener in listeners where !(1...65_535).contains(endpoint(listener).port) {
             throw SetupError(
                 "\(address): the \(listener) port would be \(endpoint(listener).port); choose one from 1 to 65535 with"
                     + " ,\(listener)=PORT"
@@ -110,7 +120,7 @@ package struct Host: Codable, Equatable, Sendable {
     }
 
     private mutating func set(_ listener: Listener, _ port: Int) {
-        ports[listener.rawValue] = port == listener.defaultPort ? nil : port
+        ports[listener.rawValue] = port == listener.defaultPort && listener != .etcd ? nil : port
     }
 
     /// Lists of hosts often come from files, with carriage returns or a byte-order mark.

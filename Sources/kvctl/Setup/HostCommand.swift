@@ -23,7 +23,7 @@ private struct HostAddCommand: ParsableCommand {
 
     func run() throws {
         try options.perform { setup in
-            let host = try checkingArguments { try Host(self.host) }
+            let host = try checkingArguments { try Host(self.host, servesEtcd: setup.plan.servesEtcd) }
             var contexts = try Contexts.read()
             let node = try setup.add(host, id: id, now: secondsSince1970)
             let note = try contexts.list(host, isMember: true, of: setup)

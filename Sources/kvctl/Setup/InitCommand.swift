@@ -32,6 +32,7 @@ struct InitCommand: ParsableCommand {
     var set: [String] = []
     @Option(help: ArgumentHelp("Give the new context this name. Default: the cluster's name.", valueName: "name"))
     var context: String?
+    @Flag(help: "Serve etcd's API too, on port 2379 by default.") var etcd = false
     @Flag(
         inversion: .prefixedNo,
         help: "Run the nodes from their folders, without installing them. Default: on for loopback addresses."
@@ -65,7 +66,7 @@ struct InitCommand: ParsableCommand {
     }
 
     private func plan() throws -> ClusterPlan {
-        var hosts = try hosts.map(Host.init)
+        var hosts = try hosts.map { try Host($0, servesEtcd: etcd) }
         if let zones { try hosts.deal(zones: zones) }
         var plan = try ClusterPlan(name: name, hosts: hosts, aliases: alias, settings: set, runsInPlace: inPlace)
         plan.days = days

@@ -30,7 +30,7 @@ let hostSyntax = """
     A host is ADDRESS[:PORT][,OPTION=VALUE]…, with a DNS name or an IP address. Write IPv6 with a port as \
     [fd00::1]:6401. PORT is the Redis port, 6400 by default; the other ports shift by the same amount. The options are \
     zone, alias (another name for the certificate), listen (the IP address to bind), and the ports resp, sentinel, \
-    http, grpc and peer.
+    http, grpc, peer and etcd.
     """
 
 /// Reports a mistake in the operator's arguments as a usage error.

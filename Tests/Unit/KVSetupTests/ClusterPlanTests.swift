@@ -54,6 +54,17 @@ struct ClusterPlanTests {
         #expect(node.node.dataDirectory == "/a \"b\": #c\\\té/node-2/data")
     }
 
+    @Test func `the etcd listener is off unless it is asked for, and then uses TLS`() throws {
+        let hosts = try ["kv1", "kv1:6402"].map { try Host($0, servesEtcd: true) } + [Host("kv2,etcd=2379")]
+        let serving = try ClusterPlan(decoding: ClusterPlan(name: "shop", hosts: hosts).encoded())
+        let nodes = try (1...3).map { try loaded(serving, $0) }
+        #expect(nodes.map(\.etcd.address.listener?.advertised.description) == ["kv1:2379", "kv1:2381", "kv2:2379"])
+        #expect(serving.servesEtcd && nodes[0].tls.isOnEtcd)
+        #expect(try loaded(plan("kv1:3000"), 1).etcd.address.listen == nil)
+        #expect(refusal { try Host("kv1:3000", servesEtcd: true) }.contains(",etcd=PORT"))
+        #expect(refusal { try plan("kv1,etcd=8080") }.contains("the etcd port of node 1"))
+    }
+
     @Test func `more settings reach every node`() throws {
         let node = try loaded(plan("kv1", settings: ["cluster.shards=64", "log.retain.entries=5000"]), 1)
         #expect(node.cluster.shards == 64 && node.cluster.name == "shop")

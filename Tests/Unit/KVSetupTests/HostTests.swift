@@ -20,7 +20,7 @@ struct HostTests {
 
     @Test func `a port shifts the other ports, unless they are given`() throws {
         let host = try Host("kv1:6402, Zone = a ,http=443")
-        #expect(Host.Listener.allCases.map { host.endpoint($0).port } == [6402, 6422, 443, 9082, 7402])
+        #expect(host.listeners.map { host.endpoint($0).port } == [6402, 6422, 443, 9082, 7402])
         #expect(host.zone == "a")
     }
 
