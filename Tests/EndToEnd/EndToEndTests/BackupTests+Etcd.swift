@@ -18,7 +18,8 @@ extension EndToEnd.`backups of a cluster` {
         let source = "127.0.0.1:\(etcd.http)"
         let first = try succeed(cluster.kvctl("etcd", "import", "--from", source, "--keyspace", "1"))
         #expect(first.text.contains("2 keys and 1 lease") && first.text.contains("open at revision 1000000009"))
-        #expect(try cluster.kvctl("etcd", "import", "--from", source, "--keyspace", "1").code == 5)
+        let second = try cluster.kvctl("etcd", "import", "--from", source, "--keyspace", "1")
+        #expect(second.code == 5 && second.errors.contains("with --keyspace"))
     }
 
     @Test func `an imported keyspace is restored at a higher revision`() throws {

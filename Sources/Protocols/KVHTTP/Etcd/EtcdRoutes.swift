@@ -100,7 +100,8 @@ extension EtcdFailure {
         // Without the leader's name, the request is not forwarded; its body is already gone.
         case .failure(.failed(let error)): throw HTTPFailure(ServiceError(error.code, error.message))
         case .failure(.refused(let refusal)):
-            let text = String(refusal.message.trimmingPrefix("kv: "))
+            let hint = refusal == .keyspaceInUse ? " with --keyspace; 'kvctl etcd status' lists the used ones" : ""
+            let text = String(refusal.message.trimmingPrefix("kv: ")) + hint
             throw HTTPFailure(ServiceError(refusal == .requestTooLarge ? .tooLarge : .conflict, text))
         }
     }
