@@ -280,7 +280,10 @@ let tree: [[Module]] = [
         Module(
             "kvbench",
             .executable,
-            ["CEpoll", "KVBase", "KVPosix", "KVRaft", "KVStandalone", "KVStorage", "ArgumentParser", "Histogram"]
+            [
+                "CEpoll", "KVBase", "KVEtcd", "KVPosix", "KVRaft", "KVStandalone", "KVStorage", "ArgumentParser",
+                "Histogram",
+            ]
         ),
         Module(
             "kvctl",

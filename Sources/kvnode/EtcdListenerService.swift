@@ -30,6 +30,7 @@ struct EtcdListenerService: Service {
         settings.keyspace = configuration.etcd.keyspace
         settings.requestBytesMax = configuration.etcd.requestBytes
         settings.responseBytesMax = configuration.etcdResponseBytes
+        settings.operationsMax = configuration.etcd.transactionOperations
         settings.transport.replies = node.replyBudget
         settings.transport.secure = nil
         if configuration.tls.isOnEtcd, let contexts = security.contexts {

@@ -1,3 +1,4 @@
+import KVEtcd
 package import KVGRPC
 package import NIOCore
 
@@ -15,6 +16,8 @@ package struct EtcdSettings: Sendable {
     package var requestBytesMax = 1_536 << 10
     /// The keyspace's limit on responses, from which the gateway derives its own.
     package var responseBytesMax = 256 << 20
+    /// The keyspace's limit on a transaction's operations, which decides the error if a request has several faults.
+    package var operationsMax = EtcdLimits().operationsMax
     /// The memory for all open calls and their requests.
     package var callBytesMax = 256 << 20
     /// Returns the common name in a client's verified certificate.

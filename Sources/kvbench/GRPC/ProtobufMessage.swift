@@ -1,48 +1,38 @@
+import KVEtcd
+
 /// Finds the fields of an encoded message without copying them.
 ///
 /// An absent field is 0 or empty, as in proto3.
 struct ProtobufMessage {
     let bytes: ArraySlice<UInt8>
 
-    func has(_ field: UInt64) throws -> Bool { try find(field, from: bytes.startIndex) != nil }
+    func has(_ field: UInt64) throws -> Bool { try read { try $0.find(field) } }
 
-    func number(_ field: UInt64) throws -> UInt64 { try find(field, from: bytes.startIndex)?.number ?? 0 }
+    func number(_ field: UInt64) throws -> UInt64 {
+        try read { try $0.find(field) ? UInt64(bitPattern: $0.number()) : 0 }
+    }
 
     subscript(field: UInt64) -> ProtobufMessage {
-        get throws { Self(bytes: try find(field, from: bytes.startIndex).map { bytes[$0.body] } ?? []) }
+        get throws { Self(bytes: try content(of: field) ?? []) }
     }
 
     func forEach(_ field: UInt64, _ body: (ProtobufMessage) throws -> Void) throws {
-        var start = bytes.startIndex
-        while let found = try find(field, from: start) {
-            try body(Self(bytes: bytes[found.body]))
-            start = found.body.upperBound
+        var rest = self
+        while let found = try rest.content(of: field) {
+            try body(Self(bytes: found))
+            rest = Self(bytes: bytes[found.endIndex...])
         }
     }
 
-    private static var malformed: BenchmarkError { BenchmarkError("the server sent a malformed reply") }
-
-    private func find(_ field: UInt64, from start: Int) throws -> (number: UInt64, body: Range<Int>)? {
-        var index = start
-        while index < bytes.endIndex {
-            let (tag, number) = (try varint(at: &index), try varint(at: &index))
-            guard tag & 7 == 0 || (tag & 7 == 2 && number <= bytes.endIndex - index) else { throw Self.malformed }
-            let end = tag & 7 == 0 ? index : index + Int(number)
-            if tag >> 3 == field { return (number, index..<end) }
-            index = end
-        }
-        return nil
+    private func content(of field: UInt64) throws -> ArraySlice<UInt8>? {
+        try read { try $0.find(field) ? bytes.prefix($0.offset).suffix($0.message().count) : nil }
     }
 
-    private func varint(at index: inout Int) throws -> UInt64 {
-        var (number, shift): (UInt64, UInt64) = (0, 0)
-        while index < bytes.endIndex, shift < 64 {
-            let byte = bytes[index]
-            number |= UInt64(byte & 0x7f) << shift
-            (index, shift) = (index + 1, shift + 7)
-            if byte < 0x80 { return number }
+    private func read<Value>(_ body: (inout ProtobufReader) throws -> Value) throws -> Value {
+        try bytes.withUnsafeBytes { buffer in
+            var fields = ProtobufReader(buffer)
+            do { return try body(&fields) } catch { throw BenchmarkError("the server sent a malformed reply") }
         }
-        throw Self.malformed
     }
 }
 

@@ -15,6 +15,13 @@ import Testing
         #expect(throws: BenchmarkError.self) { try ProtobufMessage(bytes: bytes[...]).has(9) }
     }
 
+    @Test func `a repeated field is found between others`() throws {
+        var found: [[UInt8]] = []
+        let message = ProtobufMessage(bytes: [0xff, 0x12, 1, 7, 0x08, 1, 0x12, 0, 0x12, 2, 8, 9].dropFirst())
+        try message.forEach(2) { found.append(Array($0.bytes)) }
+        #expect(found == [[7], [], [8, 9]])
+    }
+
     @Test func `messages are found wherever the stream is cut`() {
         let stream: [UInt8] = [0, 0, 0, 0, 2, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 9]
         for cut in stream.indices {

@@ -74,6 +74,20 @@ struct EtcdRequestTests {
         #expect(bench.keyspace.commands.isEmpty)
     }
 
+    @Test(arguments: [
+        ("success {}", "key not found"), ("success {} success { request_range {} }", "key not found"),
+        ("success { request_range {} } success {}", "key is not provided"),
+        ("compare {} success {}", "key is not provided"),
+        ("success { request_txn { failure {} } } failure { request_put {} }", "key not found"),
+        ("success {} success {} success {}", "too many operations in txn request"),
+        ("success { request_put { key: 'a' } } success { request_put { key: 'a' } } failure {}", "key not found"),
+        ("success {} failure { request_range { key: 'a' sort_order: 9 } }", "key not found"),
+        ("success { request_range { key: 'a' sort_order: 9 } } failure {}", "invalid sort option"),
+    ]) func `an empty operation is reported in etcd's order of faults`(_ request: String, _ error: String) throws {
+        let bench = EtcdBench { ($0.operationsMax, $0.requestBytesMax) = (2, 4) }
+        #expect(try bench.call("kv/txn", request).status == "3 etcdserver: \(error)")
+    }
+
     @Test func `mutated messages leave no memory charged`() throws {
         let original: [UInt8] = try Etcdserverpb_TxnRequest(textFormatString: Self.transaction).serializedBytes()
         let (bench, others) = (

@@ -77,6 +77,8 @@ class RandomRequests(Random):
         return {**self.span(0.2), "target": target, "result": self.randrange(4), **operand}
 
     def operation(self, depth: int) -> JSON:
+        if self.chance(0.005):
+            return {}
         if depth < 4 and self.chance(0.15):
             return {"request_txn": self.transaction(depth + 1)}
         kinds = ("request_range", self.read), ("request_put", self.put), ("request_delete_range", self.delete)
@@ -90,9 +92,6 @@ class RandomRequests(Random):
 
     def transaction(self, depth: int = 0) -> JSON:
         self.has_deleted &= depth > 0
-        # An empty operation comes alone. kv reports it before any other fault, and etcd reports faults in their order.
-        if depth == 0 and self.chance(0.005):
-            return {self.choice(("success", "failure")): [{}]}
         request = {"compare": [self.comparison() for _ in range(self.choice((0, 1, 1, 2)))]}
         for branch in ("success", "failure"):
             request[branch] = [self.operation(depth) for _ in range(self.randrange(4))]

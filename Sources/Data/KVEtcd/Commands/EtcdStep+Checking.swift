@@ -1,6 +1,15 @@
 // The checks that need no data. They run in etcd's order, so that a request with two faults gets the same error.
 
 extension EtcdStep {
+    /// Keeps the place of an operation that no step can express, such as an empty one.
+    ///
+    /// `check` refuses it with `keyNotFound`, so it is never stored or sent. Clients cannot set its count.
+    package static var placeholder: EtcdStep {
+        var range = EtcdRange(EtcdKeyRange([]))
+        range.knownCount = -1
+        return .range(range)
+    }
+
     package func check(_ limits: EtcdLimits) throws(EtcdRefusal) {
         try check(operationsMax: limits.operationsMax, depth: 0)
         guard case .transaction(let transaction) = self else { return }
@@ -9,7 +18,7 @@ extension EtcdStep {
 
     private func check(operationsMax: Int, depth: Int) throws(EtcdRefusal) {
         switch self {
-        case .range(let range): if range.keys.key.isEmpty { throw .emptyKey }
+        case .range(let range): if range.keys.key.isEmpty { throw self == .placeholder ? .keyNotFound : .emptyKey }
         case .delete(let keys, _): if keys.key.isEmpty { throw .emptyKey }
         case .put(let put):
             if put.key.isEmpty { throw .emptyKey }

@@ -57,7 +57,7 @@ struct KeyRights {
     /// Checks the keys in a `LeaseTimeToLiveResponse`.
     func require(_ use: Use, forLeaseKeysIn reply: EtcdReply) throws {
         try reply.message.withUnsafeBytes { bytes in
-            var fields = ProtobufFields(bytes)
+            var fields = ProtobufReader(bytes)
             while let field = try fields.next() {
                 if field == 5, !allows(use, EtcdKeyRange(try fields.bytes())) { throw EtcdError.denied }
             }

@@ -12,7 +12,7 @@ enum RequestDecoding {
     )
 
     static func range(_ bytes: Bytes) throws -> EtcdStep {
-        var (fields, range) = (ProtobufFields(bytes), EtcdRange(EtcdKeyRange([])))
+        var (fields, range) = (ProtobufReader(bytes), EtcdRange(EtcdKeyRange([])))
         while let field = try fields.next() {
             switch field {
             case 1: range.keys.key = try fields.bytes()
@@ -35,7 +35,7 @@ enum RequestDecoding {
     }
 
     static func put(_ bytes: Bytes) throws -> EtcdStep {
-        var (fields, put) = (ProtobufFields(bytes), EtcdPut([], []))
+        var (fields, put) = (ProtobufReader(bytes), EtcdPut([], []))
         while let field = try fields.next() {
             switch field {
             case 1: put.key = try fields.bytes()
@@ -51,7 +51,7 @@ enum RequestDecoding {
     }
 
     static func deletion(_ bytes: Bytes) throws -> EtcdStep {
-        var (fields, keys, returnsPrevious) = (ProtobufFields(bytes), EtcdKeyRange([]), false)
+        var (fields, keys, returnsPrevious) = (ProtobufReader(bytes), EtcdKeyRange([]), false)
         while let field = try fields.next() {
             switch field {
             case 1: keys.key = try fields.bytes()
@@ -65,7 +65,7 @@ enum RequestDecoding {
 
     /// Reads the first two fields of a request that consists of numbers and flags.
     static func numbers(_ bytes: Bytes) throws -> (first: Int64, second: Int64) {
-        var (fields, first, second) = (ProtobufFields(bytes), Int64(0), Int64(0))
+        var (fields, first, second) = (ProtobufReader(bytes), Int64(0), Int64(0))
         while let field = try fields.next() {
             if field == 1 { first = try fields.number() } else if field == 2 { second = try fields.number() }
         }
@@ -74,39 +74,63 @@ enum RequestDecoding {
 
     // MARK: Transactions
 
-    static func transaction(_ bytes: Bytes, depth: Int = 0, parts: inout Int) throws -> EtcdStep {
-        var (fields, transaction) = (ProtobufFields(bytes), EtcdTransaction(if: [], then: []))
+    private struct Findings {
+        var parts = 0
+        /// The error of the first operation that became a placeholder.
+        var fault: EtcdError?
+
+        mutating func placeholder(for error: EtcdError) -> EtcdStep {
+            fault = fault ?? error
+            return .placeholder
+        }
+    }
+
+    static func transaction(_ bytes: Bytes, operationsMax: Int) throws -> (step: EtcdStep, parts: Int) {
+        var findings = Findings()
+        let step = try transaction(bytes, depth: 0, &findings)
+        guard let fault = findings.fault else { return (step, findings.parts) }
+        // As in etcd, a fault that precedes the first placeholder is reported instead.
+        var limits = EtcdLimits()
+        limits.operationsMax = operationsMax
+        do { try step.check(limits) } catch { if error != .keyNotFound { throw error } }
+        throw fault
+    }
+
+    private static func transaction(_ bytes: Bytes, depth: Int, _ findings: inout Findings) throws -> EtcdStep {
+        var (fields, transaction) = (ProtobufReader(bytes), EtcdTransaction(if: [], then: []))
         while let field = try fields.next() {
-            parts += 1
-            guard depth < EtcdLimits.depthMax, parts <= partsMax else { throw EtcdRefusal.tooManyOperations }
+            findings.parts += 1
+            guard depth < EtcdLimits.depthMax, findings.parts <= partsMax else { throw EtcdRefusal.tooManyOperations }
             switch field {
             case 1: transaction.comparisons.append(try comparison(fields.message()))
-            case 2: transaction.success.append(try step(fields.message(), depth: depth, parts: &parts))
-            case 3: transaction.failure.append(try step(fields.message(), depth: depth, parts: &parts))
+            case 2: transaction.success.append(try step(fields.message(), depth: depth, &findings))
+            case 3: transaction.failure.append(try step(fields.message(), depth: depth, &findings))
             default: break
             }
         }
         return .transaction(transaction)
     }
 
-    private static func step(_ bytes: Bytes, depth: Int, parts: inout Int) throws -> EtcdStep {
-        var (fields, step) = (ProtobufFields(bytes), EtcdStep?.none)
+    private static func step(_ bytes: Bytes, depth: Int, _ findings: inout Findings) throws -> EtcdStep {
+        var (fields, step) = (ProtobufReader(bytes), EtcdStep?.none)
         while let field = try fields.next() {
             switch field {
-            case 1: step = try range(fields.message())
+            case 1:
+                do { step = try range(fields.message()) } catch let error as EtcdError {
+                    step = findings.placeholder(for: error)
+                }
             case 2: step = try put(fields.message())
             case 3: step = try deletion(fields.message())
-            case 4: step = try transaction(fields.message(), depth: depth + 1, parts: &parts)
+            case 4: step = try transaction(fields.message(), depth: depth + 1, &findings)
             default: break
             }
         }
         // This is etcd's answer to an empty operation.
-        guard let step else { throw EtcdRefusal.keyNotFound }
-        return step
+        return step ?? findings.placeholder(for: EtcdError(EtcdRefusal.keyNotFound))
     }
 
     private static func comparison(_ bytes: Bytes) throws -> EtcdComparison {
-        var (fields, comparison) = (ProtobufFields(bytes), EtcdComparison(EtcdKeyRange([]), .version, .equal, 0))
+        var (fields, comparison) = (ProtobufReader(bytes), EtcdComparison(EtcdKeyRange([]), .version, .equal, 0))
         var operand: UInt64 = 0
         while let field = try fields.next() {
             switch field {
@@ -128,7 +152,7 @@ enum RequestDecoding {
 
     /// Returns nil for an unknown kind of request, which etcd ignores.
     static func watchRequest(_ bytes: Bytes) throws -> EtcdWatchRequest? {
-        var (fields, request) = (ProtobufFields(bytes), EtcdWatchRequest?.none)
+        var (fields, request) = (ProtobufReader(bytes), EtcdWatchRequest?.none)
         while let field = try fields.next() {
             switch field {
             case 1: request = .create(try watch(fields.message()))
@@ -141,7 +165,7 @@ enum RequestDecoding {
     }
 
     private static func watch(_ bytes: Bytes) throws -> EtcdWatch {
-        var (fields, watch) = (ProtobufFields(bytes), EtcdWatch(EtcdKeyRange([])))
+        var (fields, watch) = (ProtobufReader(bytes), EtcdWatch(EtcdKeyRange([])))
         while let field = try fields.next() {
             switch field {
             case 1: watch.keys.key = try fields.message().isEmpty ? [0] : fields.bytes()
@@ -158,5 +182,12 @@ enum RequestDecoding {
             }
         }
         return watch
+    }
+}
+
+extension ProtobufReader {
+    fileprivate func choice<Choice: RawRepresentable<UInt8>>(or error: EtcdError) throws -> Choice {
+        guard let choice = UInt8(exactly: try number()).flatMap(Choice.init) else { throw error }
+        return choice
     }
 }

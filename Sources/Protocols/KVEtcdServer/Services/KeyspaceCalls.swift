@@ -13,8 +13,10 @@ enum KeyspaceCalls {
 
     static func transaction(_ call: EtcdCall, _ request: ByteBuffer) throws {
         try run(call, request) { bytes in
-            var parts = 0
-            let step = try RequestDecoding.transaction(bytes, parts: &parts)
+            let (step, parts) = try RequestDecoding.transaction(
+                bytes,
+                operationsMax: call.server.settings.operationsMax
+            )
             try call.charge(parts * 2 * MemoryLayout<EtcdStep>.stride)
             return step
         }

@@ -87,7 +87,7 @@ final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
 
     /// Notes the creation or the end of a watch from a `WatchResponse`.
     private func track(_ response: UnsafeRawBufferPointer) throws {
-        var (fields, id, isCreated, isCancelled) = (ProtobufFields(response), Int64(0), false, false)
+        var (fields, id, isCreated, isCancelled) = (ProtobufReader(response), Int64(0), false, false)
         while let field = try fields.next(), field <= 4 {
             if field == 2 { id = try fields.number() }
             if field == 3 { isCreated = true }

@@ -71,47 +71,49 @@ struct KeyspaceBrowser {
         let reply = try await EtcdFailure.unwrap { keyspace.run(command, completion: $0) }
         do {
             // The fields `responses`, `response_range` and `kvs` lead from a `TxnResponse` to its keys.
-            let path: [UInt64] = [3, 1, 2]
-            let messages = try path.reduce([reply.message]) { outer, field in
-                try outer.flatMap { try ProtobufFields($0).bytes[field] ?? [] }
-            }
-            return try messages.map { KeyValue(fields: try ProtobufFields($0)) }
+            return try reply.message.withUnsafeBytes { try KeyValue.all(at: [3, 1, 2], in: $0) }
         } catch { throw HTTPFailure(ServiceError(.internalError, "cannot read the keyspace's answer: \(error)")) }
-    }
-}
-
-/// The fields of a protobuf message that has only varints and byte strings, by their numbers.
-private struct ProtobufFields {
-    var numbers: [UInt64: UInt64] = [:]
-    var bytes: [UInt64: [[UInt8]]] = [:]
-
-    init(_ message: [UInt8]) throws {
-        try message.withUnsafeBytes { buffer in
-            var reader = ByteReader(buffer)
-            while !reader.isAtEnd {
-                let tag = try reader.readVarint()
-                if tag & 7 == 0 {
-                    numbers[tag >> 3] = try reader.readVarint()
-                } else {
-                    bytes[tag >> 3, default: []].append(Array(try reader.readLengthPrefixed()))
-                }
-            }
-        }
     }
 }
 
 /// etcd's message `KeyValue`.
 private struct KeyValue {
-    let fields: ProtobufFields
+    private(set) var key: [UInt8] = []
+    private var value: [UInt8] = []
+    private var createRevision: UInt64 = 0
+    private var modRevision: UInt64 = 0
+    private var version: UInt64 = 0
+    private var lease: UInt64 = 0
 
-    var key: [UInt8] { fields.bytes[1]?.first ?? [] }
+    /// Reads the messages to which a path of field numbers leads.
+    static func all(at path: ArraySlice<UInt64>, in message: UnsafeRawBufferPointer) throws -> [KeyValue] {
+        guard let field = path.first else { return [try KeyValue(message)] }
+        var (fields, found) = (ProtobufReader(message), [KeyValue]())
+        while try fields.find(field) { found += try all(at: path.dropFirst(), in: fields.message()) }
+        return found
+    }
+
+    private init(_ message: UnsafeRawBufferPointer) throws {
+        var fields = ProtobufReader(message)
+        while let field = try fields.next() {
+            switch field {
+            case 1: key = try fields.bytes()
+            case 2: createRevision = UInt64(bitPattern: try fields.number())
+            case 3: modRevision = UInt64(bitPattern: try fields.number())
+            case 4: version = UInt64(bitPattern: try fields.number())
+            case 5: value = try fields.bytes()
+            case 6: lease = UInt64(bitPattern: try fields.number())
+            default: break
+            }
+        }
+    }
 
     func write(to json: inout JSONText) {
-        json.field("createRevision", fields.numbers[2] ?? 0)
-        json.field("modRevision", fields.numbers[3] ?? 0)
-        json.field("version", fields.numbers[4] ?? 0)
-        json.field("value", Base64.encode(fields.bytes[5]?.first ?? []))
-        if let lease = fields.numbers[6] { json.field("lease", hexadecimal(lease)) }
+        json.field("createRevision", createRevision)
+        json.field("modRevision", modRevision)
+        json.field("version", version)
+        json.field("value", Base64.encode(value))
+        if lease != 0 { json.field("lease", hexadecimal(lease)) }
     }
 }
 

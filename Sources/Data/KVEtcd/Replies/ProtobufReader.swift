@@ -4,7 +4,7 @@ import KVBase
 ///
 /// Frequent requests are read with this type. The generated code would copy each value twice, and could not limit the
 /// number of a transaction's parts while it allocates them.
-struct ProtobufFields {
+package struct ProtobufReader {
     private enum WireType: UInt64 {
         case varint = 0
         case fixed64 = 1
@@ -17,13 +17,18 @@ struct ProtobufFields {
     private var varint: UInt64 = 0
     private var content = UnsafeRawBufferPointer(start: nil, count: 0)
 
-    init(_ bytes: UnsafeRawBufferPointer) { reader = ByteReader(bytes) }
+    package init(_ bytes: UnsafeRawBufferPointer) { reader = ByteReader(bytes) }
+
+    /// The position after the current field.
+    package var offset: Int { reader.offset }
+
+    private var wrongTag: DecodingError { .invalid(offset: offset, what: "a protobuf field's number or type") }
 
     /// Moves to the next field, and returns its number.
-    mutating func next() throws -> UInt64? {
+    package mutating func next() throws -> UInt64? {
         guard !reader.isAtEnd else { return nil }
         let tag = try reader.readVarint()
-        guard tag >> 3 != 0, let found = WireType(rawValue: tag & 7) else { throw EtcdError.malformed }
+        guard tag >> 3 != 0, let found = WireType(rawValue: tag & 7) else { throw wrongTag }
         type = found
         switch found {
         case .varint: varint = try reader.readVarint()
@@ -33,27 +38,28 @@ struct ProtobufFields {
         return tag >> 3
     }
 
-    func number() throws -> Int64 {
-        guard type == .varint else { throw EtcdError.malformed }
+    /// Moves to the next field with this number; returns false if there is none.
+    package mutating func find(_ wanted: UInt64) throws -> Bool {
+        while let field = try next() { if field == wanted { return true } }
+        return false
+    }
+
+    package func number() throws -> Int64 {
+        guard type == .varint else { throw wrongTag }
         return Int64(bitPattern: varint)
     }
 
-    func flag() throws -> Bool { try number() != 0 }
+    package func flag() throws -> Bool { try number() != 0 }
 
-    func message() throws -> UnsafeRawBufferPointer {
-        guard type == .delimited else { throw EtcdError.malformed }
+    package func message() throws -> UnsafeRawBufferPointer {
+        guard type == .delimited else { throw wrongTag }
         return content
     }
 
-    func bytes() throws -> [UInt8] { [UInt8](try message()) }
-
-    func choice<Choice: RawRepresentable<UInt8>>(or error: EtcdError) throws -> Choice {
-        guard let choice = UInt8(exactly: try number()).flatMap(Choice.init) else { throw error }
-        return choice
-    }
+    package func bytes() throws -> [UInt8] { [UInt8](try message()) }
 
     /// Whether a repeated field, packed or not, has this number.
-    func contains(_ wanted: UInt64) throws -> Bool {
+    package func contains(_ wanted: UInt64) throws -> Bool {
         guard type != .varint else { return varint == wanted }
         var packed = ByteReader(try message())
         while !packed.isAtEnd { if try packed.readVarint() == wanted { return true } }
