@@ -82,6 +82,9 @@ final class BlockCacheShard: @unchecked Sendable {
         return evicted
     }
 
+    /// The most used buckets in a row, which bounds the cost of a search.
+    var longestRun: Int { (0...mask).split { entries[$0].charge == 0 }.map(\.count).max() ?? 0 }
+
     func hasRoom(for bytes: Int) -> Bool { charge + bytes <= bytesMax }
 
     /// Records that a block was offered to the cache, and returns whether the same block had already been offered
@@ -134,17 +137,14 @@ final class BlockCacheShard: @unchecked Sendable {
     /// - Precondition: the shard is not empty.
     private func evictNext(_ evicted: inout [CachedValue]) {
         precondition(count > 0, "\(charge) bytes in a cache without blocks")
-        while true {
-            let index = hand & mask
-            if entries[index].charge == 0 {
-                hand = index &+ 1
-            } else if entries[index].marks > 0 {
-                entries[index].marks &-= 1
-                hand = index &+ 1
-            } else {
-                return remove(at: index, &evicted)
-            }
+        // A hand that went from neighbor to neighbor would leave the buckets behind it empty, and those ahead in one
+        // long run. Steps of about 0.62 tables spread the gaps, and an odd step reaches every bucket.
+        let step = (mask + 1) / 256 * 158 | 1
+        while entries[hand].charge == 0 || entries[hand].marks > 0 {
+            if entries[hand].marks > 0 { entries[hand].marks &-= 1 }
+            hand = (hand &+ step) & mask
         }
+        remove(at: hand, &evicted)
     }
 
     private func remove(at index: Int, _ evicted: inout [CachedValue]) {
