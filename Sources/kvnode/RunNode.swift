@@ -138,7 +138,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     let stopper = GracefulStop(node, running, log)
     node.onStopRequested = { stopper.begin("an administrator") }
     relay.serve { server.answerRelayed($0, from: $1, completion: $2) }
-    let signals = [Task { await stopAtSignal(stopper) }, Task { await renewAtSignal(security, log) }]
+    let signals = [Task { await stopAtSignal(stopper) }, Task { [log] in await renewAtSignal(security, log) }]
     defer { for waiting in signals { waiting.cancel() } }
     try await running.run()
     log.info("stopped")
