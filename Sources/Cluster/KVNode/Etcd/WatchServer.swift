@@ -17,6 +17,7 @@ final class WatchServer: @unchecked Sendable {
         func close() { server.change { $0.close(number) } }
     }
 
+    private typealias Found = (page: EtcdEventPage, compacted: Int64)
     private typealias Request = (stream: Int, request: EtcdWatchRequest, bytes: Int)
 
     private static let tickNanoseconds: UInt64 = 1_000_000_000
@@ -30,6 +31,7 @@ final class WatchServer: @unchecked Sendable {
     private let seen: SeenState
     private let lastStream = Atomic(0)
     private var hub: WatchHub
+    private var feedReads = FeedReads<Found>()
     private var sinks: [Int: any EtcdWatchSink] = [:]
     /// The requests that wait for the leader's revision.
     private var requests: [Request] = []
@@ -42,7 +44,6 @@ final class WatchServer: @unchecked Sendable {
     private var silentTicks = 0
     private var isTicking = false
     private var isConfirming = false
-    private var isFeeding = false
     private var isAwaitingNews = false
     private var isCatchingUp = false
     private var isAdvanceQueued = false
@@ -98,12 +99,13 @@ final class WatchServer: @unchecked Sendable {
 
     private func advance() {
         if let retirement = link.router.lifecycle.retirement { closeAll(retirement) }
+        while let found = feedReads.take(after: hub.revision) { hub.feed(found.page, compacted: found.compacted) }
         let messages = Dictionary(grouping: hub.takeMessages(), by: \.stream)
         for (stream, own) in messages.ordered(by: { $0.key < $1.key }) {
             sinks[stream]?.deliver(own.map { seen.reply($0.bytes, at: $0.revision) })
         }
         if !requests.isEmpty, !sinks.isEmpty { confirm() }
-        if hub.watchCount > 0, !isFeeding { feed() }
+        if hub.watchCount > 0 { feed() }
         if !isCatchingUp, let plan = hub.nextCatchUp() { catchUp(plan) }
     }
 
@@ -154,11 +156,13 @@ final class WatchServer: @unchecked Sendable {
     // MARK: Reading events
 
     private func feed() {
-        if hub.revision < max(overdue, link.machine == nil ? committed : link.appliedRevision) {
-            isFeeding = true
-            read(from: hub.revision + 1, .everything) { server, found in
-                server.isFeeding = false
-                if let found { server.hub.feed(found.page, compacted: found.compacted) }
+        let known = max(overdue, link.machine == nil ? committed : link.appliedRevision)
+        if hub.revision < known {
+            while let first = feedReads.start(after: hub.revision, through: known) {
+                read(from: first, .everything) { server, found in
+                    let cut = (found?.page.through).flatMap { $0 < known ? $0 : nil }
+                    server.feedReads.finish(from: first, found, cutAt: cut)
+                }
             }
         } else if !exchange(&isAwaitingNews, with: true) {
             keepers.awaitRevision(after: hub.revision, link) { [self] revision in
@@ -182,7 +186,7 @@ final class WatchServer: @unchecked Sendable {
         from first: Int64,
         _ keys: EtcdKeyRange,
         atLeader: Bool = false,
-        _ completion: @escaping @Sendable (WatchServer, (page: EtcdEventPage, compacted: Int64)?) -> Void
+        _ completion: @escaping @Sendable (WatchServer, Found?) -> Void
     ) {
         let isLocal = !atLeader && link.machine != nil
         link.submit(.events(from: first, keys), isLocal ? .stale : .linearizable) { [self] result in
