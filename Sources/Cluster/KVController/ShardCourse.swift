@@ -37,6 +37,16 @@ package enum ShardCourse: Sendable, Equatable {
     case release(Epoch)
     /// Split the shard; both halves get this epoch.
     case split(ShardSplit, Epoch, isRepeat: Bool)
+
+    /// The shards that may have been frozen before this step for `shard`, and serve afterwards.
+    package func revivedShards(of shard: ShardID) -> [(ShardID, Epoch)] {
+        switch self {
+        case .adopt(let arrival): [(shard, arrival.epoch)]
+        case .resume(let epoch, _): [(shard, epoch)]
+        case .split(let split, let epoch, let isRepeat): isRepeat ? [(shard, epoch), (split.upper, epoch)] : []
+        case .freeze, .release: []
+        }
+    }
 }
 
 extension ControllerState {

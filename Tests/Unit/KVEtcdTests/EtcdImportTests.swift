@@ -30,6 +30,14 @@ import Testing
         #expect(try store.refusal(of: .step(.list(at: 50))) == .compacted)
     }
 
+    @Test func `an unused keyspace of a restored cluster accepts an import, and never goes back`() throws {
+        store.firstRevision = 5_000_000_000
+        #expect(try refusals(1, .begin, .cancel) == [] && store.run(.state).revision == 5_000_000_000)
+        let add = EtcdImportStep.add(leases: [], keys: [key("a")])
+        #expect(try refusals(2, .begin, add, .finish(sourceRevision: 50, keyCount: 1)) == [])
+        #expect(try store.run(.state).revision == 6_000_000_000 && refusals(3, .begin) == [.keyspaceInUse])
+    }
+
     @Test func `imported versions are collected like others`() throws {
         #expect(
             try refusals(1, .begin, .add(leases: [], keys: [key("a")]), .finish(sourceRevision: 50, keyCount: 1)) == []

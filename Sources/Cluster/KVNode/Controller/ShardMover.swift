@@ -69,8 +69,7 @@ final class ShardMover: @unchecked Sendable {
         guard groups.mayHaveMovingShards || isTimeToLook, lifecycle.isFormed, !lifecycle.isStopping else { return }
         let state = controller.state
         guard state.hasMoves, let map = state.shardMap else {
-            groups.mayHaveMovingShards = false
-            return
+            return noteMoves(areRunning: false)
         }
         let isPlaced = state.placement != nil
         let owned = Dictionary(grouping: (0..<map.shardCount).map { ShardID(UInt32($0)) }) { map.owner(of: $0).group }
@@ -83,7 +82,14 @@ final class ShardMover: @unchecked Sendable {
         }
         judgeMoves(state, map)
         if reportSplit(map) { isBusy = true }
-        groups.mayHaveMovingShards = isBusy
+        noteMoves(areRunning: isBusy)
+    }
+
+    private func noteMoves(areRunning: Bool) {
+        groups.mayHaveMovingShards = areRunning
+        // A node that is still replaying group 0's log does not know all moves.
+        guard !areRunning, let control = groups[.controller], control.appliedIndex == control.lastIndex else { return }
+        for group in groups.sorted { group.movesHaveEnded() }
     }
 
     /// Proposes at most one step if this node leads the group; returns whether the group has a step left.
@@ -136,6 +142,9 @@ final class ShardMover: @unchecked Sendable {
                 return false
             }
             group.propose(.release(to: owner), shard: shard, epoch: epoch)
+        }
+        if controller.state.featureLevel >= FeatureLevel.etcd {
+            for (served, epoch) in next.revivedShards(of: shard) { group.proposeMissedJump(of: served, epoch: epoch) }
         }
         let step = if case .split(let split, _, _) = next { "split at slot \(split.cut)" } else { "\(next)" }
         log.info(

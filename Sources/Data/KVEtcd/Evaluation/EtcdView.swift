@@ -17,7 +17,7 @@ package final class EtcdView {
 
     package init(_ rows: any EtcdRowSource, slot: Slot, plantedBugs: PlantedBugs = []) throws {
         (self.rows, self.plantedBugs, format) = (rows, plantedBugs, EtcdRowFormat(slot))
-        state = try rows.row(format.state)?.decoded(EtcdState.init) ?? EtcdState()
+        state = try rows.row(format.state)?.decoded(EtcdState.init) ?? EtcdState(unusedAt: rows.firstRevision)
     }
 
     /// Answers a command that is not a write.

@@ -124,12 +124,10 @@ package final class EtcdWriter {
         switch step {
         case .begin where isOwn, .finish where isOwn && !state.isImporting, .cancel where !state.isImporting: break
         case .begin, .cancel:
-            guard state.isImporting || (state.revision == 1 && state.leaseCount == 0) else {
-                throw EtcdRefusal.keyspaceInUse
-            }
+            guard state.isImporting || state.isUnused else { throw EtcdRefusal.keyspaceInUse }
             rows.clear()
             leaseChanges.append(.allEnded)
-            view.state = EtcdState()
+            view.state = EtcdState(unusedAt: state.revision)
             view.state.lastRenewal = state.lastRenewal
             if step == .begin { (view.state.importID, view.state.isImporting) = (id, true) }
         case _ where !isOwn || !state.isImporting: throw EtcdRefusal.importReplaced
@@ -142,7 +140,7 @@ package final class EtcdWriter {
             guard keyCount == state.keyCount, Self.importedNumbers.contains(revision),
                 revision >= state.collected.revision
             else { throw EtcdRefusal.importInconsistent }
-            view.state.jump(to: revision + Self.importJump)
+            view.state.jump(to: max(revision, state.revision) + Self.importJump)
             (view.state.collected, view.state.isImporting) = (EtcdPlace(view.state.revision), false)
             // No client could renew its lease during the import.
             for (id, lease) in try view.leases() { renew(id, lease) }

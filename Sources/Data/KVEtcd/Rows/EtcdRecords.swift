@@ -117,6 +117,8 @@ package struct EtcdState: Equatable, Sendable {
 
     package init() {}
 
+    init(unusedAt first: Int64) { if first > revision { jump(to: first) } }
+
     init(_ reader: inout ByteReader) throws {
         collected = try EtcdPlace(&reader)
         (revision, compacted, origin) = (try reader.readCount(), try reader.readCount() - 1, try reader.readCount())
@@ -133,6 +135,9 @@ package struct EtcdState: Equatable, Sendable {
         bytes.append(numbers: leaseCount, lastRenewal, importID, isImporting ? 1 : 0)
         return bytes
     }
+
+    /// Whether the keyspace has neither keys, leases nor a history, and so accepts an import.
+    package var isUnused: Bool { revision == origin && keyCount == 0 && leaseCount == 0 && importID == 0 }
 
     /// Whether compacted versions are still stored.
     package var hasGarbage: Bool { collected.revision < compacted }

@@ -2,6 +2,9 @@
 ///
 /// Errors pass through this module unchanged, so a source can interrupt a command that it cannot serve from memory.
 package protocol EtcdRowSource: AnyObject {
+    /// The revision of a keyspace without rows.
+    var firstRevision: Int64 { get }
+
     func row(_ key: [UInt8]) throws -> [UInt8]?
 
     /// Returns a cursor at the first row from `start` on, which ends before `end`.

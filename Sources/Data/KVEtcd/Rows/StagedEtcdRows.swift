@@ -22,6 +22,8 @@ final class StagedEtcdRows: EtcdRowSource {
         (self.stored, self.plantedBugs) = (stored, plantedBugs)
     }
 
+    var firstRevision: Int64 { stored.firstRevision }
+
     func write(_ key: [UInt8], _ value: [UInt8]?) {
         predecessors.append(positions.updateValue(writes.count, forKey: HashedBytes(bytes: key[...])))
         writes.append(EtcdRowWrite(key: key, value: value))

@@ -10,6 +10,8 @@ package enum LeaseChange: Sendable {
 package struct EtcdNews: Sendable {
     package let state: EtcdState
     package let leases: [LeaseChange]
+
+    package init(state: EtcdState, leases: [LeaseChange]) { (self.state, self.leases) = (state, leases) }
 }
 
 /// Decides when leases end, by one replica's monotonic clock.

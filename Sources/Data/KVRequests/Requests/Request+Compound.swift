@@ -86,6 +86,7 @@ extension Request {
                 throw .invalid(offset: reader.offset - 1, what: "a split at slot \(cut) into shard \(upper)")
             }
             return .split(split, isRepeat: try reader.readByte() != 0)
+        case 5: return .continueRevisions(from: try reader.readVarint())
         default: throw .invalid(offset: reader.offset - 1, what: "shard order \(kind)")
         }
     }

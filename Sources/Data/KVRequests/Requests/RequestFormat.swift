@@ -235,6 +235,8 @@ package enum ShardOrder: Equatable, Sendable {
     ///
     /// A group that has lost a split in a recovery repeats it. A repeat also ends the shard's freeze or locks.
     case split(ShardSplit, isRepeat: Bool)
+    /// Raises the revisions of a shard that was moving while its group was recovered at this time, in microseconds.
+    case continueRevisions(from: UInt64)
 
     /// Whether the order has no effect on a locked shard.
     package var waitsForLocks: Bool { if case .split(_, let isRepeat) = self { !isRepeat } else { self == .freeze } }

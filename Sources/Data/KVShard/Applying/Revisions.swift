@@ -21,19 +21,24 @@ package enum Revisions {
 extension ShardStateMachine {
     /// Applies an entry that has no commands, and advances the revision to at least the timestamp `moment`.
     ///
-    /// A frozen shard is skipped, because the group that will adopt the shard expects it to be unchanged.
+    /// A frozen shard is skipped, because the group that will adopt the shard expects it to be unchanged. The
+    /// order `continueRevisions` makes up for that.
     package func continueRevisions(from moment: UInt64, at entry: Entry) throws {
         guard entry.index > mark.appliedIndex, !mark.flags.contains(.frozen) else { return }
         var next = mark
         next.appliedIndex = entry.index
         next.appliedTerm = entry.term
+        var batch = WriteBatch()
+        try stageJump(from: moment, &next, &batch)
+        try continueFrom(next, writing: batch)
+        _ = etcd?.commit()
+    }
+
+    func stageJump(from moment: UInt64, _ next: inout TabletMark, _ batch: inout WriteBatch) throws {
         next.revision = Revisions.next(after: mark.revision, from: moment)
         // Restart the change history, because consumers may have seen changes that this replica never had.
-        var batch = WriteBatch()
         next.restartHistory(in: &batch)
-        let keyspace =
-            mark.flags.contains(.holdsEtcd) ? try reader.continueEtcdRevisions(from: moment, in: &batch) : nil
-        try continueFrom(next, writing: batch)
-        keyspace.map(noteEtcdJump)
+        guard mark.flags.contains(.holdsEtcd) else { return }
+        try reader.continueEtcdRevisions(from: moment, in: &batch).map(stageEtcdJump)
     }
 }

@@ -42,6 +42,10 @@ extension ShardStateMachine {
             // The caller has already made the upper half's tablet; see `ShardOrderEntry.upperHalf`.
             staged.narrow(to: split.lowerSlots, of: split, under: command.epoch)
             cachedLock = nil
+        case .continueRevisions(let moment) where serves(command.epoch) && mark.revision < moment:
+            do {
+                try stageJump(from: moment, &staged, &batch)
+            } catch { throw ApplyError(error, in: shard) }
         default: break
         }
         guard wantsReply else { return }

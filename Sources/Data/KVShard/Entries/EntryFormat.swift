@@ -128,6 +128,9 @@ package struct EntryBuilder: Sendable {
             request.append(varint: UInt64(split.cut))
             request.append(varint: UInt64(split.upper.rawValue))
             request.append(isRepeat ? 1 : 0)
+        case .continueRevisions(let moment):
+            request.append(5)
+            request.append(varint: moment)
         }
         return request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
     }

@@ -67,28 +67,37 @@ extension ShardStateMachine {
         etcd?.staged = news
     }
 
-    /// Notes a state that a recovery has written.
+    /// Stages the state that a recovery writes.
     ///
     /// The new part restarts the lease timers, because acknowledged renewals may be lost.
-    func noteEtcdJump(to state: EtcdState) {
+    func stageEtcdJump(to state: EtcdState) {
         etcd = nil
-        etcdPart().state = state
+        etcdPart().staged = EtcdNews(state: state, leases: [])
     }
 }
 
 extension ShardReader {
-    /// The start of 2026, in microseconds since 1970.
-    private static var etcdEpoch: UInt64 { 1_767_225_600_000_000 }
+    /// Counts units of 10 µs since 2026, because clients in Lua keep only 14 digits.
+    private static func etcdRevision(atMicroseconds moment: UInt64) -> UInt64 {
+        let start: UInt64 = 1_767_225_600_000_000
+        return min((max(moment, start) - start) / 10, 1 << 56)
+    }
+
+    /// The revision of a keyspace that has no rows.
+    ///
+    /// After a restore or recovery, the keyspace may have lost all its rows. The shard's own revision then shows the
+    /// time of that event. It is rounded down to about a second, so that other writes to the shard seldom change it.
+    var firstEtcdRevision: Int64 { max(1, Int64(Self.etcdRevision(atMicroseconds: revision & ~0xf_ffff))) }
 
     /// Adds a jump of the keyspace's revision to `batch`, after a restore or recovery; see `Revisions.next`.
     ///
-    /// The revision counts 10 µs since 2026, because clients in Lua keep only 14 digits. This may read the disk.
+    /// This may read the disk.
     @discardableResult
     package func continueEtcdRevisions(from moment: UInt64, in batch: inout WriteBatch) throws -> EtcdState? {
         guard let slot = try etcdSlot(), !plantedBugs.contains(.recoveryKeepsRevision) else { return nil }
         var state = try etcdView(in: slot).state
         guard !state.isImporting else { return nil }
-        let time = min((max(moment, Self.etcdEpoch) - Self.etcdEpoch) / 10, 1 << 56)
+        let time = Self.etcdRevision(atMicroseconds: moment)
         state.jump(to: Int64(Revisions.next(after: UInt64(state.revision), from: time)))
         batch.put(EtcdRowFormat(slot).state, state.encoded)
         return state

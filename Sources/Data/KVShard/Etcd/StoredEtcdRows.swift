@@ -16,6 +16,8 @@ final class StoredEtcdRows<Store: RowStore>: EtcdRowSource {
     /// With `homeBytesMax`, a command is interrupted if it needs more bytes, the disk or a cursor.
     init(_ reader: ShardReader<Store>, homeBytesMax: Int?) { (self.reader, homeBytesLeft) = (reader, homeBytesMax) }
 
+    var firstRevision: Int64 { reader.firstEtcdRevision }
+
     func row(_ key: [UInt8]) throws -> [UInt8]? {
         var row: [UInt8]?
         let presence = try key.withUnsafeBytes { key in

@@ -18,8 +18,11 @@ package struct ShardReader<Store: RowStore>: Sendable {
     /// Reads are not logged, so the limits come from the settings of the node that serves the read.
     package var allowance = Allowance()
     let plantedBugs: PlantedBugs
+    /// The shard's revision when the reader was made.
+    let revision: UInt64
 
-    package init(shard: ShardID, store: Store, plantedBugs: PlantedBugs = []) {
+    package init(shard: ShardID, store: Store, revision: UInt64 = 0, plantedBugs: PlantedBugs = []) {
+        self.revision = revision
         self.plantedBugs = plantedBugs
         self.shard = shard
         self.store = store
@@ -157,7 +160,9 @@ package struct PinnedShard<Store: RowStore>: Sendable {
 
 extension ShardStateMachine {
     /// A reader of this shard, for any thread.
-    package var reader: ShardReader<Store> { ShardReader(shard: shard, store: store, plantedBugs: plantedBugs) }
+    package var reader: ShardReader<Store> {
+        ShardReader(shard: shard, store: store, revision: mark.revision, plantedBugs: plantedBugs)
+    }
 
     /// A reader of a snapshot of this shard, for any thread.
     ///

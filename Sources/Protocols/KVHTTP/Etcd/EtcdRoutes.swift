@@ -48,7 +48,7 @@ extension HTTPServerContext {
             do {
                 let status = try await EtcdFailure.unwrap(usedEtcd.etcdKeyspace(number).status)
                 let state = status.state
-                if state.revision > 1 || state.leaseCount > 0 || state.isImporting {
+                if !state.isUnused {
                     used.append(.init(number, status))
                 }
             } catch {

@@ -140,6 +140,7 @@ struct LoggedCommand {
     private mutating func note(_ order: ShardOrder) {
         switch order {
         case .freeze: details.append(("order", .text("freeze")))
+        case .continueRevisions: details.append(("order", .text("continueRevisions")))
         case .resume: details.append(("order", .text("resume")))
         case .release(let group): details += [("order", .text("release")), ("to", .number(UInt64(group.rawValue)))]
         case .adopt(let group, _, _): details += [("order", .text("adopt")), ("from", .number(UInt64(group.rawValue)))]

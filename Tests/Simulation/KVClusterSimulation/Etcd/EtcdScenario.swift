@@ -3,6 +3,9 @@
 /// The method of `EtcdStage` with the scenario's name describes it.
 package enum EtcdScenario: String, CaseIterable, Sendable {
     case transactions, watches, collection, leases, failover, travel, recovery, upgrade, retention
+    case recoveryWhileFrozen = "recovery-while-frozen"
+    case recoveryBeforeAdoption = "recovery-before-adoption"
+    case recoveryBeforeUse = "recovery-before-use"
     case laggingReplica = "lagging-replica"
     case stalledClients = "stalled-clients"
 
@@ -16,6 +19,9 @@ package enum EtcdScenario: String, CaseIterable, Sendable {
         case .failover: try stage.failover()
         case .travel: try stage.travel()
         case .recovery: try stage.recovery()
+        case .recoveryWhileFrozen: try stage.recoveryWhileFrozen()
+        case .recoveryBeforeAdoption: try stage.recoveryBeforeAdoption()
+        case .recoveryBeforeUse: try stage.recoveryBeforeUse()
         case .upgrade: try stage.upgrade()
         case .retention: try stage.retention()
         case .laggingReplica: try stage.laggingReplica()

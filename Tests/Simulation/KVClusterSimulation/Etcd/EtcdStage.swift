@@ -21,7 +21,7 @@ struct EtcdStage {
         var options = given
         options.useEtcd()
         (options.faults, options.spareNodes) = ([], 0)
-        options.nodes = [.recovery: 5, .failover: 4][scenario] ?? 3
+        options.nodes = scenario.rawValue.hasPrefix("recovery") ? 5 : scenario == .failover ? 4 : 3
         let placed = try PlacedCluster(seed: seed, options) {
             ($0.shardCount, $0.sleepingGroupsMin, $0.placement.divide) = (2, 1, .never)
             if options.nodes == 3 { $0.placement.replicas = .all }
@@ -89,6 +89,38 @@ struct EtcdStage {
         try call(.compact(revision: ledger.model.revision, isPhysical: true))
         let faults = ledger.faultsInRows(of: placed.cluster)
         try EtcdInvariant.rows.require(faults.isEmpty, "\(faults)")
+    }
+
+    private var survivor: NodeID { followers[1] }
+
+    /// Loses all replicas but the survivor's, and checks that the keyspace continues beyond the revision `last`.
+    private func recover(_ group: GroupID, after last: Int64) throws {
+        placed.permitDataLoss()
+        for id in [leader, followers[0]] { placed.crash(id) }
+        try placed.run(for: .seconds(4))
+        try placed.order { $0.recoverGroup(group, isDryRun: false, completion: $1) }
+        try placed.wait("the survivor leads") { placed.state.recoveringReplica(of: group) == nil }
+        let (next, past) = (try callUnchecked(.step(.set("b"))).get(), try callUnchecked(.step(.list(at: last))))
+        try EtcdInvariant.nextRevision.require(
+            next.revision > last && past == .failure(.refused(.compacted)),
+            "revision \(next.revision) follows the lost revision \(last)"
+        )
+    }
+
+    /// Moves the keyspace to a new group, until the survivor has frozen it; the survivor then hears neither group.
+    private func startMove() throws -> GroupID {
+        let (cluster, target) = (placed.cluster, GroupID(2))
+        try placed.order { $0.addGroup(target, completion: $1) }
+        _ = try placed.leader(of: target)
+        try placed.run(for: .seconds(1))
+        _ = try placed.ask(leader) { [leader] in $0.transferLeadership(of: target, to: leader, completion: $1) }
+        try cluster.insist("the survivor freezes the shard", placed.wait(_:seconds:until:)) {
+            cluster.host(survivor).node?.hostedReplica(of: group)?.tablet(of: ledger.shard)?.isFrozen == true
+        } order: {
+            cluster.move(ledger.shard, to: target)
+        }
+        for id in [group, target] { placed.deafen(survivor, to: id, for: .seconds(2)) }
+        return target
     }
 
     // MARK: Scenarios
@@ -175,26 +207,37 @@ struct EtcdStage {
 
     /// A group is recovered from a replica that lacks a write and a renewal.
     func recovery() throws {
-        let (survivor, lost) = (followers[1], [leader, followers[0]])
         try call(.grant(lease: 1, seconds: 60))
         try placed.run(for: .seconds(3))
         placed.deafen(survivor, to: group, for: .milliseconds(100))
         let (renewed, last) = (placed.world.now, try call(.step(.set("a"))).revision)
         try call(.renew(lease: 1))
-        placed.permitDataLoss()
-        for id in lost { placed.crash(id) }
-        try placed.run(for: .seconds(4))
-        try placed.order { [group] in $0.recoverGroup(group, isDryRun: false, completion: $1) }
-        try placed.wait("the survivor leads") { placed.state.recoveringReplica(of: group) == nil }
-        let (next, past) = (try callUnchecked(.step(.set("b"))).get(), try callUnchecked(.step(.list(at: last))))
-        try EtcdInvariant.nextRevision.require(
-            next.revision > last && past == .failure(.refused(.compacted)),
-            "revision \(next.revision) follows the lost revision \(last)"
-        )
+        try recover(group, after: last)
         try placed.run(for: .milliseconds(500))
         let left = ProtobufFields(try callUnchecked(.timeToLive(lease: 1, withKeys: false)).get().message).number(3)
         let passed = Int64((placed.world.now - renewed) / 1_000_000_000)
         try EtcdInvariant.leases.require(passed + left >= 59, "\(left) s are left, \(passed) s after a renewal")
+    }
+
+    /// A group is recovered while the keyspace is frozen for a move, which is then given up.
+    func recoveryWhileFrozen() throws {
+        let last = try call(.step(.set("a"))).revision
+        _ = try startMove()
+        try recover(group, after: last)
+    }
+
+    /// A group is recovered from a replica that has missed the keyspace's arrival, and a later write.
+    func recoveryBeforeAdoption() throws {
+        try run(.set("a"))
+        try recover(startMove(), after: call(.step(.set("a"))).revision)
+    }
+
+    /// A group is recovered from a replica that has missed the keyspace's first write.
+    func recoveryBeforeUse() throws {
+        // Revisions count the time since 2026.
+        for host in placed.cluster.hosts { host.clock.wallOffsetMilliseconds += 100_000_000_000 }
+        placed.deafen(survivor, to: group, for: .seconds(2))
+        try recover(group, after: call(.step(.set("a"))).revision)
     }
 
     /// Node 2 is too old for keyspaces, so writes fail until it is upgraded.

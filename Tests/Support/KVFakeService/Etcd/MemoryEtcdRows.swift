@@ -19,6 +19,7 @@ package final class MemoryEtcdRows: EtcdRowSource {
 
     package static let slot = Slot(rawValue: 0x0102)
 
+    package var firstRevision: Int64 = 1
     package var rows: [[UInt8]: [UInt8]] = [:]
 
     package init() {}

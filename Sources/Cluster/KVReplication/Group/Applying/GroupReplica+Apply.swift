@@ -155,6 +155,7 @@ extension GroupReplica {
         guard let shards = machine as? ShardGroupMachine else { return true }
         do {
             try shards.continueRevisions(from: store.state.versionsFrom, at: entry)
+            handover.mayHaveMissedJump = true
             return true
         } catch StorageError.memtablesFull {
             block(forNanoseconds: ShardGroupMachine.stallNanoseconds)

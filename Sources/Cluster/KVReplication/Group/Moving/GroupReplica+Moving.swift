@@ -189,6 +189,17 @@ extension GroupReplica {
         return true
     }
 
+    /// As leader: raises the revisions of a shard that a recent recovery may have skipped.
+    ///
+    /// Call it directly after the order that makes the shard serve, so that no write comes between them.
+    package func proposeMissedJump(of shard: ShardID, epoch: Epoch) {
+        guard handover.mayHaveMissedJump else { return }
+        propose(.continueRevisions(from: store.state.versionsFrom), shard: shard, epoch: epoch)
+    }
+
+    /// Records that no shard is moving, so that later moves have nothing to do with a past recovery.
+    package func movesHaveEnded() { handover.mayHaveMissedJump = false }
+
     /// Starts a round of heartbeats, because their responses carry the digests by which replicas are compared.
     package func compareSoon() {
         guard isLeader else { return }

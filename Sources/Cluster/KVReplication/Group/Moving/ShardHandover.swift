@@ -11,6 +11,8 @@ struct ShardHandover {
     private(set) var isLinking = false
     /// Why the arriving shard cannot be adopted yet.
     private(set) var problem: String?
+    /// Whether a recovery has raised the revisions, and the moves of that time may still bring shards that missed it.
+    var mayHaveMissedJump = false
     /// When the pending adoption began to wait, in monotonic nanoseconds; zero if none is pending.
     private var adoptionWaitsSince: UInt64 = 0
     private var releaseWaitsSince: [ShardID: UInt64] = [:]
