@@ -38,6 +38,13 @@ import Testing
         #expect(try store.run(.state).revision == 6_000_000_000 && refusals(3, .begin) == [.keyspaceInUse])
     }
 
+    @Test(arguments: [EtcdImportStep.cancel, .finish(sourceRevision: 50, keyCount: 0)])
+    func `an import that was unfinished at a restore ends beyond the lost revisions`(end: EtcdImportStep) throws {
+        #expect(try refusals(1, .begin) == [])
+        store.firstRevision = 5_000_000_000
+        #expect(try refusals(1, end) == [] && store.run(.state).revision >= 5_000_000_000)
+    }
+
     @Test func `imported versions are collected like others`() throws {
         #expect(
             try refusals(1, .begin, .add(leases: [], keys: [key("a")]), .finish(sourceRevision: 50, keyCount: 1)) == []

@@ -121,13 +121,15 @@ package final class EtcdWriter {
     private func run(_ step: EtcdImportStep, ofImport id: Int64) throws {
         let state = view.state
         let isOwn = id != 0 && id == state.importID
+        // A restore or recovery does not change an unfinished import, so the jump is made here.
+        let revisionMin = max(state.revision, rows.firstRevision)
         switch step {
         case .begin where isOwn, .finish where isOwn && !state.isImporting, .cancel where !state.isImporting: break
         case .begin, .cancel:
             guard state.isImporting || state.isUnused else { throw EtcdRefusal.keyspaceInUse }
             rows.clear()
             leaseChanges.append(.allEnded)
-            view.state = EtcdState(unusedAt: state.revision)
+            view.state = EtcdState(unusedAt: revisionMin)
             view.state.lastRenewal = state.lastRenewal
             if step == .begin { (view.state.importID, view.state.isImporting) = (id, true) }
         case _ where !isOwn || !state.isImporting: throw EtcdRefusal.importReplaced
@@ -140,7 +142,7 @@ package final class EtcdWriter {
             guard keyCount == state.keyCount, Self.importedNumbers.contains(revision),
                 revision >= state.collected.revision
             else { throw EtcdRefusal.importInconsistent }
-            view.state.jump(to: max(revision, state.revision) + Self.importJump)
+            view.state.jump(to: max(revision, revisionMin) + Self.importJump)
             (view.state.collected, view.state.isImporting) = (EtcdPlace(view.state.revision), false)
             // No client could renew its lease during the import.
             for (id, lease) in try view.leases() { renew(id, lease) }
