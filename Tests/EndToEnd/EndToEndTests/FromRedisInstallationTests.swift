@@ -108,7 +108,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.thorough, arguments: ["+memory", "-memory"])
+        @Test(.long, arguments: ["+memory", "-memory"])
         func `reading large values does not make Redis evict keys`(permission: String) throws {
             try RedisServer.run { redis, cluster, _ in
                 try redis.client.run("CONFIG SET rdbcompression no", "ACL SETUSER default \(permission)")

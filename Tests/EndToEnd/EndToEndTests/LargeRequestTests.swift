@@ -80,7 +80,7 @@ extension EndToEnd {
 }
 
 extension EndToEnd.`backups of a cluster` {
-    @Test(.thorough, .enabled(if: Programs.toolsExist, "sstdump and walreplay are not built; `make test` builds them"))
+    @Test(.long, .enabled(if: Programs.toolsExist, "sstdump and walreplay are not built; `make test` builds them"))
     func `a write in parts is restored as a whole or not at all, and the tools find it`() throws {
         let folder = try TemporaryFolder()
         defer { folder.remove() }

@@ -38,7 +38,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.thorough) func `every command works`() throws {
+        @Test(.long) func `every command works`() throws {
             try Self.throughFollower { cluster, run in
                 let (folder, absent) = (cluster.folder.url.path, try TakenPort.free(1)[0])
                 for line in ["digest", "slow", "alarm list"] {

@@ -13,7 +13,7 @@ extension EndToEnd {
             ])
         }
 
-        @Test(.thorough) func `move a backlog of 50,000 jobs`() throws {
+        @Test(.long) func `move a backlog of 50,000 jobs`() throws {
             // Unoptimized programs need the longer limits.
             try DividedCluster.run(
                 nodes: 1,
