@@ -1,6 +1,7 @@
 """Divide the tests into parts, each run by one process, and decide which parts may run at the same time."""
 
 import collections
+import ctypes.util
 import dataclasses
 import os
 
@@ -45,6 +46,12 @@ def default_clusters() -> int:
     return min(8, 2 * len(os.sched_getaffinity(0)))
 
 
+def fast_allocator() -> dict[str, str]:
+    """The environment that selects mimalloc, if it is installed. It saves the simulations a tenth of their time."""
+    library = ctypes.util.find_library("mimalloc")
+    return {"LD_PRELOAD": library, "MIMALLOC_LARGE_OS_PAGES": "1"} if library else {}
+
+
 def module_of(test: str) -> str:
     return test.partition(".")[0]
 
@@ -62,7 +69,8 @@ def lanes(tests: list[str], clusters: int) -> list[Lane]:
     # The largest suites start first, so that none runs alone at the end.
     end_to_end = [Part("end to end", name, suites[name]) for name in sorted(suites, key=lambda one: -len(suites[one]))]
     unit_parts = [Part("unit", "protocols, nodes and tools", units, NARROW)] if units else []
-    computing_parts = [Part("simulation", "storage, Raft and whole clusters", computing, REPEATABLE, True)]
+    environment = REPEATABLE | fast_allocator()
+    computing_parts = [Part("simulation", "storage, Raft and whole clusters", computing, environment, True)]
     # Unit tests take any free port, and so would take those of a node that an end-to-end test has stopped.
     together = Lane([part for part in end_to_end if part.name != ALONE], clusters, tuple(unit_parts))
     alone = Lane([part for part in end_to_end if part.name == ALONE], 1, (*unit_parts, *together.parts))
