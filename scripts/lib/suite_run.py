@@ -82,7 +82,8 @@ class Running:
         command = [*PROGRAM, "--filter", filter_for(part, others), "--event-stream-output-path", str(self.events),
                    "--event-stream-version", "0"]
         if part.is_background:
-            command.insert(0, str(ROOT / "scripts/lib/at-low-priority"))
+            # Ahead of CI's release build, which has the lowest priority.
+            command = [str(ROOT / "scripts/lib/at-low-priority"), "-n", "15", *command]
         environment = os.environ | DEBUG_PROGRAMS | MARK | part.environment
         environment["KV_PORTS"] = f"{ports.start}-{ports.stop}"
         with self.log.open("wb") as output:
