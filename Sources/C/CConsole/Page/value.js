@@ -31,22 +31,27 @@ export class ValueView {
   /** Whether JSON is indented; until the user chooses, only a string is. */
   #isFormatted;
   #loadCount = 0;
+  #newestLoad = null;
 
   /** `onChange` is called after this view has changed the key. */
   constructor(database, name, onChange) {
     Object.assign(this, { database, name, onChange });
   }
 
-  async load() {
-    const number = ++this.#loadCount;
+  load() {
+    return (this.#newestLoad = this.#load(++this.#loadCount));
+  }
+
+  /** A load that a newer one has replaced ends with that one, so that its caller finds the current key. */
+  async #load(number) {
     try {
       const key = await this.#read();
-      if (number !== this.#loadCount) return;
+      if (number !== this.#loadCount) return this.#newestLoad;
       if (key.type !== this.#key?.type) this.#endSearch();
       this.#key = key;
       this.#draw();
     } catch (error) {
-      if (number !== this.#loadCount) return;
+      if (number !== this.#loadCount) return this.#newestLoad;
       patch(this.#head, this.#heading({}));
       patch(this.#content, problem(error));
     }
