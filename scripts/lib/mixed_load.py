@@ -1,6 +1,6 @@
 """Use every protocol and background job of a scratch cluster at the same time, for scripts/sanitize.
 
-Sanitized nodes are slow, so requests may time out. Each kind of load must still succeed in each phase, and no node may exit.
+Sanitized nodes are slow, so requests may time out. Each load must still succeed in each phase, and no node may exit.
 """
 
 import itertools
@@ -51,7 +51,8 @@ LOADS: list[Load] = [
     *(partial(redis, words) for words in REDIS_COMMANDS),
     *(partial(calls, "grpc", call=call) for call in ("put", "get", "pipeline")),
     partial(calls, "etcd", workload="update", watch=True, compact_every=2), partial(calls, "etcd", workload="list"),
-    partial(http, "/v1/kv/page", ["-X", "PUT", "-d", "v"]), partial(http, "/v1/kv/page", []), partial(http, "/metrics", []),
+    partial(http, "/v1/kv/page", ["-X", "PUT", "-d", "v"]), partial(http, "/v1/kv/page", []),
+    partial(http, "/metrics", []),
 ]
 
 
