@@ -101,7 +101,8 @@ def large_keyspace(bed: Testbed, plan: Plan) -> Figures:
     def rate(workload: str, title: str, **flags: object) -> Figure:
         run = run_of(kvbench("etcd", [node.etcd], workload=workload, keys=keys, value_size=VALUE_BYTES,
                              duration=plan.seconds, **flags))
-        return Figure(f"etcd-large/{workload}", title, run.rate, RATE, f"p99 {run.latencies['call']['p99']:.1f} ms")
+        detail = "; ".join(f"{kind}: p99 {times['p99']:.1f} ms" for kind, times in run.latencies.items())
+        return Figure(f"etcd-large/{workload}", title, run.rate, RATE, detail)
 
     progress(f"  writing {keys * VALUE_BYTES / 1e9:.1f} GB")
     yield rate("fill", f"writing {keys:,} objects of 2 KB", in_flight=16)
