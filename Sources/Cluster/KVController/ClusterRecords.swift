@@ -1,6 +1,6 @@
 package import KVBase
 
-/// Small named values that group 0 stores for other modules, without looking into them.
+/// Small named values that group 0 stores for other modules, without interpreting them.
 ///
 /// See docs/formats/controller.md.
 package struct ClusterRecords: Sendable, Equatable {

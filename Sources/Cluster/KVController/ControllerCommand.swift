@@ -115,8 +115,8 @@ package enum ControllerCommand: Sendable, Equatable {
     case voteChanged(NodeID, isVoter: Bool)
     /// Reports a finished configuration change.
     ///
-    /// The first list holds the replicas that now have their intended roles, and the second list holds the replicas
-    /// that have left.
+    /// `ready` lists the replicas that now have their intended roles, and `gone` lists the replicas that have left. The
+    /// report is ignored unless `reversals` still equals `ControllerState.reversals`.
     case replicasConfirmed(ready: [Replica], gone: [Replica], reversals: UInt64)
     /// Adds an empty group on the same nodes as an existing group.
     case colocatedGroupAdded(GroupID, like: GroupID, isManual: Bool)

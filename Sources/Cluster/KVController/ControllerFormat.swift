@@ -19,7 +19,7 @@ package enum ControllerFormat {
     package static let textBytesMax = 512
     /// The maximum number of records.
     package static let recordsMax = 16
-    /// The maximum size of a record, which every command of group 0 writes again.
+    /// The maximum size of a record; it is small because all records are written again with every command of group 0.
     package static let recordBytesMax = 64 << 10
 
     /// The maximum number of removed nodes, whose ids are remembered forever.
@@ -27,6 +27,8 @@ package enum ControllerFormat {
     /// The maximum number of removed incarnations that are recorded for one node.
     package static let removedMax = 1024
 
+    // The limits on shard moves that run concurrently, in the cluster and out of one group.
+    //
     // Every replica must start the same moves, so changing these two limits requires a new feature level.
     static let startedMovesMax = 16
     static let startedMovesOfSourceMax = 4

@@ -173,7 +173,7 @@ extension ControllerState {
         removed[id] = (removed[id] ?? []).suffix(ControllerFormat.removedMax - 1) + [incarnation]
     }
 
-    /// Keeps the old node that the given node was meant to replace.
+    /// Cancels the departure of the old node that node `id` was meant to replace.
     ///
     /// Does nothing if the old node has already left one of its groups.
     private mutating func keepReplaced(by id: NodeID) {

@@ -2,7 +2,7 @@ import KVBase
 
 // Assigns and removes replicas when nodes join or leave while placement is on.
 //
-// If a change requires choosing a node, the placement driver makes it. Group 0 makes all other changes itself. A
+// The placement driver makes the changes that require choosing a node. Group 0 makes all other changes itself. A
 // cluster in which every node hosts every group therefore needs no driver.
 
 extension ControllerState {

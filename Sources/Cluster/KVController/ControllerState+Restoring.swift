@@ -1,9 +1,10 @@
 package import KVBase
 
 extension ControllerState {
-    /// Takes the eviction rules and records of a backup, even if the cluster is not initialized yet.
+    /// Restores the eviction rules and records of a backup, even if the cluster is not initialized yet.
     ///
-    /// An initialized cluster is raised to `level`. Otherwise, the leader that initializes it must choose that level.
+    /// If the cluster is initialized, its feature level is raised to `level`. Otherwise, the leader that initializes
+    /// the cluster must choose that feature level.
     package mutating func restore(
         eviction rules: EvictionRules,
         generation: UInt64,

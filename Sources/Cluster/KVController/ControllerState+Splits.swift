@@ -11,7 +11,9 @@ extension ControllerState {
     /// The split that is under way.
     package var plannedSplit: ShardSplit? { plannedCut.flatMap { shardMap?.ranges.nextSplit(at: $0) } }
 
-    /// The split of a shard at its middle slot; nil if the shard is unknown or has one slot, or there are too many.
+    /// The split of a shard at its middle slot.
+    ///
+    /// Nil if the shard is unknown or has only one slot, or if the cluster has the maximum number of shards.
     package func middleSplit(of shard: ShardID) -> ShardSplit? {
         guard let ranges = shardMap?.ranges, shard.rawValue < ranges.count else { return nil }
         let slots = ranges.slots(of: shard)

@@ -83,7 +83,9 @@ package struct ControllerState: Sendable, Equatable {
     package internal(set) var arrivals: [ShardID: Arrival] = [:]
     /// The first slot of the upper half of the split that is under way.
     var plannedCut: Int?
-    /// The group and epoch in which a split created each shard; a restored cluster does not know its earlier ones.
+    /// For each shard that a split created, its group and epoch right after that split.
+    ///
+    /// A restored cluster has no entries for the splits from before the restore.
     var firstOwners: [ShardID: ShardMap.Owner] = [:]
     /// The cluster's feature level, which determines the formats and messages that nodes may use.
     package private(set) var featureLevel: UInt32 = 0

@@ -9,7 +9,7 @@ package struct PlacementPolicy: Sendable, Equatable {
     package var replicas: Int
     /// Whether the placement driver is paused, so that it starts no new steps.
     package var isPaused = false
-    /// Whether the operator allows splitting a group even if it has served multi-slot requests.
+    /// Whether the operator allows dividing a group even if it has served multi-slot requests.
     package var mayDivide = false
 
     package init(replicas: Int) { self.replicas = replicas }

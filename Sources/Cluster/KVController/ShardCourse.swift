@@ -38,7 +38,9 @@ package enum ShardCourse: Sendable, Equatable {
     /// Split the shard; both halves get this epoch.
     case split(ShardSplit, Epoch, isRepeat: Bool)
 
-    /// The shards that may have been frozen before this step for `shard`, and serve afterwards.
+    /// The shards that may have been frozen before this step for `shard` and that serve requests after it.
+    ///
+    /// Each shard comes with the epoch under which it serves.
     package func revivedShards(of shard: ShardID) -> [(ShardID, Epoch)] {
         switch self {
         case .adopt(let arrival): [(shard, arrival.epoch)]
@@ -87,7 +89,9 @@ extension ControllerState {
         return .freeze(move.epoch)
     }
 
-    /// The first split that the group has made of a shard, but that its tablet lacks.
+    /// The step that repeats the earliest split of `shard` that group 0 records for `group`, but that the tablet lacks.
+    ///
+    /// A recovery can lose a split in this way. Nil if no split was lost, or if the group must adopt the shard first.
     private func lostSplit(of shard: ShardID, in group: GroupID, _ holding: ShardHolding) -> ShardCourse? {
         for split in shardMap?.ranges.splits ?? [] where split.shard == shard && !holding.isReleased {
             guard let first = firstOwners[split.upper], first.group == group, first.epoch > holding.epoch else {
@@ -99,12 +103,14 @@ extension ControllerState {
         return nil
     }
 
-    /// The shard from which `group` has split off `shard`; nil if the shard began elsewhere.
+    /// The shard from which `group` split off `shard`; nil if `shard` was not created by a split in this group.
     package func parent(of shard: ShardID, in group: GroupID) -> ShardID? {
         firstOwners[shard]?.group == group ? shardMap?.ranges.origin(of: shard)?.shard : nil
     }
 
-    /// Whether any move or split was ever planned; one that has ended shows as an epoch above 1.
+    /// Whether any move or split was ever planned.
+    ///
+    /// A move or split that has ended leaves its shard with an epoch above 1.
     package var hasMoves: Bool {
         !moves.isEmpty || plannedCut != nil || shardMap?.owners.contains { $0.epoch > Epoch(1) } == true
     }

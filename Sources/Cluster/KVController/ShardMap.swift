@@ -48,7 +48,8 @@ package struct ShardMap: Sendable, Equatable {
 
     /// The shard of a slot, and that shard's owner.
     ///
-    /// Reading a map from a class retains each of its arrays, so loops over requests should read it once.
+    /// Reading a map from a class property retains each of the map's arrays, so a loop over requests should copy the
+    /// map to a local variable first.
     package func locate(_ slot: Slot) -> (shard: ShardID, group: GroupID, epoch: Epoch) {
         let shard = shard(of: slot)
         let owner = owner(of: shard)

@@ -12,7 +12,6 @@ package enum ShardMapFormat {
 }
 
 extension ShardMap {
-    /// Appends the map's bytes.
     package func encode(into bytes: inout [UInt8]) {
         bytes.append(varint: UInt64(shardCount))
         for owner in owners {
