@@ -114,7 +114,8 @@ extension Situation {
 
     /// A warning that an added node will get no data, because the only data group may not be divided.
     ///
-    /// If nothing prevents dividing, it warns of members that are too old for transactions across groups.
+    /// If nothing prevents dividing, the warning instead names the members that are too old for transactions across
+    /// groups.
     package var noteOnDividing: String? {
         guard state.placement != nil, state.voters.count > replicas else { return nil }
         let upgrade = DividingCosts.warning(about: oldNodes)

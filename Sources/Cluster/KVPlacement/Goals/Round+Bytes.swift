@@ -29,7 +29,7 @@ extension Round {
         explainImbalance()
     }
 
-    /// Asks for smaller shards and groups if their unequal weights leave a node off its share, and no move helps.
+    /// Lowers the weight limits of shards and groups if a node is too far from its share and no move helps.
     private mutating func refineIfUneven() {
         guard maySplit, choosesGroupSizes, memory.grain.shardWeightMax == .infinity,
             situation.observations.sizes.isSettled, layout.holders.allSatisfy({ hosts[$0].isUp }),
@@ -37,9 +37,10 @@ extension Round {
             !groups.contains(where: { $0.isBusy || $0.isSplitting }), bestMove(where: keepsZones) == nil,
             let share = layout.holders.map({ hosts[$0].share }).min()
         else { return }
-        // A group of this weight can move across any gap that exceeds the tolerance.
+        // A group of this weight is light enough to move between any two nodes whose loads differ by more than the
+        // tolerance.
         let weight = (share * Shares.tolerance / Assignment.gapMin).binade
-        // Splits cannot be undone, so an imbalance that an etcd keyspace causes only divides groups.
+        // Splits cannot be undone, so if an etcd keyspace causes the imbalance, divide groups but do not split shards.
         let shardWeight = situation.observations.sizes.hasHeavyKeyspace ? .greatestFiniteMagnitude : weight
         memory.grain = DriverMemory.Grain(shardWeightMax: shardWeight, groupWeightMax: weight)
         wait(.bytes, "\(shareText(host)), so the nodes need smaller groups")
@@ -114,7 +115,8 @@ extension Round {
 
     private func isAllowed(_ move: Move) -> Bool {
         let group = groups[move.group]
-        // A move that overshoots would be partly undone after the splits.
+        // While splits are pending, skip moves that overshoot a node's share. Such moves would be partly undone after
+        // the splits.
         guard !awaitsSmallerGroups || isSure(move) else { return false }
         return keepsZones(move) && hasRoom(move) && !group.isPinned && memory.restingSince[group.id] == nil
             && !group.voters.contains { hosts[$0].isLost }

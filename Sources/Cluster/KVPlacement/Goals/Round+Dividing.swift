@@ -18,7 +18,7 @@ extension Round {
         let sizeMax: Double
         let size: (ShardID) -> Double
         let reason: String
-        /// About how many shards make up a size of 1.
+        /// The approximate number of shards per unit of size.
         var shardsPerUnit = 1.0
 
         func size(of shards: [ShardID]) -> Double { shards.reduce(0) { $0 + size($1) } }
@@ -33,7 +33,8 @@ extension Round {
     private static let batchShardsMax = 48
     /// No further division begins once a round has this many commands, or this many shard moves are planned.
     ///
-    /// Each command takes time for every group and planned move, and only a few moves run together anyway.
+    /// The time to apply a command grows with the number of groups and planned moves, and only a few moves run
+    /// concurrently anyway.
     private static let dividingCommandsMax = 32
     private static let plannedMovesMax = 128
 
@@ -68,7 +69,8 @@ extension Round {
             total: layout.totalWeight,
             isUniform: groups.allSatisfy { $0.weight == $0.width }
         )
-        // If the initial shards are too coarse for the nodes, then so are groups of their size.
+        // If the initial shards are too large to balance the nodes, then so are groups of that size. Limit a group to
+        // the width of one split shard.
         let widthMax = shardWidthMax
         if widthMax < 1 { weightMax = widthMax }
         let subject = memory.grain.groupWeightMax < min(weightMax, memory.grain.shardWeightMax) ? "load" : "data"
@@ -97,7 +99,8 @@ extension Round {
         let step = PlacementStep(.divide, group.id)
         if let reason = lastingObstacle(toDividing: group) { return block(.bytes, "\(step.action): \(reason)") }
         guard !group.isSplitting else {
-            // Further splits must wait, or the group might not be clean for a long time.
+            // Mark the group as busy to hold back further splits. Otherwise it might always be cleaning after some
+            // split, and not be divided for a long time.
             (awaitsSmallerGroups, layout.groups[index].isBusy) = (true, true)
             return wait(.bytes, "\(step.action): \(Self.splittingText)")
         }

@@ -7,7 +7,7 @@ import KVService
 extension Round {
     /// How long a requested leadership transfer is assumed to have succeeded, even if no report shows it yet.
     private static let handoverNanoseconds: UInt64 = 1_000_000_000
-    /// With fewer groups for each node, transfers alone often cannot balance the load.
+    /// With fewer groups per node than this, leadership transfers alone often cannot balance the load.
     private static let groupsPerNodeMin = 2
 
     mutating func balanceLeaders() {

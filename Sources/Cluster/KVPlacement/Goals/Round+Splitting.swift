@@ -2,20 +2,21 @@ import KVBase
 import KVController
 import KVService
 
-// Splits shards that are too large, or too few for the nodes. Dividing then gives the halves groups of their own.
+// Splits shards if they are too large, or if there are too few to balance the nodes. The division of groups then moves
+// the halves into separate groups.
 
 extension Round {
     private typealias Need = SplitNeeds.Need
 
     static let splittingText = "one of its shards is being split, or cleaned after a split"
 
-    /// A split helps only if its halves can go to different nodes.
+    /// Whether the driver may split shards; a split helps only if its halves can go to different nodes.
     var maySplit: Bool {
         situation.settings.splitBytes > 0 && layout.holders.count > situation.replicas
             && situation.settings.divide != .never && situation.questionOnDividing == nil
     }
 
-    /// The greatest width of a shard that lets the nodes balance.
+    /// The greatest shard width with which the nodes can be balanced; `ShardSizes` defines the width.
     var shardWidthMax: Double {
         let total = Double(state.shardMap?.ranges.initialCount ?? 1)
         let shares = layout.holders.map { hosts[$0].share / layout.totalWeight * total }
@@ -28,7 +29,8 @@ extension Round {
             splitNeeds = SplitNeeds(situation, layout, memory, widthMax: shardWidthMax, isPatient: limitsTransfers)
         }
         memory.oversizedSince = splitNeeds.oversizedSince
-        // A plan whose group is down holds up all splits, but must not hold up the balancing.
+        // If the group of the planned split has no leader, no split can proceed. Balancing must then not wait for
+        // splits.
         guard situation.refusalOfSplitLevel == nil, splittingGroup.map({ $0.leader != nil }) ?? true else { return }
         awaitsSmallerGroups =
             splittingGroup.map { $0.shards.count == 1 } == true
@@ -46,13 +48,14 @@ extension Round {
         let all = "split \(Words.list("shard", due.map(\.shard))) (\(reason(for: first)))"
         if let refusal = situation.refusalOfSplitLevel { return block(.bytes, "\(all): \(refusal)") }
         if let planned = state.plannedSplit { return wait(.bytes, "\(all): shard \(planned.shard) is split first") }
-        // A node counts as cleaning until all replicas of its groups are clean, because it may not have begun yet.
+        // A node counts as cleaning until all replicas of its groups are clean, because the node's own replica may not
+        // have begun to clean yet.
         let isCleaning = hosts.map { $0.groups.reduce(0) { $0 + groups[$1].foreignBytes } > Layout.smallBytesMax }
         var (delay, blockage): (String?, String?)
         for need in due {
             let group = groups[need.group]
             let cleaner = group.voters.first { isCleaning[$0] }
-            // Thousands of shards can be due together, and one explanation is enough.
+            // Thousands of shards can be due at the same time, and one explanation is enough.
             if delay != nil, group.isBusy || cleaner != nil { continue }
             if let obstacle = lastingObstacle(to: need) {
                 blockage = blockage ?? "split shard \(need.shard) (\(reason(for: need))): \(obstacle)"
@@ -72,7 +75,7 @@ extension Round {
         guard let split = state.middleSplit(of: need.shard), mayBegin(step, for: .bytes) else { return false }
         if state.featureLevel < FeatureLevel.splits { _ = propose(.levelRaised(UInt32(FeatureLevel.splits))) }
         guard begin(step, .splitPlanned(need.shard, cut: split.cut), .bytes, reason(for: need)) else { return false }
-        // A forecast finishes each split here, so that it does not need a round for each.
+        // A forecast finishes the split immediately, so that it does not need one round per split.
         return limitsTransfers || propose(.shardSplit(cut: split.cut)) == nil
     }
 

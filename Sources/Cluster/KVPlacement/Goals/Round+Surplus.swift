@@ -34,8 +34,9 @@ extension Round {
             for host in groups[index].voters { assignment.loads[host] -= groups[index].weight }
         }
         let order = surplus.ordered { groups[$0].weight > groups[$1].weight }
-        // If the nodes divide evenly into sets of replicas, choosing by load alone repeats the same disjoint sets.
-        // No transfer of leadership could then shift load between the sets, so prefer nodes that share few groups.
+        // If the node count is a multiple of the replication factor, choosing by load alone puts the groups on the same
+        // few disjoint sets of nodes. No leadership transfer could then shift load between those sets, so prefer nodes
+        // that have few groups in common.
         let mixesSets = layout.holders.count.isMultiple(of: situation.replicas)
         var sharedGroups = hosts.map { _ in hosts.map { _ in 0 } }
         for group in order.map({ groups[$0] }) {

@@ -11,7 +11,7 @@ package enum DividingCosts {
         + " and share one thread, so job scripts reach \(jobRate). Outside MULTI, MSET, MGET and DEL are atomic only"
         + " within a group."
 
-    /// The warning for a cluster in which these members lack transactions across groups; nil if there are none.
+    /// The warning that `oldNodes` do not support transactions across groups; nil if the list is empty.
     static func warning(about oldNodes: [NodeID]) -> String? {
         guard !oldNodes.isEmpty else { return nil }
         return "Upgrade \(Words.list("node", oldNodes)) first: until then, a transaction or script fails if its keys"

@@ -11,7 +11,8 @@ struct DriverMemory: Sendable {
         case link(ShardID, from: GroupID)
     }
 
-    /// Limits that the driver adopts when the usual sizes of shards and groups have failed to balance the nodes.
+    /// Tighter weight limits, which the driver adopts if it cannot balance the nodes with the usual shard and group
+    /// sizes.
     struct Grain: Equatable {
         var shardWeightMax = Double.infinity
         var groupWeightMax = Double.infinity
@@ -39,7 +40,7 @@ struct DriverMemory: Sendable {
     /// The reason for the split in progress, if the driver began it.
     var splitCause: (shard: ShardID, reason: String)?
     var loadWeights = LoadWeights()
-    /// The leaders that were recently chosen for their load, and so stay.
+    /// The leaders that load balancing chose recently; they are not moved again until their cooldown ends.
     var restingLeaders: [GroupID: (node: NodeID, since: UInt64)] = [:]
     private(set) var restingSince: [GroupID: UInt64] = [:]
     private var attempts: [Attempt: (count: Int, retryAt: UInt64)] = [:]
@@ -70,7 +71,7 @@ struct DriverMemory: Sendable {
 
     mutating func endRests() { (restingSince, restingLeaders, attempts) = ([:], [:], [:]) }
 
-    /// The memory of a forecast, in which nothing has to wait.
+    /// A copy for a forecast, without the timers that would make steps wait.
     var withoutTimers: DriverMemory {
         var memory = DriverMemory()
         (memory.grain, memory.loadWeights, memory.liveHolders) = (grain, loadWeights, liveHolders)

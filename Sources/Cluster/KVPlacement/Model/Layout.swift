@@ -57,7 +57,7 @@ struct Layout {
         let isPinned: Bool
         var shards: [ShardID] = []
         var weight = 0.0
-        /// The group's slots, in initial shards.
+        /// The number of the group's slots, in units of one initial shard's slot count.
         var width = 0.0
         /// The bytes that cleaning still has to remove from the group's shards.
         var foreignBytes: UInt64 = 0

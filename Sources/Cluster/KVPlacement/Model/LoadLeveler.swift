@@ -1,18 +1,19 @@
 import KVBase
 
-/// Lowers the highest loads of an assignment in which each item has one node and a weight of its own.
+/// Lowers the highest loads of an assignment in which each item is on one node and the items differ in weight.
 ///
-/// `Assignment.level` passes on only items of equal weight, which measured loads never have. Here, a node makes room
-/// for an item by passing on any others. All nodes that take part end clearly below the load that the first one had,
-/// so leveling terminates.
+/// `Assignment.level` chains only items of equal weight, and measured loads are never equal. Here, a node makes room
+/// for an item by passing on other items of any weight. Every node in such a chain ends clearly below the first node's
+/// previous load, so leveling terminates.
 struct LoadLeveler {
-    /// Items move only if that lowers a node's load to this fraction.
+    /// Items move off a node only if its load then drops to this fraction of its current load.
     private static let relief = 0.95
-    /// For an overloaded node, a smaller gain is worth the moves.
+    /// Replaces `relief` for an overloaded node, for which a smaller gain is worth the moves.
     private static let overloadedRelief = 0.98
     /// How many nodes in a row may pass items on to make room.
     private static let depthMax = 3
-    /// These bound the moves that are tried for one node and in all, because the driver runs on the home scheduler.
+    /// The limits on the moves that are tried per node and in total, so that the driver does not block the home
+    /// scheduler.
     private static let trialsPerNodeMax = 2_000
     private static let trialsMax = 20_000
 

@@ -2,7 +2,8 @@ import KVBase
 
 /// The groups' loads at the time when a node was last found overloaded.
 ///
-/// Leaders are balanced by these fixed figures, so neither noise nor the end of the load moves a leader back.
+/// Leaders are balanced by these fixed weights, so a leader does not move back when the measurements fluctuate or the
+/// load ends.
 struct LoadWeights: Sendable {
     /// A node is overloaded above this multiple of the mean load.
     static let overload = 1.2
@@ -11,12 +12,13 @@ struct LoadWeights: Sendable {
     /// The smallest change in a node's load that outdates the weights, as a fraction of the mean load.
     private static let changeMin = 0.05
 
-    /// Each group's part of the cluster's load; empty if leaders are balanced by their slots.
+    /// Each group's fraction of the cluster's load; empty if leaders are balanced by slot count.
     private(set) var parts: [GroupID: Double] = [:]
 
-    /// Takes new weights if a node was overloaded for a minute, in a way that the present weights do not explain.
+    /// Replaces the weights if a node was overloaded for a minute, and the current weights do not predict the measured
+    /// loads.
     mutating func review(_ loads: GroupLoads, _ layout: Layout, plantedBugs: PlantedBugs) {
-        // A new group has taken an unknown part of another group's load.
+        // A new group has taken an unknown part of another group's load, so the weights are no longer valid.
         if layout.groups.contains(where: { parts[$0.id] == nil && !$0.shards.isEmpty }) { parts = [:] }
         let isChasing = plantedBugs.contains(.chasesLoad)
         let periods = loads.periods.suffix(isChasing ? 1 : GroupLoads.periodsMax)
@@ -35,7 +37,8 @@ struct LoadWeights: Sendable {
             }
         }
         let isOverloaded = series.contains { Self.mean($0) > max(Self.overload, 1 + Self.changeMin + Self.spread($0)) }
-        // Some node's samples are often close together by chance, so judge the noise by the widest spread.
+        // One node's samples may be close together by chance, so estimate the noise from the node with the widest
+        // spread.
         let noise = series.map(Self.spread).max() ?? 0
         let isNews = Self.sums(of: parts, layout).map { expected in
             zip(series, expected).contains { abs(Self.mean($0) - $1 * nodeCount) > Self.changeMin + noise }
@@ -43,7 +46,8 @@ struct LoadWeights: Sendable {
         if isChasing || (isOverloaded && isNews != false) { parts = measured }
     }
 
-    /// Adds up the groups that each host leads; nil if one of them has no figure.
+    /// For each host, the sum of `figures` over the groups that it leads; nil if such a group is missing from
+    /// `figures`.
     private static func sums(of figures: [GroupID: Double], _ layout: Layout) -> [Double]? {
         var sums = layout.hosts.map { _ in 0.0 }
         for group in layout.groups where !group.shards.isEmpty {

@@ -33,10 +33,10 @@ enum Shares {
         return sizes.map { copies($0, at: high) / Double(max($0, 1)) }
     }
 
-    /// Returns the greatest width, a power of two up to 1, with which equal shards can balance the cluster.
+    /// Returns the greatest shard width, a power of two up to 1, with which equal shards can balance the cluster.
     ///
     /// A node holds a whole number of shards, so its share is rounded up or down. Both results must be within
-    /// `tolerance`. No node may have to lead over a quarter more than the mean.
+    /// `tolerance`. Also, rounding must not force any node to lead over 25 % more shards than the mean.
     static func shardWidthMax(shares: [Double], total: Double) -> Double {
         func isNear(_ count: Double, within part: Double) -> Bool {
             max((count - slack).rounded(.up) - count, count - (count + slack).rounded(.down)) <= count * part + slack

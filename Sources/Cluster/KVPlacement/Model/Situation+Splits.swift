@@ -1,7 +1,8 @@
 package import KVBase
 import KVController
 
-// The conditions on cleaning and disk space, which hold for the driver's splits and for those of operators.
+// Checks that cleaning has finished and that disks have room before a split, whether the driver or an operator starts
+// it.
 
 extension Situation {
     /// Why the replicas of a shard are not ready for a split, with the remedy; nil if they are.
@@ -24,7 +25,10 @@ extension Situation {
             + " \(Words.list("node", cleaning))"
     }
 
-    /// Both halves share the old tables until both have rewritten them, so cleaning needs room for a copy.
+    /// Why one of the nodes lacks the disk space to clean a shard after a split; nil if all have room.
+    ///
+    /// The halves share the old SSTables until both have rewritten them, so cleaning needs room for a copy of the
+    /// shard.
     func lackOfRoom(toClean shard: ShardID, on nodes: [NodeID]) -> String? {
         for node in nodes {
             guard let report = observations.nodes[node] else { continue }

@@ -20,7 +20,7 @@ package struct Situation: Sendable {
     package var clockToleranceMilliseconds: UInt64 = 0
     /// The members whose release lacks transactions across groups.
     package var oldNodes: [NodeID] = []
-    /// Why the feature level cannot rise to that of splits; nil if it can, or has risen.
+    /// Why the feature level cannot rise to `FeatureLevel.splits`; nil if it can, or already has.
     package var refusalOfSplitLevel: String?
     /// Bugs that a test switched on.
     package var plantedBugs: PlantedBugs = []
@@ -46,8 +46,9 @@ package struct Situation: Sendable {
 
     /// The time since the last multi-slot request, in milliseconds.
     ///
-    /// The driver checks this value because dividing the only data group slows such requests, and splits an MSET.
-    /// The value is nil if there was no such request in the past week, or if the group is already divided.
+    /// The driver checks this value because dividing the only data group slows such requests, and an MSET across groups
+    /// is not atomic. The value is nil if there was no such request in the past week, or if the group is already
+    /// divided.
     var multiSlotAge: UInt64? {
         guard !state.hasFurtherGroups,
             let last = [reportedMultiSlotUse, state.lastMultiSlotUse.values.max()].compactMap(\.self).max()

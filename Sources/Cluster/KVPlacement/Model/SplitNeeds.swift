@@ -13,12 +13,14 @@ struct SplitNeeds {
         let isForBalance: Bool
     }
 
-    /// How long a shard must exceed the size limit, because a compaction may shrink it again.
+    /// How long a shard must exceed the size limit before it is split; a compaction may shrink it in the meantime.
     static let patienceNanoseconds: UInt64 = 600_000_000_000
-    /// A half with this many times the bytes of the other half is not split again for its size.
+    /// A shard is not split again for its size if it has this many times the bytes of the other half of its last split.
+    ///
+    /// One key or hash tag probably holds most of its data, so another split would not help.
     private static let lopsidedFactor: UInt64 = 9
 
-    /// The heaviest shard comes first.
+    /// The splits that should start now, heaviest shard first.
     private(set) var due: [Need] = []
     /// When each shard that exceeds the size limit began to do so.
     private(set) var oversizedSince: [ShardID: UInt64] = [:]
@@ -28,7 +30,7 @@ struct SplitNeeds {
 
     init() {}
 
-    /// `widthMax` is the greatest width of a shard that lets the nodes balance.
+    /// Finds the shards to split; `widthMax` is the greatest shard width with which the nodes can be balanced.
     init(_ situation: Situation, _ layout: Layout, _ memory: DriverMemory, widthMax: Double, isPatient: Bool) {
         guard let ranges = situation.state.shardMap?.ranges else { return }
         let (sizes, limit) = (situation.observations.sizes, situation.settings.splitBytes)

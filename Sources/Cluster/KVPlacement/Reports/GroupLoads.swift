@@ -2,7 +2,7 @@ import KVBase
 
 /// Turns the leaders' request counters into each group's load during the last minute.
 ///
-/// A load is a cost per second, in reads of strings.
+/// A load is a cost per second. The unit of cost is one read of a string.
 struct GroupLoads: Sendable {
     private struct Meter {
         var term: Term
@@ -23,14 +23,14 @@ struct GroupLoads: Sendable {
     private var periodStart: UInt64 = 0
 
     mutating func note(_ reports: [GroupID: GroupReport], now: UInt64) {
-        // A shard takes its load to another group, so the figures from before its move would mislead.
+        // A shard that moves takes its load to another group, so discard the measurements from before the move.
         if reports.contains(where: { $1.shardBytes.count < shardCounts[$0] ?? 0 }) { (periods, meters) = ([], [:]) }
         shardCounts = reports.mapValues(\.shardBytes.count)
         if meters.isEmpty { periodStart = now }
         let seconds = Double(now - notedAt) / 1e9
         meters = reports.mapValues { report in
             guard var meter = meters[report.id] else { return Meter(term: report.term, counter: report.servedCost) }
-            // Each leader has a counter of its own.
+            // Each leader has its own counter, so only readings from the same term can be subtracted.
             if meter.term == report.term, report.servedCost >= meter.counter {
                 meter.cost += Double(report.servedCost - meter.counter)
                 meter.seconds += seconds

@@ -78,7 +78,7 @@ package struct GroupReport: Sendable, Equatable {
     package var shardBytes: [ShardID: UInt64] = [:]
     /// For each shard with an etcd keyspace, the part of `shardBytes` that the keyspace takes.
     package var keyspaceBytes: [ShardID: UInt64] = [:]
-    /// The cost of all requests that the leader's replica has served, in reads of strings.
+    /// The cost of all requests that the leader's replica has served; one read of a string costs 1.
     package var servedCost: UInt64 = 0
 
     /// A report without replicas or shards.

@@ -61,7 +61,7 @@ package struct Observations: Sendable {
         return silentSince[node].map { min($0, replica ?? $0) } ?? replica
     }
 
-    /// Lets a forecast assume that all splits have been cleaned.
+    /// Assumes that the cleaning after all splits has finished; for forecasts.
     mutating func assumeClean(_ ranges: ShardRanges) {
         sizes.follow(ranges)
         sizes.assumeClean()

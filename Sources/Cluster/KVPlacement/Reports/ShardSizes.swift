@@ -21,11 +21,13 @@ struct ShardSizes: Sendable {
         var keyspaceBytes: UInt64?
         var width = 1.0
         var density: Double?
-        /// The most bytes that a replica still has to remove after a split.
+        /// The bytes that cleaning still has to remove after a split, on the replica that has the most left.
         var foreignBytes: UInt64 = 0
-        /// The upper half of the shard's last split, until a report shows that half.
+        /// The upper half of the shard's last split; nil once a report includes that half.
         var awaited: ShardID?
-        /// Whether the density is an unusual one from before a split, which may have divided the bytes unevenly.
+        /// Whether the shard inherited a density other than 1 in a split.
+        ///
+        /// The split may have divided the bytes unevenly, so the density is estimated again after cleaning.
         var isDensityInherited = false
         /// The time at which the density was estimated from the shard's first report; nil if the density is 1 or has
         /// been confirmed.
@@ -64,7 +66,9 @@ struct ShardSizes: Sendable {
     /// The shard's size without its etcd keyspace, which no split divides.
     func divisibleBytes(of shard: ShardID) -> UInt64 { self[shard].divisibleBytes ?? 0 }
 
-    /// The shard's weight without its etcd keyspace, to which any unusual density is attributed.
+    /// The shard's weight without its etcd keyspace.
+    ///
+    /// If the shard has a keyspace, any density above 1 is attributed to that keyspace.
     func divisibleWeight(of shard: ShardID) -> Double {
         self[shard].keyspaceBytes == nil ? weight(of: shard) : min(weight(of: shard), width(of: shard))
     }
@@ -134,10 +138,11 @@ struct ShardSizes: Sendable {
 
     /// Updates each shard's density by comparing it with the shard's latest size.
     private mutating func weigh(now: UInt64) {
-        // Scale all shards to the mean width, so that the cushion keeps its proportion to a shard's memtables.
+        // Scale all sizes to the mean shard width before adding `cushionBytes`, so that the cushion stays in proportion
+        // to a shard's memtables.
         let meanWidth = shards.reduce(0) { $0 + $1.width } / Double(shards.count)
         let sizes = shards.map { shard in shard.bytes.map { Double($0) * meanWidth / shard.width + Self.cushionBytes } }
-        // Take the median over slots, which splits do not shift.
+        // Weight the median by slot count, so that splits do not shift it.
         let known = zip(sizes, shards).compactMap { size, shard in size.map { (size: $0, width: shard.width) } }
         var (median, remaining) = (0.0, known.reduce(0) { $0 + $1.width } / 2)
         for shard in known.ordered(by: { $0.size < $1.size }) where remaining > 0 {
