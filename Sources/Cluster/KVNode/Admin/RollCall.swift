@@ -9,7 +9,7 @@ import KVRequests
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class RollCall: ReplySink, @unchecked Sendable {
-    /// The cursor that a roll call looks up.
+    /// The cursor that the probe looks up.
     ///
     /// No real scan is ever assigned this value.
     static let cursor: UInt64 = 0

@@ -5,10 +5,11 @@ import KVReplication
 package import KVRequests
 package import KVService
 
-/// Takes the changes of users that need a feature level, such as ACL SETUSER, to the leader of group 0.
+/// Sends user changes that may need a higher feature level, such as ACL SETUSER, to the leader of group 0.
 ///
-/// The leader raises the feature level only for a change that is valid and needs it. It answers once the nodes that it
-/// reaches have applied the change, so that a client can use a new user, or rely on a new restriction, on any node.
+/// The leader raises the feature level only if the change is valid and needs the higher level. It answers once all
+/// nodes that it can reach have applied the change. A client can then use a new user, or rely on a new restriction, on
+/// any node.
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class RuleChanges: @unchecked Sendable {
@@ -48,14 +49,16 @@ package final class RuleChanges: @unchecked Sendable {
         self.users = users
     }
 
-    /// Has the leader apply a command, and reports by how many the number of users fell.
+    /// Asks the leader of group 0 to apply a command, and reports how many users the command removed.
     ///
     /// Thread-safe.
     package func submit(_ command: AccessCommand, completion: @escaping Completion) {
         home.perform { [self] in
-            // The leader's configuration may differ from this node's.
+            // Check for a lockout here too, because this node's configuration may require authentication while the
+            // leader's does not.
             if let refusal = users.lockOut(by: command) { return completion(.failure(refusal)) }
-            // An older leader could not decode this command, and so could not explain its refusal.
+            // Check here that all members support the command. A leader of an older release could not decode the
+            // command, so its error would not explain the problem.
             if let feature = command.requiredFeature, feature.level == FeatureLevel.operations,
                 controller.state.featureLevel < feature.level
             {
@@ -73,7 +76,7 @@ package final class RuleChanges: @unchecked Sendable {
 
     private func send(_ payload: [UInt8], until deadline: UInt64, _ completion: @escaping Completion) {
         if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
-        // Without a reachable leader, ask this node, whose refusal says why.
+        // If no leader is reachable, call this node itself, which then returns an error that explains the problem.
         let leader = cluster.controllerLeader.flatMap { calls.canCall($0) ? $0 : nil } ?? settings.node
         let timeout = settings.group.requestTimeoutNanoseconds + 2 * Self.patienceNanoseconds
         calls.call(leader, .userChange, payload, timeoutNanoseconds: timeout) { [self] answer in
@@ -84,7 +87,8 @@ package final class RuleChanges: @unchecked Sendable {
                 completion(.success(count))
             } catch {
                 let failure = error as? ServiceError ?? ServiceError(.unknownOutcome, "an unreadable answer: \(error)")
-                // A command that may have been applied is not repeated, because it would add its selectors again.
+                // Do not retry a command that may have been applied: a repeated ACL SETUSER would add its selectors
+                // twice.
                 if [.timeout, .unavailable].contains(failure.code) {
                     let text = "the users may or may not have been changed; check with ACL LIST (\(failure.message))"
                     return completion(.failure(ServiceError(.unknownOutcome, text)))
@@ -113,7 +117,7 @@ package final class RuleChanges: @unchecked Sendable {
         var count: [UInt8] = []
         count.append(varint: UInt64(removed.count))
         guard outcome == .applied else { return reply(.success(count)) }
-        // Every feature level can remove one user.
+        // Use the older single-user command if possible, because it works at every feature level.
         if case .removeUsers = command, removed.count == 1 { command = .removeUser(removed[0]) }
         if let feature = command.requiredFeature, controller.state.featureLevel < feature.level {
             group.proposeControl(try cluster.rise(to: UInt32(feature.level), for: feature.name).encoded)
@@ -124,7 +128,7 @@ package final class RuleChanges: @unchecked Sendable {
         }
     }
 
-    /// Calls `completion` once every connected node has applied what this node has, or has failed to say so in time.
+    /// Calls `completion` once every connected node has applied group 0's log as far as this node, or has timed out.
     private func awaitPeers(_ completion: @escaping @Sendable () -> Void) {
         var index: [UInt8] = []
         index.append(varint: controller.appliedIndex)

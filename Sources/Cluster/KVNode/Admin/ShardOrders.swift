@@ -54,7 +54,7 @@ final class ShardOrders: @unchecked Sendable {
     func shards(completion: @escaping @Sendable (Result<ClusterShards, ServiceError>) -> Void) {
         home.perform { [self] in
             if let retirement = lifecycle.retirement, lifecycle.isRemoved { return completion(.failure(retirement)) }
-            // Show a split only once group 0 has it, because the next command could be refused until then.
+            // Show a split only once group 0 has recorded it. Until then, the operator's next command could be refused.
             let (map, state) = (controller.state.shardMap ?? cluster.shardMap, controller.state)
             let shards = (0..<map.shardCount).map { number in
                 let shard = ShardID(UInt32(number))
@@ -173,7 +173,8 @@ final class ShardOrders: @unchecked Sendable {
                 guard refusal == nil, let split = state.middleSplit(of: shard) else {
                     throw ServiceError(.conflict, refusal ?? "shard \(shard) cannot be split")
                 }
-                // A plan cannot be cancelled, and holds up all other splits.
+                // Require a reachable leader: a planned split cannot be cancelled, and blocks all other splits until it
+                // finishes.
                 let group = cluster.shardMap.owner(of: shard).group
                 guard leaders.reachableLeader(of: group) != nil else { throw leaders.noLeaderError(of: group) }
                 if let reason = reports.refusalOfSplit(shard) { throw ServiceError(.conflict, reason) }
@@ -191,7 +192,9 @@ final class ShardOrders: @unchecked Sendable {
         }
     }
 
-    /// The split that a repeated request means; nil if `cut` is the shard's present middle, so that it is still due.
+    /// The completed split of `shard` at `cut`, if the request is a retry; nil if that split has not happened yet.
+    ///
+    /// Throws if `cut` is neither an earlier cut nor the shard's current middle slot.
     private func finishedSplit(of shard: ShardID, at cut: Int) throws(ServiceError) -> ShardSplit? {
         let state = controller.state
         if let done = state.shardMap?.ranges.splits.first(where: { $0.shard == shard && $0.cut == cut }) { return done }

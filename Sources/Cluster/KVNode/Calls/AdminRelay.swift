@@ -2,7 +2,7 @@ package import KVBase
 import KVEnvironment
 package import KVRequests
 
-/// Carries administrators' requests between the HTTP servers of two nodes, without looking into them.
+/// Carries administrators' requests between the HTTP servers of two nodes, without interpreting them.
 ///
 /// See docs/formats/peer-call.md.
 ///

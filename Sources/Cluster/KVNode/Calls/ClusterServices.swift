@@ -4,7 +4,7 @@ import KVRequests
 import KVService
 import Synchronization
 
-/// Connects the parts of the server with their counterparts on other nodes, and with the records of group 0.
+/// Lets other modules of the server call their counterparts on other nodes, and observe or change group 0's records.
 ///
 /// SENDABLE: touched on the home scheduler only; the methods of `ClusterService` hop there.
 final class ClusterServices: ClusterService, @unchecked Sendable {
@@ -34,7 +34,7 @@ final class ClusterServices: ClusterService, @unchecked Sendable {
         context.home.perform { [self] in add(service, with: handler) }
     }
 
-    /// Like `serve`, on the home scheduler or while the node is being built.
+    /// Like `serve`, but must be called on the home scheduler or while the node is being built.
     func add(_ service: String, with handler: @escaping Handler) { handlers[service] = handler }
 
     func call(_ service: String, on node: NodeID, _ question: [UInt8], completion: @escaping Completion) {

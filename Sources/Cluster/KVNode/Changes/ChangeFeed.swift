@@ -12,7 +12,7 @@ final class ChangeFeed {
         let shards: [ShardID]
     }
 
-    /// The ranges that the tails and the waiting queries go by.
+    /// The shard ranges that `tails` and the waiting queries are based on.
     var ranges: ShardRanges
     var queries: [UInt64: OpenChangeQuery] = [:]
     /// The queries that have caught up and wait for new changes.

@@ -32,7 +32,7 @@ final class ChangeFetch: @unchecked Sendable {
         (self.read, self.changeReader, self.completion) = (read, changeReader, completion)
     }
 
-    /// Whether this node's map now gives one of the remaining shards other slots than the read means.
+    /// Whether a remaining shard is missing from this node's shard map, or was split after the read was created.
     private var isOutdated: Bool {
         let ranges = changeReader.cluster.shardMap.ranges
         return read.starts.contains {

@@ -15,7 +15,9 @@ struct ChangeRead: Sendable, Equatable {
     ///
     /// The shards are read in this order until the `bytesMax` budget is used up.
     var starts: [Start]
-    /// The number of shards in the caller's map, which says what slots each shard stands for; nil before any split.
+    /// The number of shards in the caller's map; nil before any split.
+    ///
+    /// The count tells the receiver which splits the caller knows, and so which slots the caller expects in each shard.
     var shardCount: Int?
     var filter = ChangeFilter.all
     /// The maximum number of events per shard; 0 asks only for the oldest and newest revisions.
@@ -32,14 +34,14 @@ struct ChangeRead: Sendable, Equatable {
 
     var shards: [ShardID] { starts.map(\.shard) }
 
-    /// Whether the shard has lost slots in a split that the caller did not know.
+    /// Whether the shard was split, and the caller's shard map does not include that split.
     func predatesSplit(of shard: ShardID, in ranges: ShardRanges) -> Bool {
         ranges.isSplit(shard, since: shardCount ?? ranges.initialCount)
     }
 }
 
 extension ShardRanges {
-    /// The `shardCount` of a `ChangeRead` that goes by these ranges.
+    /// The value of `ChangeRead.shardCount` for a read that is based on these ranges.
     var countAfterSplits: Int? { splits.isEmpty ? nil : count }
 }
 

@@ -69,7 +69,7 @@ final class ChangeReader: @unchecked Sendable {
             cluster.mayRead
         )
         // A lagging replica could wrongly report that the position is invalid or the stream is off, so let it catch up
-        // first. It may also lack a split that the caller knows.
+        // first. The replica may also not have applied a split that the caller already knows.
         let shards = served(read, by: owners)
         let isBehind =
             shards.contains { !$0.history.isOn || $0.history.revision < $0.start.reached }
@@ -108,7 +108,8 @@ final class ChangeReader: @unchecked Sendable {
 
     /// Whether a tablet has exactly the slots that the caller's map gives its shard.
     ///
-    /// A narrower tablet would move the caller's position past the upper half's changes. A wider one would repeat them.
+    /// If the tablet has fewer slots, the caller's position would skip the changes of the split's upper half. If it has
+    /// more slots, the caller would get those changes twice.
     private func hasSlots(meantBy read: ChangeRead, _ history: ShardHistory) -> Bool {
         if settings.plantedBugs.contains(.readsHistoryByOldRange) { return true }
         let ranges = cluster.shardMap.ranges
@@ -121,7 +122,9 @@ final class ChangeReader: @unchecked Sendable {
         return ranges.matches(history.slots, of: history.shard) && !read.predatesSplit(of: history.shard, in: ranges)
     }
 
-    /// Catches up with group 0, and reports how many shards a position can have; nil if group 0 does not answer.
+    /// Catches up with group 0, and reports the highest shard count that a valid position can have.
+    ///
+    /// Reports nil if group 0 does not answer.
     func readShardCountMax(_ completion: @escaping @Sendable (Int?) -> Void) {
         guard let control = groups[.controller] else { return completion(nil) }
         ParallelBarriers.wait(for: [control], nanoseconds: settings.leaderWaitNanoseconds, on: home) {

@@ -99,7 +99,9 @@ final class ChangeServer: @unchecked Sendable {
 
     // MARK: Following the groups
 
-    /// Brings the tails and the waiting queries up to this node's shard map; other queries follow after their reads.
+    /// Updates the cached tails and the waiting queries to this node's shard map.
+    ///
+    /// A query that is reading updates itself when its read ends.
     func followSplits() {
         guard changeFeed.ranges.count != cluster.shardMap.shardCount else { return }
         let (before, ranges) = (changeFeed.ranges, cluster.shardMap.ranges)
@@ -108,7 +110,8 @@ final class ChangeServer: @unchecked Sendable {
         guard ranges.initialCount == before.initialCount, ranges.splits.starts(with: before.splits) else {
             return endWatches(with: .shardsChanged)
         }
-        // The other half's keys in a copied tail can cause a needless read, but hide nothing.
+        // The upper half starts with a copy of the split shard's tail. Events of the other half in a tail can cause a
+        // needless read, but never hide a change.
         for split in ranges.splits.dropFirst(before.splits.count) {
             changeFeed.tails[split.upper] = changeFeed.tails[split.shard]
         }

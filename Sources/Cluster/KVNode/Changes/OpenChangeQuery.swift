@@ -130,7 +130,7 @@ final class OpenChangeQuery: @unchecked Sendable {
 
     // MARK: Splits
 
-    /// Extends the position and `shards` to the feed's ranges; no read may be under way.
+    /// Extends the position and `shards` to include the shards that splits have created; no read may be in progress.
     func widen() {
         guard shards.isEmpty || draft.position.revisions.count < feed.ranges.count else { return }
         draft.position.widen(to: feed.ranges)

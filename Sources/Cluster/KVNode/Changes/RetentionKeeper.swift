@@ -239,7 +239,7 @@ final class RetentionKeeper: @unchecked Sendable {
         reports.contains { $0.shards.contains { $0.shard.rawValue >= cluster.shardMap.shardCount } }
     }
 
-    /// Collects reports, and repeats that for a while if a split makes them disagree with this node's map.
+    /// Collects the nodes' reports, and retries for a limited time if a split makes them disagree with this node's map.
     private func collectHistories(until end: UInt64? = nil, _ completion: @escaping @Sendable ([HistoryReport]) -> Void)
     {
         let deadline = end ?? clock.monotonicNanoseconds + settings.shardWaitNanoseconds

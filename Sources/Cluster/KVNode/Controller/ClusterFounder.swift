@@ -61,14 +61,15 @@ final class ClusterFounder: @unchecked Sendable {
         where plan.placedReplicas != nil && unconfirmedFounders(level).isEmpty {
             plan.featureLevel = level
         }
-        // Restored shards may hold locks, which older releases would ignore.
+        // Restored shards may hold transaction locks, which older releases would ignore. Raise the level to keep those
+        // releases out.
         if groups.data.contains(where: { (try? $0.lastRounds())?.isEmpty == false }) {
             plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.transactions))
         }
         if groups.data.flatMap(\.tablets).contains(where: { $0.tablet.mark.flags.contains(.holdsEtcd) }) {
             plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.etcd))
         }
-        // A restore may have written users, settings and eviction rules.
+        // A restore may have written users, settings and eviction rules that need a higher level.
         plan.featureLevel = max(plan.featureLevel, UInt32(controller.savedState.featureLevel))
         group.proposeControl(ControllerCommand.initialize(plan).encoded)
     }

@@ -7,7 +7,7 @@ import KVStorage
 import KVTransport
 import Synchronization
 
-/// Answers questions about members, shards and groups from this node's own knowledge, which may be old.
+/// Answers questions about members, shards and groups from this node's local state, which may be stale.
 ///
 /// SENDABLE: touched on the home scheduler only, except for atomics and locks.
 final class ClusterView: @unchecked Sendable {
@@ -19,7 +19,8 @@ final class ClusterView: @unchecked Sendable {
 
     /// The shard map stored in group 0, or the configured map until group 0 is initialized.
     ///
-    /// It includes a planned split once a local replica has applied it, so that serving need not wait for group 0.
+    /// The map includes a planned split as soon as a local replica has applied the split, so that requests need not
+    /// wait for group 0 to record it.
     private(set) var shardMap: ShardMap {
         didSet { servingGroups = Set(shardMap.owners.map(\.group)) }
     }
@@ -141,7 +142,7 @@ final class ClusterView: @unchecked Sendable {
         return lower?.tablet.mark.slots.map { $0.upperBound <= split.cut } == true ? split : nil
     }
 
-    /// Whether `shardMap` gives the shards that a replica serves the slots that their tablets have.
+    /// Whether `shardMap` agrees with the replica's tablets on the slots of every shard that the replica serves.
     func knowsRanges(of group: GroupReplica) -> Bool {
         group.tablets.allSatisfy { hosted in
             hosted.isFrozen || owner(of: hosted.shard)?.group != group.id
@@ -226,7 +227,7 @@ final class ClusterView: @unchecked Sendable {
             || (settings.featureLevel >= level && connected.values.allSatisfy { $0.featureLevel >= level })
     }
 
-    /// The members that lacked transactions across groups when this node last saw them.
+    /// The members that did not support transactions across groups when this node last saw them.
     var nodesWithoutCoordinator: [NodeID] {
         guard featureLevel < FeatureLevel.transactions else { return [] }
         return controller.state.nodes.keys.ordered().filter {
@@ -234,10 +235,11 @@ final class ClusterView: @unchecked Sendable {
         }
     }
 
-    /// The command that enables transactions across groups; nil if they are enabled, or a member is away or too old.
+    /// The command that enables transactions across groups; nil if they are enabled, or a member is unreachable or too
+    /// old.
     ///
-    /// A cluster proposes it before it adds a group. If that were left to the first request across groups, one dead
-    /// node could make the request fail.
+    /// The command is proposed before a group is added. Raising the feature level needs every member, so if the first
+    /// request across groups had to do it, one dead node could make that request fail.
     var riseForDividing: ControllerCommand? {
         guard featureLevel < FeatureLevel.transactions else { return nil }
         return try? rise(to: UInt32(FeatureLevel.transactions), for: "transactions across groups")

@@ -125,7 +125,8 @@ final class ControllerStateMachine: GroupStateMachine {
         // Flush the new feature level to disk. An older version of kv will then reject the data directory at startup,
         // instead of failing while it replays the log.
         if level != nil, outcome == .applied { hosted.tablet.flush() }
-        // Replaying an entry takes time for each group, so a large cluster keeps the replay after a restart short.
+        // The time to replay an entry grows with the number of groups. Flush regularly in a large cluster, to keep the
+        // replay after a restart short.
         if state.groups.count >= Self.manyGroups, entry.index % Self.entriesPerFlush == 0 { hosted.tablet.flush() }
         if case .refused(let reason) = outcome {
             reply(0, .failed(ServiceError(.conflict, reason)))
@@ -139,7 +140,8 @@ final class ControllerStateMachine: GroupStateMachine {
     private func applyAccess(_ entry: Entry, _ reply: (Int, borrowing Reply) -> Void) throws {
         let command = try entry.payload.withUnsafeBytes { try AccessCommand($0) }
         var next = access
-        // The leader raises the level first. If that has failed, older nodes could not read the new state.
+        // The leader raises the feature level before it proposes such a command. If the raise failed, refuse the
+        // command, because older nodes could not read the new state.
         let isTooNew = state.featureLevel < command.requiredFeature?.level ?? 0
         let outcome: AccessState.Outcome =
             isTooNew

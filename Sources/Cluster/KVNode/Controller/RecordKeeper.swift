@@ -4,7 +4,7 @@ import KVEnvironment
 import KVReplication
 import KVRequests
 
-/// Reports the records of group 0 to their observers, and carries changes of them to that group's leader.
+/// Notifies observers when group 0's records change, and sends requested changes to the leader of group 0.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class RecordKeeper: @unchecked Sendable {
@@ -106,7 +106,8 @@ final class RecordKeeper: @unchecked Sendable {
             throw ServiceError(.unavailable, "'\(name)' has changed meanwhile; try again")
         }
         let finish: @Sendable (ServiceError?) -> Void = { reply($0.map { .failure($0) } ?? .success([])) }
-        // If nothing is logged, only the barrier shows that no other leader has changed the record.
+        // An unchanged record is not logged. Use a read barrier instead to confirm that no newer leader has changed the
+        // record.
         guard bytes != old.bytes else { return control.barrier(finish) }
         if controller.state.featureLevel < FeatureLevel.operations {
             let feature = "lasting settings and scheduled backups"

@@ -87,7 +87,8 @@ final class ShardMover: @unchecked Sendable {
 
     private func noteMoves(areRunning: Bool) {
         groups.mayHaveMovingShards = areRunning
-        // A node that is still replaying group 0's log does not know all moves.
+        // Report the end of all moves only after group 0's log is fully applied, because until then this node may not
+        // know every move.
         guard !areRunning, let control = groups[.controller], control.appliedIndex == control.lastIndex else { return }
         for group in groups.sorted { group.movesHaveEnded() }
     }
@@ -111,7 +112,8 @@ final class ShardMover: @unchecked Sendable {
                 // Keep the shard unfrozen, and therefore available, until the target group has a leader.
                 if state.placement != nil, let move = state.moves[shard], !canReceiveShard(move.target) { continue }
             }
-            // Linking needs a flush, and the group would stand still until there is room for it.
+            // A split hard-links the tablet's SSTables, which requires a flush. Do not propose the split while storage
+            // is behind or full, because the group would stall until that flush can finish.
             if case .split(_, let epoch, isRepeat: false) = next, let tablet {
                 guard isFlushed(tablet, group, ahead: epoch), !group.isStorageBehind, !group.refusesWrites else {
                     continue

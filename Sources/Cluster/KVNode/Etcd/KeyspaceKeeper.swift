@@ -5,7 +5,7 @@ import KVReplication
 import KVShard
 import KVStorage
 
-/// Keeps the lease timers of one replica of a keyspace; at the leader, it ends leases and deletes compacted versions.
+/// Keeps the lease timers of one replica of a keyspace; on the leader, it expires leases and deletes old versions.
 ///
 /// A restart, a snapshot, a move or a recovery gives the shard a new keeper, whose timers start again.
 ///
@@ -15,7 +15,9 @@ final class KeyspaceKeeper: @unchecked Sendable {
     /// Compacted versions stay this long, so that a watch that is only slightly behind still gets its events.
     private static let collectionDelayNanoseconds: UInt64 = 250_000_000
     private static let collectionPauseNanoseconds: UInt64 = 4_000_000
-    /// The number of versions that one command collects; it grows with the rate of writes, to keep ahead of them.
+    /// The range for the number of versions that one command deletes.
+    ///
+    /// The number grows with the write rate, so that garbage collection keeps up with the writes.
     private static let pieceCounts: ClosedRange<Int64> = 100...4_000
 
     let part: ShardEtcd
@@ -23,9 +25,10 @@ final class KeyspaceKeeper: @unchecked Sendable {
     private var timers = LeaseTimers()
     private var ages = RevisionAges()
     private var loadedState: EtcdState?
-    /// The term in which this replica leads and accepts renewals, and since when it does.
+    /// The term in which this replica leads and accepts lease renewals, and the time at which it began to accept them.
     private var serving: (term: Term, since: UInt64)?
-    /// The compacted revision below which the next collection may delete, and from when.
+    /// The next garbage collection: it deletes versions below the compacted `revision`, and starts no earlier than
+    /// `due`.
     private var collection: (revision: Int64, due: UInt64)?
     private var isReading = false
     private var pendingCommands = 0
@@ -72,7 +75,7 @@ final class KeyspaceKeeper: @unchecked Sendable {
 
     private func submit(_ command: EtcdCommand) {
         pendingCommands += 1
-        // After a failure, a later tick finds the same work.
+        // Ignore a failure, because a later tick finds the same work and submits it again.
         link.submit(command) { [weak self] _ in self?.pendingCommands -= 1 }
     }
 
@@ -116,7 +119,7 @@ final class KeyspaceKeeper: @unchecked Sendable {
         guard let slot = link.slot, let reader = link.machine?.readerOfNow else { return }
         isReading = true
         link.router.environment.sweepers.submit { [weak self, home = link.home] in
-            // The tablet reports lasting damage itself, and the next tick tries again.
+            // Ignore a read error: the next tick tries again, and the tablet itself reports permanent damage.
             let value = try? work(reader.etcdView(in: slot))
             home.execute { [weak self] in
                 guard let self else { return }

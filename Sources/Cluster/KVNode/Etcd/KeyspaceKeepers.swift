@@ -7,7 +7,9 @@ import KVService
 import KVShard
 import KVStorage
 
-/// Looks after this node's replicas of etcd keyspaces, and answers the questions that rows cannot answer.
+/// Maintains this node's replicas of etcd keyspaces, and answers the queries that need more than the stored rows.
+///
+/// Those queries ask for a lease's remaining time, or wait for a new revision.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class KeyspaceKeepers: @unchecked Sendable {
@@ -33,7 +35,7 @@ final class KeyspaceKeepers: @unchecked Sendable {
         }
     }
 
-    /// Finds new keyspaces in the replicas that are `visited`, and tends all known ones.
+    /// Finds new keyspaces in the `visited` replicas, and ticks the keepers of all known keyspaces.
     func tick(visiting visited: [GroupReplica]) {
         guard router.cluster.featureLevel >= FeatureLevel.etcd, router.lifecycle.retirement == nil else {
             return wakeWaiters()
@@ -65,7 +67,7 @@ final class KeyspaceKeepers: @unchecked Sendable {
 
     // MARK: Waiting for events
 
-    /// Reports a committed revision once it passes `revision`, or after about a second; nil after a failure.
+    /// Reports the committed revision once it exceeds `revision`, or after about a second; reports nil after a failure.
     func awaitRevision(after revision: Int64, _ link: KeyspaceLink, completion: @escaping @Sendable (Int64?) -> Void) {
         let answer: Answer = { result in link.home.execute { completion(try? result.get()) } }
         guard link.machine == nil else { return wait(after: revision, link, answer) }
@@ -88,7 +90,7 @@ final class KeyspaceKeepers: @unchecked Sendable {
         }
     }
 
-    /// Drops the waiters, which refer back to this object.
+    /// Drops the waiters, to break their reference cycle with this object.
     func stop() { (waiters, keepers) = ([], [:]) }
 
     // MARK: Calls between nodes

@@ -21,7 +21,7 @@ struct KeyspaceLink: Sendable {
     var settings: NodeSettings { router.settings }
     var shard: ShardID { ShardID(UInt32(truncatingIfNeeded: min(number.magnitude, UInt(ShardRanges.countMax)))) }
 
-    /// The shard's first slot, which no split takes away; nil if there is no such keyspace.
+    /// The shard's first slot, which stays in the shard through every split; nil if there is no such keyspace.
     var slot: Slot? {
         ShardRanges.initialSlots(of: shard, among: number < 0 ? 0 : router.cluster.shardMap.ranges.initialCount)
             .map { Slot(rawValue: UInt16($0.lowerBound)) }
@@ -40,7 +40,9 @@ struct KeyspaceLink: Sendable {
     /// The revision of this node's replica; 0 if the replica has applied no change since it was opened.
     var appliedRevision: Int64 { machine?.etcd?.state?.revision ?? 0 }
 
-    /// The group's term, in the lower bits of the shard's epoch, because another group may have a lower term.
+    /// The Raft term that etcd clients see: the shard's epoch in the upper bits, and the group's term in the lower 40.
+    ///
+    /// The epoch keeps the value increasing if the shard moves to a group with a lower term.
     var term: UInt64 {
         guard let owner = router.cluster.owner(of: shard) else { return 0 }
         let term = max(router.groups[owner.group]?.term ?? 0, router.leaders.claimedTerm(of: owner.group))
@@ -64,7 +66,8 @@ struct KeyspaceLink: Sendable {
         }
         let sink = CallbackSink { [home] reply in
             let result = Self.result(of: reply)
-            // A replica answers in the middle of its work, and the completion may submit the next command.
+            // Defer the completion. The replica is in the middle of its work when it replies, and the completion may
+            // submit the next command.
             home.execute { completion(result) }
         }
         router.route(batch, to: sink)

@@ -75,7 +75,9 @@ final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
     private func submit(_ command: EtcdCommand, _ completion: @escaping KeyspaceLink.Completion) {
         let deadline = link.now + link.settings.group.requestTimeoutNanoseconds
         guard command.isSerializable else { return submit(command, until: deadline, completion) }
-        // Unlike etcd's members, a follower may acknowledge a write before applying it.
+        // Unlike an etcd member, a follower here may acknowledge a write before applying it, so a local read could miss
+        // the client's own write. If the local replica is behind a revision that this node has already returned, read
+        // from the leader instead.
         let (revision, compacted) = (seen.revision, seen.compacted)
         link.submit(command, .stale) { [self] result in
             guard case .success(let answer) = result,
@@ -103,7 +105,7 @@ final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
     private final class Listing: @unchecked Sendable {
         let range: EtcdRange
         var assembly: RangeAssembly
-        /// How often a read of the present may start again because a compaction has overtaken it.
+        /// How many more times a read of the latest revision may restart because its revision was compacted meanwhile.
         var restartsLeft = 3
 
         init(_ range: EtcdRange, _ assembly: RangeAssembly) { (self.range, self.assembly) = (range, assembly) }

@@ -38,7 +38,10 @@ final class WatchServer: @unchecked Sendable {
     private var requestBytes = 0
     /// The highest revision that is known to be committed.
     private var committed: Int64 = 0
-    /// The feed should have reached this revision a tick ago, so it reads from the leader until it has.
+    /// The committed revision as of the previous tick.
+    ///
+    /// If the local replica has not reached it yet, the events are read from the leader, so that a lagging replica
+    /// cannot stall the watches.
     private var overdue: Int64 = 0
     private var ticks = 0
     private var silentTicks = 0
@@ -67,7 +70,7 @@ final class WatchServer: @unchecked Sendable {
         return Stream(number: number, server: self)
     }
 
-    /// Runs `body` in a job of its own, because a sink may call from within `deliver`.
+    /// Runs `body` in a separate job, because a sink may call this server from within `deliver`.
     private func change(_ body: @escaping @Sendable (WatchServer) -> Void) {
         link.home.execute { [self] in
             body(self)

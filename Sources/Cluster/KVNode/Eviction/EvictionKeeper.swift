@@ -8,14 +8,14 @@ import KVShard
 import KVStorage
 import Synchronization
 
-/// Hands the eviction rules to this node's leaders, and exchanges sizes with the leader of group 0.
+/// Passes the eviction rules to the groups that this node leads, and exchanges sizes with the leader of group 0.
 ///
-/// A node's copy of the rules may be outdated, for example after a restart. Its leaders therefore evict only while the
+/// A node's copy of the rules may be outdated, for example after a restart. The node therefore evicts keys only if the
 /// leader of group 0 has recently confirmed those rules.
 ///
 /// SENDABLE: touched on the home scheduler only, except for `published`.
 final class EvictionKeeper: @unchecked Sendable {
-    /// How long a confirmation lasts, counted from the moment that it was asked for.
+    /// How long a confirmation of the rules is valid, counted from the moment that this node requested it.
     static let confirmationNanoseconds: UInt64 = 2_000_000_000
 
     private struct Published {
@@ -61,7 +61,7 @@ final class EvictionKeeper: @unchecked Sendable {
         observer(status)
     }
 
-    /// Whether a scope is above its limit and can be evicted; sizes should then be exchanged more often.
+    /// Whether a scope is above its limit and has keys that can be evicted; sizes should then be exchanged more often.
     var isEvicting: Bool {
         totals.sizes.contains { scope, size in
             setting.rules[scope].map { $0.bytesMax > 0 && size.bytes > $0.bytesMax && size.evictableBytes > 0 } ?? false
@@ -120,7 +120,9 @@ final class EvictionKeeper: @unchecked Sendable {
         }
     }
 
-    /// The splits whose halves are in one group, oldest first, including the one that may just have happened.
+    /// The splits whose halves are in the same group, oldest first.
+    ///
+    /// The planned split is included, because its group may already have applied it.
     private var splitsWithinGroups: [ShardSplit] {
         guard let map = controller.state.shardMap else { return [] }
         let made = map.ranges.splits.filter { map.owner(of: $0.shard).group == map.owner(of: $0.upper).group }

@@ -5,12 +5,14 @@ import KVReplication
 import KVRequests
 import KVService
 
-/// Carries a change of the eviction rules to the leader of group 0, and logs it there.
+/// Sends a change of the eviction rules to the leader of group 0, and logs it there.
 ///
 /// SENDABLE: touched on the home scheduler only; the methods of `EvictionService` hop there.
 final class EvictionOrders: EvictionService, @unchecked Sendable {
     private static let retryNanoseconds: UInt64 = 20_000_000
-    /// Longer than a confirmation lasts on a node whose clock runs 20 % slower.
+    /// How long to wait for all nodes to follow new rules.
+    ///
+    /// A confirmation of the old rules expires within this time, even on a node whose clock runs 20 % slower.
     private static let followNanoseconds = EvictionKeeper.confirmationNanoseconds / 4 * 5
 
     private let context: NodeContext
@@ -88,7 +90,8 @@ final class EvictionOrders: EvictionService, @unchecked Sendable {
             throw ServiceError(.unavailable, "the eviction rules have changed meanwhile; try again")
         }
         guard order.rules != setting.rules else {
-            // Nothing is logged, so only the barrier shows that no other leader has changed the rules.
+            // Unchanged rules are not logged. Use a read barrier instead to confirm that no newer leader has changed
+            // the rules.
             return control.barrier { [self] error in
                 if let error { reply(.failure(error)) } else { answerWhenFollowed(order.base, reply) }
             }
@@ -103,7 +106,10 @@ final class EvictionOrders: EvictionService, @unchecked Sendable {
         }
     }
 
-    /// A member that does not report in time has lost its confirmation of the former rules by then.
+    /// Replies once every member has reported the new rules, or after `followNanoseconds`.
+    ///
+    /// A member that has not reported by then no longer evicts under the old rules, because its confirmation has
+    /// expired.
     private func answerWhenFollowed(_ generation: UInt64, _ reply: @escaping CallCompletion) {
         lifecycle.wait(until: now + Self.followNanoseconds) { [self] in
             keeper.board.isFollowed(generation, by: controller.state.nodes.keys)

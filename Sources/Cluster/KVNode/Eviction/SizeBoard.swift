@@ -45,7 +45,7 @@ struct SizeBoard {
         return totals
     }
 
-    /// The upper halves that another size may include.
+    /// The upper halves of splits that must not be counted, because the lower half's size may include them.
     ///
     /// A report that names only the lower half may come from a leader that has not applied the split.
     private func covered(by splits: [ShardSplit]) -> Set<Place> {

@@ -53,7 +53,8 @@ final class ProxyServer: @unchecked Sendable {
     }
 
     func serve(_ requests: ProxiedRequests, from node: NodeID) {
-        // A pending request can outlive the node, so it retains this server. `sendReadyReplies` breaks the cycle.
+        // A pending request can outlive the node, so its proxy retains this server. That forms a cycle through
+        // `repliesReady`, which `sendReadyReplies` breaks.
         let proxy = IncomingProxy(requests.id, group: requests.group, from: node, outbox: outbox, turnEnd: turnEnd) {
             [self] in repliesReady.append($0)
         }

@@ -1,9 +1,9 @@
 import KVBase
 import KVReplication
 
-/// Keeps the replicas that ticks and turns must visit, so that the others cost nothing.
+/// Lists the replicas that ticks and turns must visit, so that idle replicas cost nothing.
 ///
-/// Both lists ascend by group, which keeps simulations deterministic. Home scheduler only.
+/// Both lists are sorted by group, which keeps simulations deterministic. Use it only on the home scheduler.
 final class GroupRoster {
     /// The replicas that get ticks.
     private(set) var awake: [GroupReplica] = []
@@ -13,7 +13,7 @@ final class GroupRoster {
     private var earliestSleepEnd = UInt64.max
     private var hasTicked = false
 
-    /// Adds a replica that is new, or has listed itself.
+    /// Adds a replica that is new, or that has asked to be visited again.
     func add(_ group: GroupReplica) {
         group.isListed = true
         Self.insert(group, into: &listed)
@@ -34,7 +34,7 @@ final class GroupRoster {
         if low == list.count || list[low] !== group { list.insert(group, at: low) }
     }
 
-    /// Lets replicas fall asleep, and lists the others for the turn that follows the tick.
+    /// Puts idle replicas to sleep, and adds the replicas that stay awake to `listed` for the turn after this tick.
     func beginTick(at now: UInt64) {
         awake.removeAll { group in
             guard group.fallAsleep(at: now) else { return false }
@@ -48,7 +48,7 @@ final class GroupRoster {
         hasTicked = true
     }
 
-    /// Ends the sleeps that have run out.
+    /// Ends the sleep of each replica whose `sleepEnd` has passed.
     func endSleeps(among all: [GroupReplica], at now: UInt64) {
         guard now >= earliestSleepEnd else { return }
         earliestSleepEnd = .max
@@ -63,7 +63,7 @@ final class GroupRoster {
 
     /// Drops the replicas without work from `listed`.
     ///
-    /// It does so only once per tick, so that a busy replica need not list itself again for each request.
+    /// This happens only once per tick, so that a busy replica need not be added again for each request.
     func endTurn() {
         guard hasTicked else { return }
         hasTicked = false

@@ -3,12 +3,15 @@ import KVReplication
 
 /// Detects failed nodes on behalf of the sleeping groups, from the heartbeats of group 0.
 ///
-/// Group 0 never sleeps, and has a replica on every node. Its leader tells all nodes if one stops responding. A node
-/// that does not hear that leader wakes all its replicas.
+/// Group 0 never sleeps, and has a replica on every node. Its leader tells all nodes if a node stops responding. A node
+/// that stops hearing from that leader wakes all its replicas.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class SleepWatch: @unchecked Sendable {
-    /// Longer ticks could not keep the deadlines of sleep, and their heartbeats are rare anyway.
+    /// Groups sleep only if a tick is at most this long.
+    ///
+    /// Longer ticks are too coarse for the deadlines that sleep relies on. They also make heartbeats rare, so sleep
+    /// would save little.
     private static let tickNanosecondsMax: UInt64 = 20_000_000
 
     private let settings: NodeSettings
@@ -18,9 +21,10 @@ final class SleepWatch: @unchecked Sendable {
     private let cluster: ClusterView
     private let calls: PeerCalls
 
-    /// At the leader of group 0: each replica's last response, and the ticks since.
+    /// On the leader of group 0: each replica's last response, and the number of ticks since that response.
     ///
-    /// Counting ticks instead of time keeps a leader that was paused from suspecting everyone.
+    /// A paused process gets no ticks, so counting ticks instead of time keeps the leader from suspecting every node
+    /// after a pause.
     private var silences: [ReplicaID: (response: UInt64, ticks: Int)] = [:]
 
     init(
@@ -35,9 +39,9 @@ final class SleepWatch: @unchecked Sendable {
         (self.lifecycle, self.cluster, self.calls) = (lifecycle, cluster, calls)
     }
 
-    /// The silence at which a follower of group 0 is suspected: it has missed a heartbeat.
+    /// The number of silent ticks after which a follower of group 0 is suspected; it has then missed a heartbeat.
     private var followerTicksMax: Int { max(settings.group.electionTicks * 3 / 4, 2 * settings.group.heartbeatTicks) }
-    /// The silence at which the leader of group 0 is suspected: just before its followers campaign.
+    /// The number of silent ticks after which the leader of group 0 is suspected, just below the election timeout.
     private var leaderTicksMax: Int { settings.group.electionTicks * 9 / 10 }
 
     /// The number of ticks until the leader of group 0 would be suspected, counted from the last tick.
@@ -46,7 +50,9 @@ final class SleepWatch: @unchecked Sendable {
         return max(1, leaderTicksMax - control.silentTicks)
     }
 
-    /// Call it after the groups' ticks, so that a replica that wakes gets no ticks for the time of its sleep.
+    /// Updates whether groups may sleep, and wakes replicas if necessary.
+    ///
+    /// Call it after the groups' ticks, so that a replica that wakes gets no ticks for the time that it slept.
     func tick(_ count: Int, now: UInt64) {
         guard let control = groups[.controller] else { return }
         let isWorthwhile =
@@ -67,7 +73,7 @@ final class SleepWatch: @unchecked Sendable {
         for group in groups.sorted { group.suspect(node) }
     }
 
-    /// Whether group 0 has a leader that reports silent nodes, which those of earlier releases do not.
+    /// Whether group 0 has a leader that reports silent nodes; a leader that runs an earlier release does not.
     private func isWatched(by control: GroupReplica) -> Bool {
         guard control.stopReason == nil, let leader = control.leaderNode else { return false }
         return control.isLeader || cluster.connected[leader]?.featureLevel ?? 0 >= FeatureLevel.splits

@@ -181,9 +181,9 @@ final class Alarms: @unchecked Sendable {
         return found + placementRunner.placing.alarms + health.hostAlarms
     }
 
-    /// Describes the shards that one round has held for too long; nil if there are none.
+    /// Describes the shards that one transaction round has kept locked for too long; nil if there are none.
     private var lastingLocks: String? {
-        // A job ends within the request timeout. The rest of the allowance covers a failover of the coordinator.
+        // A transaction ends within one request timeout. Allow a second timeout for a failover of the coordinator.
         let (now, allowance) = (clock.monotonicNanoseconds, 2 * settings.group.requestTimeoutNanoseconds)
         let lasting = lockResolver.lockedShards.filter { now >= $0.since + allowance }
         guard let since = lasting.map(\.since).min() else { return nil }

@@ -68,7 +68,9 @@ final class MetricsCollector: @unchecked Sendable {
         home.perform { [self] in completion(measurements) }
     }
 
-    /// Collecting visits every replica, so one collection is skipped for each this many sleeping replicas.
+    /// For every this many sleeping replicas, one more collection of metrics is skipped, up to `skipsMax` in a row.
+    ///
+    /// A collection visits every replica, which is costly on an idle node with many groups.
     private static let sleepersPerSkip = 64
     private static let skipsMax = 3
     private var skips = 0

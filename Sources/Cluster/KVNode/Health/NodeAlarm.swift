@@ -28,7 +28,7 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case logDiskFull = "log_disk_full"
     /// A tablet cannot flush, or its bytes are damaged.
     case tabletFailing = "tablet_failing"
-    /// The disk has no room to remove the foreign rows that a split has left.
+    /// After a split, the disk has no room to rewrite a shard's SSTables without the rows of the other half.
     case cleaningPaused = "cleaning_paused"
     /// The disk is nearly full.
     case diskLow = "disk_low"

@@ -49,7 +49,6 @@ package struct NodeMeasurements: Sendable {
 
     /// Totals over all tablets and their shared caches.
     package struct Storage: Sendable {
-        /// Bytes that flushes wrote.
         package var flushedBytes: UInt64 = 0
         /// The number of SSTables that were moved to another level without being rewritten.
         package var trivialMoves: UInt64 = 0
@@ -141,14 +140,14 @@ package struct NodeMeasurements: Sendable {
     /// The atomic requests over several slots that this node served as a leader.
     package var multiSlotRequests: UInt64 = 0
     package var transactions = TransactionCounters()
-    /// The locked shards that this node leads, and how many it has unlocked in place of a coordinator.
+    /// The number of locked shards that this node leads, and of shards that it has unlocked in place of a coordinator.
     package var locks: (shards: Int, resolved: UInt64) = (0, 0)
     /// The counters for queries of the change stream.
     package var changes = ChangeCounts()
     package var eviction = EvictionStatus()
     /// The active alarms.
     package var alarms: Set<NodeAlarm>
-    /// The groups, by id.
+    /// The measurements of each group, sorted by group id.
     package var groups: [Group] = []
     /// The measurements of each shard, sorted by group and shard id.
     package var shards: [Shard] = []

@@ -192,8 +192,8 @@ final class Membership: @unchecked Sendable {
 
     func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?) {
         let own = identityStore.identity
-        // Ignore a peer that has never taken part in a cluster, because it has no history that could conflict with
-        // ours.
+        // Ignore a peer that has never taken part in a cluster, because it has no history that could conflict with this
+        // cluster's.
         guard lifecycle.isFormed, !hello.isBlank, !lifecycle.isStopping, !lifecycle.isRemoved, !lifecycle.isCopy,
             let lineage = Lineage.of(hello, own, controller.state),
             peers.noteRelated(hello, lineage, dialedAs: member, own: own, now: clock.monotonicNanoseconds),

@@ -61,7 +61,7 @@ final class Reconciliation: @unchecked Sendable {
         self.leadership = leadership
     }
 
-    /// Takes the next step in each group that this node leads, or only in those among `visited`.
+    /// Takes the next membership step in each group that this node leads; `visited`, if given, limits the groups.
     func pursueMembership(in visited: [GroupReplica]? = nil) {
         guard controller.state.cluster != nil, lifecycle.isFormed, !lifecycle.isStopping else { return }
         // Without a working replica of group 0, this node does not know the desired state.

@@ -5,7 +5,7 @@ import KVRequests
 
 /// Delays writes that touch large values until memory is available.
 ///
-/// Later writes of the same client wait behind them. Home scheduler only.
+/// A client's later writes wait behind its delayed writes. Use this class only on the home scheduler.
 final class HeavyWrites {
     private static let weightMin = 64 << 10
     /// The assumed size of a value whose group has no replica on this node.

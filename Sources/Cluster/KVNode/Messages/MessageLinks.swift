@@ -5,12 +5,12 @@ import KVService
 
 /// Exchanges batches of messages between the hub and the peers.
 ///
-/// Each batch is sent as a numbered call. Only a few may be unanswered, so messages never pile up in front of
+/// Each batch is sent as a numbered call. Only a few batches may be unanswered, so messages never pile up in front of
 /// heartbeats. A batch is never resent. After a failure, the link restarts by sending all of this node's subscriptions.
 ///
-/// A *relayed* link runs through a third node, so no closed connection tells both ends that it has failed. Each end
-/// drops the link at its first error, and sends empty batches to detect that the other end has done so. See
-/// docs/formats/peer-call.md, topic 50.
+/// A *relayed* link runs through a third node, so its ends share no connection whose closing would reveal a failure.
+/// Each end drops the link at its first error, and sends empty batches to detect that the other end has dropped the
+/// link. See docs/formats/peer-call.md, topic 50.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class MessageLinks: @unchecked Sendable {

@@ -52,7 +52,8 @@ extension Node {
     package func handOver(completion: @escaping @Sendable () -> Void) {
         leadership.handOver { [self] in
             sentinel.updateSoon()
-            // A former coordinator can still end its round through the new leaders.
+            // Let a running transaction round finish. Although this node no longer leads shard 0, it can still end the
+            // round through the new leaders.
             guard !coordinator.isIdle else { return completion() }
             lifecycle.wait(
                 until: clock.monotonicNanoseconds + 500_000_000,
@@ -69,7 +70,7 @@ extension Node {
 
     package var sentinelService: any SentinelService { sentinel }
 
-    /// Takes the settings of the slow log, of storage and of snapshots that can change at run time.
+    /// Applies the settings that can change at run time: those of the slow log, of storage and of snapshots.
     ///
     /// Any thread may call this method.
     package func follow(_ changed: NodeSettings) {

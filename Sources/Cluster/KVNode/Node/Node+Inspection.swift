@@ -11,7 +11,6 @@ extension Node {
     /// The replicas on this node, in the order of their groups.
     package var hostedReplicas: [GroupReplica] { groups.sorted }
 
-    /// This node's replica of a group.
     package func hostedReplica(of group: GroupID) -> GroupReplica? { groups[group] }
 
     /// A test hook that is called when a replica stops in order to be deleted.

@@ -46,10 +46,10 @@ extension Node {
         return replicas.reduce(sleepWatch.ticksUntilDue) { min($0, $1.ticksUntilDue) }
     }
 
-    /// The interval at which periodic upkeep also visits the sleeping replicas, in ticks.
+    /// The interval at which periodic maintenance also visits the sleeping replicas, in ticks.
     ///
-    /// It is at most four seconds, because a sleeping leader looks five seconds ahead for expiries. It is a multiple of
-    /// 100, so that all kinds of upkeep are due.
+    /// The interval is at most four seconds, because a sleeping leader looks only five seconds ahead for expiring keys.
+    /// It is a multiple of 100 ticks, so that every kind of maintenance is due at the same tick.
     private var fullUpkeepTicks: UInt64 { max(1, 4_000_000_000 / settings.group.tickNanoseconds / 100) * 100 }
 
     private func tick(_ count: Int) {
@@ -62,7 +62,8 @@ extension Node {
         let awake = groups.roster.awake
         let isFullUpkeep = awake.count < groups.count && span.isDue(every: fullUpkeepTicks)
         let visited = isFullUpkeep ? groups.sorted : awake
-        // Some checks cover all groups, but only confirm what events have reported. They are rarer while groups sleep.
+        // Some checks visit all groups, but only confirm changes that events have already reported. Run them less often
+        // while groups sleep.
         let stretch: UInt64 = awake.count < groups.count ? 5 : 1
         if lifecycle.isFormed {
             if awake.contains(where: { $0.isHeartbeatDue(with: count) }) {
@@ -149,7 +150,7 @@ extension Node {
         groups.roster.endTurn()
     }
 
-    /// Adds the replicas that have woken or got work to the roster.
+    /// Updates the roster with the replicas that have woken up or received work.
     private func updateRoster() {
         guard !host.newlyListed.isEmpty else { return }
         for id in host.newlyListed { groups[id].map(groups.roster.add) }

@@ -32,7 +32,7 @@ extension NodeError {
             return "Free about 50 inodes on that disk and start the node again; no acknowledged write is lost"
         case .noSpace:
             return "Free space on that disk or enlarge it, then start the node again; no acknowledged write is lost"
-        // ENOTDIR and EMFILE.
+        // The error numbers 20 and 24 are ENOTDIR and EMFILE.
         case .exists, .other(20): return "node.data_dir and log.dir must name directories that exist or can be created"
         case .other(24): return "Raise the limit of open files (LimitNOFILE in the unit, ulimit -n)"
         case .notFound, .inputOutput, .locked, .other: return nil

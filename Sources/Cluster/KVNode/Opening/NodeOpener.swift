@@ -180,7 +180,8 @@ struct NodeOpener {
     ///
     /// A restored directory needs this check, because its group 0 has no shard map yet.
     private func checkShardCount(of tablets: [GroupManifestState.TabletName]) throws(NodeError) {
-        // A replica may apply a split before group 0 has reached its node.
+        // Skip the check once a shard has been split or moved. A replica may apply a split before this node has group
+        // 0's shard map.
         guard tablets.allSatisfy({ $0.epoch == Epoch(1) }) else { return }
         let held = tablets.count
         guard held > 0, settings.join == nil, held != settings.shardCount else { return }

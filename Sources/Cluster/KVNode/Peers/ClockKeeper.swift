@@ -14,7 +14,9 @@ final class ClockKeeper: @unchecked Sendable {
     private let cluster: ClusterView
 
     private var clocks: ClockWatch
-    /// The latest time in any replica's log; a sleeping replica logs nothing, so it need not be asked again.
+    /// The latest time in any replica's log.
+    ///
+    /// The value is cached, so that sleeping replicas need not be visited; they log nothing.
     private var loggedTime: UInt64 = 0
 
     init(_ context: NodeContext, _ host: GroupHost, _ groups: HostedGroups, _ cluster: ClusterView) {

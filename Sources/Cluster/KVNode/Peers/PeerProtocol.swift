@@ -1,6 +1,5 @@
 /// The versions of the protocol between nodes.
 package enum PeerProtocol {
-    /// The peer protocols that this version speaks.
     package static let supported: ClosedRange<UInt32> = 1...1
     /// The highest feature level that this version supports.
     package static let featureLevel: UInt32 = 12

@@ -35,7 +35,9 @@ final class PlacementRunner: @unchecked Sendable {
     private let memberList: MemberList
 
     private(set) var placing = PlacementWork()
-    /// Whether the driver has divided a group on this node, so that the feature level should rise as soon as it can.
+    /// Whether the driver has divided a group while running on this node.
+    ///
+    /// If so, the feature level for transactions across groups is proposed as soon as all members support it.
     private var hasDivided = false
 
     init(

@@ -5,7 +5,6 @@ import KVService
 // The encoding of the response to a peer call with the topic `placement`; see docs/formats/peer-call.md.
 
 extension ClusterPlacement {
-    /// The placement status, encoded in the format in which the leader of group 0 sends it.
     package var encoded: [UInt8] {
         // The conversion cannot fail, because a node only puts numeric ids into a status.
         func number(_ id: String) -> UInt64 { UInt64(id) ?? 0 }

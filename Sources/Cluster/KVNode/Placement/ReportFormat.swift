@@ -7,7 +7,7 @@ extension NodeReport {
     /// A bound on a shard's size, so that sums of sizes cannot overflow.
     fileprivate static let shardBytesMax: UInt64 = 1 << 48
 
-    /// The newest version of the answer, which the question names.
+    /// The newest format version of the report; each request names the version that its sender can read.
     static let version: UInt8 = 1
 
     package var encoded: [UInt8] { encoded(version: Self.version) }
@@ -20,7 +20,8 @@ extension NodeReport {
         bytes.append(optional: multiSlotAgeSeconds)
         for ids in [stoppedGroups, handedGroups] { bytes.append(list: ids) { $0.append(varint: UInt64($1.rawValue)) } }
         bytes.append(list: groups) { $0.append($1) }
-        // Keyspaces need no new version, because their feature level excludes older nodes.
+        // The keyspace sizes need no new format version: a cluster with etcd keyspaces has a feature level that
+        // excludes older nodes.
         let hasKeyspaces = groups.contains { !$0.keyspaceBytes.isEmpty }
         guard version >= 1, hasKeyspaces || !foreignBytes.isEmpty || groups.contains(where: { $0.servedCost > 0 })
         else { return bytes }

@@ -156,7 +156,8 @@ final class GroupRecoverer: @unchecked Sendable {
             return false
         }
         if let tablet { return !tablet.isReleased }
-        // The replica has missed a split, which it can repeat.
+        // The replica has missed the split that created this shard. It can repeat the split if it has the parent
+        // shard's data.
         return state.parent(of: shard, in: group.id).map { hasData(of: $0, in: group) } ?? false
     }
 }

@@ -31,12 +31,13 @@ struct MissedSplits {
 
     private mutating func note(_ epoch: Epoch, of shard: ShardID) { epochs[shard] = max(epochs[shard] ?? epoch, epoch) }
 
-    /// The least number of shards that a map must have to describe the halves.
+    /// The minimum number of shards that a map needs in order to include every shard in `halves`.
     var shardCountMin: Int { halves.map { Int($0.shard.rawValue) + 1 }.max() ?? 0 }
 
-    /// Applies the missed splits to `state`, and returns the commands to log; nil if more than splits is missing.
+    /// Applies the missed splits to `state`, and returns the commands to log; nil if `state` lacks more than splits.
     ///
-    /// The commands only plan the last split, because its entry may not be committed. The group's leader finishes it.
+    /// The commands plan the last split but do not finish it, because its entry in the data group may not be committed.
+    /// That group's leader finishes the split.
     func catchUp(_ state: inout ControllerState) -> [ControllerCommand]? {
         var (commands, changed) = ([ControllerCommand](), Set<ShardID>())
         while let ranges = state.shardMap?.ranges, ranges.count < shardCountMin || state.plannedSplit != nil {

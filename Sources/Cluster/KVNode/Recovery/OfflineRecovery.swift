@@ -74,7 +74,7 @@ final class OfflineRecovery: @unchecked Sendable {
         )
     }
 
-    /// Adds entries to the log of a group 0 that stands alone, and will commit them after the restart.
+    /// Appends commands to group 0's log; this replica is now the only voter, and commits them after the restart.
     private func append(
         _ commands: [ControllerCommand],
         to control: GroupReplica,

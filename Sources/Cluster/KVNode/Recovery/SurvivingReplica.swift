@@ -53,7 +53,6 @@ package struct SurvivingReplica: Sendable, Equatable {
 }
 
 extension SurvivingReplica {
-    /// The payload of the answer.
     package var encoded: [UInt8] {
         var bytes = [condition.rawValue]
         for number in [replica.rawValue, lastTerm, lastIndex, lastMilliseconds] { bytes.append(varint: number) }

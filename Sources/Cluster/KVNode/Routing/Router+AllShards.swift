@@ -36,7 +36,8 @@ extension Router {
         _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
         var starts = Set(cluster.allShards.map { cluster.shardMap.slots(of: $0).lowerBound })
-        // If the planned split comes first, both halves are still cleared in one entry.
+        // Also address the upper half of the planned split. If the split is applied before this request, both halves
+        // are then still cleared in one entry.
         if request.clears, let split = controller.state.plannedSplit { starts.insert(split.cut) }
         SlotCoverage.send(request, toShardsAt: starts.ordered(), through: self, completion)
     }

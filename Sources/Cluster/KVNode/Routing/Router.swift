@@ -324,8 +324,9 @@ final class Router: @unchecked Sendable {
 
     /// Whether the local leader cannot serve one of its group's shards, because the shard is moving.
     ///
-    /// If the map and the tablets disagree about a split, the leader takes all writes, so that joined writes stay
-    /// together. Such a leader is paused for the split, or has been deposed and can commit nothing.
+    /// The result is false if the map and the tablets disagree about a split. The leader then accepts all writes, so
+    /// that joined writes stay together. This is safe, because such a leader is either paused for the split, or deposed
+    /// and unable to commit.
     func isHeld(_ shard: ShardID, _ epoch: Epoch, _ group: GroupID) -> Bool {
         groups.mayHaveMovingShards && groups.shardMachine(of: group)?.serves(shard, epoch) != true
             && !settings.plantedBugs.contains(.writesFrozenShard)

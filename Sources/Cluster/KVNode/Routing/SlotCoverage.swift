@@ -3,8 +3,8 @@ import KVRequests
 
 /// Sends a `ShardRequest` once for each shard, even if this node's map lacks a split.
 ///
-/// A shard that has been split says in its reply where its slots end. If that is earlier than the map says, the request
-/// is sent again for the rest.
+/// A shard that has been split says in its reply where its slots end. If they end earlier than the map says, the
+/// request is sent again for the remaining slots.
 ///
 /// SENDABLE: its state never changes.
 final class SlotCoverage: ReplySink, @unchecked Sendable {
@@ -12,7 +12,7 @@ final class SlotCoverage: ReplySink, @unchecked Sendable {
     private let replies: ShardReplies
     private let router: Router
 
-    /// `starts` has the first slot of each shard, ascending.
+    /// Sends the request to every shard; `starts` has the first slot of each shard, in ascending order.
     static func send(
         _ request: ShardRequest,
         toShardsAt starts: [Int],
@@ -26,7 +26,7 @@ final class SlotCoverage: ReplySink, @unchecked Sendable {
         (self.request, self.replies, self.router) = (request, replies, router)
     }
 
-    /// Each request's tag is the end of the slots that it must cover.
+    /// Sends one request per start slot; each request's tag is the end of the slot range that it must cover.
     private func send(_ starts: [Int], end: Int) {
         var batch = RequestBatch()
         for (start, end) in zip(starts, starts.dropFirst() + [end]) {
@@ -40,7 +40,7 @@ final class SlotCoverage: ReplySink, @unchecked Sendable {
         let (covered, end) = (Int(reply.integer), Int(tag))
         if reply.error == nil, covered > 0, covered < end, !router.settings.plantedBugs.contains(.coversByShardNumber) {
             replies.expectAnother()
-            // The reply may come in the middle of applying an entry.
+            // Defer the new request, because this reply may arrive while an entry is being applied.
             router.home.execute { self.send([covered], end: end) }
         }
         replies.complete(tag, reply)

@@ -14,7 +14,7 @@ struct ShardQuery: Sendable, Equatable {
     ///
     /// If nil, the query asks for a single total, which nodes of earlier versions also support.
     var censusPrefix: [UInt8]?
-    /// The slots that the sender expects of those shards that it knows to be split.
+    /// For each shard that the sender knows to be split, the slots that the sender expects the shard to have.
     var markedSlots: [ShardID: Range<Int>] = [:]
 
     /// How long the query may continue to treat an expired key as live, in milliseconds.

@@ -19,7 +19,7 @@ extension ShardQuery {
         static let census = Flags(rawValue: 16)
     }
 
-    /// Added to the consistency if `markedSlots` follows the shards.
+    /// A flag in the consistency byte; if it is set, `markedSlots` follows the list of shards.
     private static let hasSlots: UInt8 = 128
 
     var encoded: [UInt8] {

@@ -6,21 +6,24 @@ import KVBase
 /// because they follow the same rules:
 ///
 /// 1. The master stays while it is usable.
-/// 2. A vacancy goes to the node that another sentinel already names, or else to the preferred node.
-/// 3. The preferred node is the leader. If the leader cannot be named, it is the ready node with the lowest id.
-/// 4. A usable master gives way only to a node that has been preferred for twice the patience without a break.
+/// 2. Without a master, name the node that another sentinel already names, or else the preferred node.
+/// 3. The preferred node is the leader. If the leader cannot be named, the ready node with the lowest id is preferred.
+/// 4. A usable master is replaced only by a node that has been continuously preferred for 2 × `patienceNanoseconds`.
 struct MasterChoice {
     private struct Heard {
         var notice: SentinelNotice
         var at: UInt64
     }
 
-    /// How long a vacancy waits for an election, so that one failure causes only one switch.
+    /// How long to wait for a new leader before naming another node as master, so that one failure causes only one
+    /// switch.
     static let electionNanoseconds: UInt64 = 500_000_000
 
     private(set) var master: NodeID?
     private(set) var switchCount: UInt64 = 0
-    /// Whether answers should wait, because a master is expected soon, or this node is the master and may be cut off.
+    /// Whether answers to clients should wait.
+    ///
+    /// They wait if a master is expected soon, or if this node is the master and may be cut off.
     private(set) var isChoosing = false
     private let own: NodeID
     private let patienceNanoseconds: UInt64
@@ -29,7 +32,7 @@ struct MasterChoice {
     private var lastMaster: NodeID?
     private var decidedAt: UInt64 = 0
     private var vacatedAt: UInt64?
-    /// Since when the vacancy could have been filled with a node that does not lead.
+    /// While there is no master, the time since which a ready node could have been named instead of the leader.
     private var fillableSince: UInt64?
     private var challenger: (node: NodeID, since: UInt64)?
 
@@ -44,7 +47,7 @@ struct MasterChoice {
         peers.updateValue(Heard(notice: notice, at: now), forKey: node)?.notice != notice
     }
 
-    /// Marks a peer as down without waiting for its silence, because its connection has closed.
+    /// Marks a peer as down because its connection has closed, without waiting for its last notice to expire.
     mutating func forget(_ node: NodeID) { peers[node] = nil }
 
     /// Whether a node's sentinel had been heard recently at the last decision.
@@ -61,7 +64,7 @@ struct MasterChoice {
     mutating func decide(members: [NodeID], leader: NodeID?, ownAvailability: Availability, now: UInt64) {
         self.ownAvailability = ownAvailability
         peers = peers.filter { now < $0.value.at + patienceNanoseconds }
-        // If this process was paused, the other sentinels may have replaced it.
+        // If this process was paused, the other sentinels may have named another master meanwhile, so choose again.
         let wasPaused = now >= decidedAt + patienceNanoseconds
         decidedAt = now
         if let node = master, wasPaused || !members.contains(node) || !availability(of: node).isUsable {

@@ -1,9 +1,9 @@
 import KVService
 
-/// Decides whether this node can take the clients of sentinels, and when it must dismiss those that it has.
+/// Decides whether sentinels may send clients to this node, and when the node must disconnect its clients.
 ///
-/// Most clients ask a sentinel again only after their connection has closed. A node therefore closes its connections,
-/// but only after the other sentinels have had time to name another node.
+/// Most clients ask a sentinel again only after their connection has closed. An unavailable node therefore closes its
+/// connections, but only after the other sentinels have had time to name another node.
 struct OwnAvailability {
     struct Health {
         var isReady = false

@@ -2,13 +2,14 @@ import KVBase
 
 // The encoding of a peer call whose topic is `sentinel`. See docs/formats/peer-call.md.
 
-/// Whether a node can take the clients of sentinels.
+/// Whether sentinels may send clients to a node.
 ///
 /// The raw values are part of the wire format.
 enum Availability: UInt8 {
     case down = 0
     case ready = 1
-    /// Not ready since a moment ago, as during an election; the node keeps its clients, but cannot become the master.
+    /// The node has only just stopped being ready, as during an election; it keeps its clients, but cannot become
+    /// master.
     case unsure = 2
     case drained = 3
 
@@ -18,9 +19,9 @@ enum Availability: UInt8 {
 /// The state that a sentinel regularly sends to the other sentinels.
 struct SentinelNotice: Equatable {
     var availability = Availability.down
-    /// The node that the sender names.
+    /// The node that the sender names as the master.
     var master: NodeID?
-    /// Whether a client has asked the sender, or a sentinel that the sender has heard, for an address.
+    /// Whether a client has asked for the master's address, either at the sender or at a sentinel that told the sender.
     var hasClients = false
 
     var encoded: [UInt8] {

@@ -36,7 +36,7 @@ final class SentinelRunner: SentinelService, @unchecked Sendable {
     private var currentView: SentinelView
     private var sentNotice = SentinelNotice()
     private var isUpdateDue = false
-    /// The questions that wait for the next master; the listener limits the commands in flight.
+    /// The queries that wait for the next master; the listener's limit on commands in flight bounds their number.
     private var waiters: [@Sendable (SentinelView) -> Void] = []
 
     init(
@@ -60,8 +60,8 @@ final class SentinelRunner: SentinelService, @unchecked Sendable {
         self.leaders = leaders
         self.contactWatch = contactWatch
         self.readinessWatch = readinessWatch
-        // A node that is cut off notices within two election timeouts. The patience is longer, so that such a node is
-        // no longer ready when it finds the master silent, and does not name itself.
+        // A node notices within two election timeouts that it is cut off. The patience must be longer: by the time that
+        // such a node gives up on the master, it then knows that it is not ready, and does not name itself.
         let election = UInt64(context.settings.group.electionTicks) * context.settings.group.tickNanoseconds
         let patience = max(500_000_000, 2 * election) + 3 * Self.tickNanoseconds
         own = OwnAvailability(patienceNanoseconds: patience)

@@ -30,7 +30,9 @@ final class Backups: @unchecked Sendable {
     private let cluster: ClusterView
 
     private var openBackups = OpenBackups()
-    /// Saves encoding all users again, because scheduled backups ask several times a second.
+    /// The last cluster state that was read, with its encoding.
+    ///
+    /// Scheduled backups ask several times a second, so this cache avoids encoding all users each time.
     private var lastRead = (state: SavedClusterState(), bytes: SavedClusterState().encoded)
 
     init(
@@ -345,7 +347,8 @@ final class Backups: @unchecked Sendable {
     func readClusterState(isStale: Bool, completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void) {
         home.perform { [self] in
             if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
-            // A node that has just joined would report a cluster without users.
+            // Refuse until this node has group 0's state. A node that has just joined would otherwise report a cluster
+            // without users.
             guard controller.state.cluster != nil, let replica = groups[.controller] else {
                 let text = "node \(settings.node) does not know the cluster's users and settings yet; try again"
                 return completion(.failure(ServiceError(.unavailable, text)))

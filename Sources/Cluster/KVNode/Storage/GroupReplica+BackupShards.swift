@@ -4,10 +4,11 @@ import KVReplication
 import KVStorage
 
 extension GroupReplica {
-    /// The shards that hold the slots which `map` gives this group; nil while one of them is moving or splitting.
+    /// The shards whose tablets hold the slots that `map` gives this group; nil while one of them is moving or
+    /// splitting.
     ///
-    /// The map may lack splits that the tablets have made. The opposite is accepted only if `isStale` is set, because
-    /// such a tablet has outdated rows of its upper half.
+    /// The map may lack splits that the tablets have applied. A tablet that lacks a split of the map is accepted only
+    /// if `isStale` is set, because that tablet's rows for the upper half are outdated.
     func shardsToBackUp(by map: ShardMap, isStale: Bool) -> [ShardID]? {
         let owned = map.shards(of: id).map(map.slots(of:))
         var (shards, taken, coveredCount) = ([ShardID](), [Range<Int>](), 0)
@@ -17,7 +18,7 @@ extension GroupReplica {
                 continue
             }
             let shares = owned.map { $0.clamped(to: slots).count }
-            // The halves overlap until the lower one is narrowed.
+            // During a split, the two tablets overlap until the lower half has given up the upper half's slots.
             guard !taken.contains(where: slots.overlaps), isStale || shares.contains(slots.count) else { return nil }
             shards.append(hosted.shard)
             taken.append(slots)

@@ -4,9 +4,9 @@ import KVShard
 import KVStorage
 
 extension GroupReplica {
-    /// The last round of each shard that has taken part in one; for shard 0, the newest closed round.
+    /// Each shard's last transaction round, if it took part in any; for shard 0, the newest closed round.
     ///
-    /// It may read one block per shard from disk, so it is only for rare events such as backups.
+    /// This may read one block per shard from disk, so use it only for rare events such as backups.
     func lastRounds() throws -> [ShardID: RoundID] {
         var rounds: [ShardID: RoundID] = [:]
         for hosted in tablets {

@@ -34,7 +34,7 @@ final class NodeStorage: @unchecked Sendable {
     /// How many bytes of tables were verified in the background.
     var checkedBytes: UInt64 { checker.checkedBytes }
 
-    /// Takes the log's retention, the limits on level 0 and the rate of verification from `changed`.
+    /// Applies the log's retention, the limits on level 0 and the rate of checksum verification from `changed`.
     func follow(_ changed: NodeSettings) {
         let (group, tablet) = (changed.group, changed.tablet)
         log.retain(

@@ -12,7 +12,7 @@ final class SSTableChecker: @unchecked Sendable {
     /// The pause after startup, and after each pass over all tables.
     private static let restNanoseconds: UInt64 = 300_000_000_000
 
-    /// 0 turns the check off.
+    /// The rate at which tables are verified; 0 turns the check off.
     var bytesPerSecond: UInt64
     private let workers: any WorkerPool
     private let home: any Scheduler

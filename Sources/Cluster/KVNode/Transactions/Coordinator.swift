@@ -6,12 +6,12 @@ import KVShard
 
 /// Runs the requests that span groups, one round at a time, while this node leads shard 0.
 ///
-/// Safety does not depend on that leadership: shard 0's log lets only the newest generation commit. See
-/// docs/design/transactions.md.
+/// Each new coordinator gets a higher *generation* number from shard 0's log, and only the newest generation can
+/// commit. Safety therefore does not depend on this node still being the leader. See docs/design/transactions.md.
 final class Coordinator {
     private enum Phase {
         case idle
-        /// Waiting for a generation.
+        /// Waiting for shard 0 to assign a new generation.
         case beginning
         case running(Round)
     }
@@ -60,7 +60,9 @@ final class Coordinator {
 
     // MARK: Jobs
 
-    /// Sends a request that a leader could not run to the coordinator; returns false if a member is too old for that.
+    /// Sends the coordinator a request that a group's leader could not run alone.
+    ///
+    /// Returns false if a member is too old for transactions across groups.
     func passOn(_ request: RoutedRequest, origin: Origin) -> Bool {
         guard cluster.hasCoordinator else { return false }
         var batch = RequestBatch()
@@ -79,7 +81,8 @@ final class Coordinator {
             return origin.fail(ServiceError(.overloaded, text))
         }
         let keys = KnownKeys(inner, host.programRunner)
-        // End early, so that the client and the requests in the lock queues get a definite answer.
+        // End the job before the request times out, so that its client and the requests that wait for its locks get a
+        // definite answer.
         let margin = min(origin.deadline, context.settings.group.requestTimeoutNanoseconds / 4)
         let shards = Set(keys.all.lazy.map { [map = cluster.shardMap] in map.shard(of: $0.slot) })
         queue.add(
@@ -198,7 +201,8 @@ final class Coordinator {
         case .unknown(let error, let result):
             lastRound = nil
             for (job, outcome) in zip(round.jobs, result.outcomes) {
-                // An earlier attempt of a claim may have popped an element.
+                // Keep a claim's outcome unknown even if this round wrote nothing, because an earlier attempt may have
+                // popped an element.
                 let isClaim = job.request.first == Operation.claim.rawValue
                 job.origin.fail(outcome.hasWrites || isClaim ? error : error.withoutEffect)
             }

@@ -5,14 +5,18 @@ import KVShard
 
 /// Unlocks the shards of rounds that have ended, and answers the committed jobs.
 ///
-/// It also knows which groups are silent, since a group that answers `finish` can take part in rounds again.
+/// It also tracks which groups are unresponsive, because such a group can take part in rounds again once its `finish`
+/// call ends.
 final class Finisher {
     /// A committed round's jobs, and the shards that have yet to apply its writes.
     private final class Answers {
         var waiting: [(origin: Origin, outcome: RoundWork.Outcome)] = []
         var unfinished: Set<ShardID> = []
 
-        /// Answering at the decision would save a commit, but a scan could then miss an acknowledged write.
+        /// Answers the jobs whose shards have all applied the round's writes.
+        ///
+        /// Answering as soon as the round is decided would save a commit, but a scan could then miss an acknowledged
+        /// write.
         func sendReady() {
             waiting.removeAll { origin, outcome in
                 guard outcome.shards.isDisjoint(with: unfinished) else { return false }
@@ -29,7 +33,7 @@ final class Finisher {
     private let context: NodeContext
     private let cluster: ClusterView
     private let calls: RoundCalls
-    /// The shards for which a round was given up, and which have not answered since.
+    /// The shards whose silence made the coordinator abandon a round, and whose `finish` call has not ended yet.
     private var silentShards: Set<ShardID> = []
 
     init(_ context: NodeContext, _ cluster: ClusterView, _ calls: RoundCalls) {

@@ -11,7 +11,7 @@ struct Job {
     let origin: Origin
     let keys: KnownKeys
     let seed: UInt64
-    /// When the job fails unless it is being committed, in monotonic nanoseconds.
+    /// The time at which the job fails unless it is already being committed, in monotonic nanoseconds.
     let deadline: UInt64
     /// The shards that the job is known to need.
     var shards: Set<ShardID>
@@ -56,7 +56,7 @@ struct JobQueue {
         return taken
     }
 
-    /// Takes the oldest jobs that can run, and has `work` ask for their keys.
+    /// Takes the oldest jobs that can run, and registers their keys with `work` to be locked and fetched.
     mutating func takeRound(for work: RoundWork, where canRun: (Job) -> Bool) -> [Job] {
         var (count, isClosed) = (0, false)
         return take { job in

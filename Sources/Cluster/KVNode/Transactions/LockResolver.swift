@@ -4,9 +4,10 @@ import KVRequests
 import KVShard
 import Logging
 
-/// Frees the shards that this node leads if their round's coordinator does not finish them.
+/// Unlocks the shards that this node leads if their round's coordinator does not finish them.
 ///
-/// A shard never unlocks by itself. Its leader has shard 0 close the round, and then finishes it as shard 0 says.
+/// A shard never unlocks by itself. The shard's leader asks shard 0 to close the round. If the round was committed, the
+/// leader then applies the writes that shard 0 returns. In either case, it unlocks the shard.
 final class LockResolver {
     private struct Watch {
         let round: RoundID
@@ -14,7 +15,7 @@ final class LockResolver {
         var call: UInt64?
     }
 
-    /// How long a round may hold a shard before its leader asks about it.
+    /// How long a round may keep a shard locked before the shard's leader asks shard 0 for the round's outcome.
     private static let patienceNanoseconds: UInt64 = 50_000_000
 
     private let context: NodeContext

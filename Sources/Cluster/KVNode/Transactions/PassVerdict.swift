@@ -1,15 +1,18 @@
 import KVShard
 
 /// The next step of a round after a pass.
+///
+/// A *pass* runs the round's jobs on the rows fetched so far. A job *misses* if it needs a slot that is not locked or a
+/// row that was not fetched. The jobs before the first miss are *complete*.
 enum PassVerdict: Equatable {
     /// Commit this many jobs, and return the rest to the queue.
     case commit(Int)
-    /// Fetch what was missed, and run this many jobs again.
+    /// Fetch the missing rows, and run this many jobs again.
     case runAgain(Int)
     /// Give the round up, so that its first job can have a round of its own.
     case isolateFirst
 
-    /// After this many passes, a round commits its complete jobs if they are at least half of all.
+    /// After this many passes, a round commits its complete jobs if they are at least half of its jobs.
     private static let usualPassesMax = 4
     /// After this many passes, a round commits whichever jobs are complete.
     private static let sharedPassesMax = 8

@@ -15,9 +15,10 @@ import KVShard
 final class Round: @unchecked Sendable {
     enum Ending {
         case committed(RoundWork.PassResult)
-        /// Nothing was decided, and the jobs may run again; the shards did not answer.
+        /// The round was abandoned before its decision, so its jobs may run again; `silent` lists unresponsive shards.
         case givenUp(silent: [ShardID])
-        /// A shard knows that the round is over, and names the newest generation that it has seen.
+        /// A shard reported that the round is already closed; `generation` is the newest generation that the shard has
+        /// seen.
         case closed(generation: UInt64)
         /// Nothing was decided, and the jobs that need the shard fail; all jobs fail if the shard is nil.
         case failed(ServiceError, ShardID?)
@@ -25,7 +26,9 @@ final class Round: @unchecked Sendable {
         case unknown(ServiceError, RoundWork.PassResult)
     }
 
-    /// The most bytes of write sets in a decision, and the size of the parts in which the others go to their shards.
+    /// The maximum total size of the write sets in a decision.
+    ///
+    /// Write sets that do not fit are sent to their shards beforehand, in parts of at most this size.
     private static let partBytes = 1 << 20
 
     let id: RoundID
@@ -60,7 +63,10 @@ final class Round: @unchecked Sendable {
         (self.host, self.calls, self.canRun, self.completion) = (host, calls, canRun, completion)
     }
 
-    /// Gives the round up if shards have been silent for too long; the patience doubles with each setback of a job.
+    /// Abandons the round if a shard has not answered for too long.
+    ///
+    /// The timeout doubles, up to three times, for each round that the first job has already lost in this way. A round
+    /// that transfers much data starts with a longer timeout.
     func review(patienceNanoseconds: UInt64, now: UInt64) {
         guard !open.isEmpty, let first = jobs.first else { return }
         let doublings = UInt64(
@@ -92,7 +98,7 @@ final class Round: @unchecked Sendable {
 
     // MARK: Passes
 
-    /// Locks and fetches what the jobs lack, and then runs a pass.
+    /// Locks the slots and fetches the rows that the jobs still need, and then runs a pass.
     func fetch() {
         for participant in work.participants { ask(participant) }
         if open.isEmpty { runPass() }
@@ -161,7 +167,8 @@ final class Round: @unchecked Sendable {
         }
         let blocked = jobs.filter { !canRun($0) }
         guard !blocked.isEmpty else { return fetch() }
-        // Run the other jobs alone to learn which of the misses are theirs.
+        // Some jobs need an unresponsive group. Defer them, and run the other jobs again to learn which of the missing
+        // rows those still need.
         jobs = jobs.filter(canRun)
         deferred.insert(contentsOf: blocked, at: 0)
         if jobs.isEmpty { end(.givenUp(silent: [])) } else { runPass() }
@@ -195,14 +202,15 @@ final class Round: @unchecked Sendable {
         }
     }
 
-    /// Logs the decision.
+    /// Logs the decision in shard 0.
     ///
-    /// A round that only reads needs it too, as proof that it has held all its locks at the same time.
+    /// A read-only round also needs a decision, as proof that the round held all its locks at the same time.
     private func decide() {
         if work.inputs.plantedBugs.contains(.readsWithoutDecision), result.shares.allSatisfy({ $0.writes == nil }) {
             return end(.committed(result))
         }
-        // A second attempt would find the round closed even if the first had committed it.
+        // Send the decision only once. A retry would report the round as closed even if the first attempt had committed
+        // it.
         calls.send(RoundCommand(id, .decide(result.shares)), to: .ofCoordinator, repeatingUntil: nil) { [self] answer in
             switch answer {
             case .success(let reply):

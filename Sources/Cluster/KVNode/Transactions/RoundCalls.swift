@@ -57,7 +57,9 @@ final class RoundCalls: @unchecked Sendable {
 
     func cancel(_ id: UInt64) { open[id] = nil }
 
-    /// Ends the late calls, and repeats those whose leader has been replaced and may never answer.
+    /// Fails the calls that have timed out, and resends a call if its shard has a new leader.
+    ///
+    /// The former leader may never answer.
     func review() {
         let now = context.clock.monotonicNanoseconds
         for id in open.keys.ordered() {
@@ -85,14 +87,15 @@ final class RoundCalls: @unchecked Sendable {
         let sink = CallbackSink { [weak self, attempt = call.attempts] reply in
             self?.receive((id, attempt, reply.error.map { .failure($0) } ?? .success(OwnedReply(copying: reply))))
         }
-        // Use the usual deadline, because the requests of one entry or message share theirs.
+        // Use the standard request timeout, because the requests in one log entry or peer message share a single
+        // deadline.
         let deadline = context.clock.monotonicNanoseconds + context.settings.group.requestTimeoutNanoseconds
         let origin = Origin(sink: sink, tag: 0, deadline: deadline, arrival: router.takeArrivals(1))
         call.batch.bytes.withUnsafeBytes { router.route($0, item: call.batch.items[0], origin: origin) }
         context.turnEnd.ask()
     }
 
-    /// Defers an answer, because it may come in the middle of applying an entry.
+    /// Defers handling an answer, because the answer may arrive while an entry is being applied.
     private func receive(_ arrival: (id: UInt64, attempt: Int, answer: Answer)) {
         arrived.append(arrival)
         guard arrived.count == 1 else { return }

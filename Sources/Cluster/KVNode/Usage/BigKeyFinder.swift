@@ -54,7 +54,8 @@ final class BigKeyFinder: @unchecked Sendable {
     }
 
     func start(_ query: SpaceQuery, completion: @escaping Completion) {
-        // A finished or abandoned scan makes room. A running one is asked for again after every turn.
+        // Make room by dropping a finished or abandoned scan. The client of a running scan asks again about once per
+        // `turnNanoseconds`, so a scan without a request for three such periods counts as abandoned.
         let now = context.clock.monotonicNanoseconds
         if scans.count == Self.scansMax,
             let idle = scans.firstIndex(where: { $0.plan.isFinished || now - $0.askedAt > 3 * Self.turnNanoseconds })

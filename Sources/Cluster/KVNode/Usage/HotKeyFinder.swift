@@ -5,7 +5,7 @@ import KVEnvironment
 import KVRequests
 import KVService
 
-/// Sends this node's samples to whichever node asks, and merges those of all nodes for an administrator.
+/// Sends this node's traffic samples to any node that asks, and merges all nodes' samples for an administrator.
 ///
 /// Samples are counted on a worker, because that takes milliseconds.
 ///
@@ -21,7 +21,9 @@ final class HotKeyFinder: @unchecked Sendable {
         var isOpen = true
     }
 
-    /// A node that hangs must not delay the answer for long, because it may be the reason for the question.
+    /// How long to wait for the nodes' samples.
+    ///
+    /// The wait is short, because a hung node may be the very reason why the operator is looking for hot keys.
     private static let patienceNanoseconds: UInt64 = 2_000_000_000
     private static let roundsMax = 16
 

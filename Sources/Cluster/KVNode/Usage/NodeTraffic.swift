@@ -18,11 +18,13 @@ package struct NodeTraffic: Sendable, Equatable {
         static func += (a: inout Rate, b: Rate) { a = a + b }
     }
 
-    /// A node sends this many entries of each list.
+    /// A node sends at most this many entries of each list.
     ///
-    /// That is more than anyone may ask for, because a key can be among the cluster's busiest but not among a node's.
+    /// This is more than a client may ask for, because a key can be among the cluster's busiest without being among any
+    /// one node's busiest.
     static let entriesMax = 256
-    /// A key that is sampled less often may be no busier than any other.
+    /// The minimum number of samples for an entry to be reported; a key with fewer samples may be no busier than any
+    /// other.
     static let samplesMin: UInt64 = 4
 
     package var windowMilliseconds = UInt64.max
@@ -34,7 +36,7 @@ package struct NodeTraffic: Sendable, Equatable {
 
     package init() {}
 
-    /// Counts the samples of the last `seconds`; `now` is in the log's nanoseconds.
+    /// Counts the samples of the last `seconds`; `now` is in nanoseconds, on the same clock as the samples in `log`.
     package init(_ log: SampleLog, seconds: Int, now: UInt64, shard: (Slot) -> ShardID) {
         let since = max(log.completeSince, now - min(now, UInt64(seconds) * 1_000_000_000))
         windowMilliseconds = max(1, (now - min(now, since)) / 1_000_000)
@@ -77,10 +79,11 @@ package struct NodeTraffic: Sendable, Equatable {
         Dictionary(uniqueKeysWithValues: ranked(rates).prefix(entriesMax).map { ($0.key, $0.value) })
     }
 
-    /// Joins the connections of one host that have the same name and user, as `host:*`.
+    /// Merges the connections of one host that have the same name and user into one client, named `host:*`.
     ///
-    /// A program with a pool, or with a connection for each request, would otherwise look like many quiet clients. A
-    /// connection stays apart if it has over a quarter of its pool's operations, and twice the mean of the others.
+    /// A program with a connection pool, or with a connection for each request, would otherwise look like many quiet
+    /// clients. A connection is listed separately if it has over a quarter of its pool's operations, and at least twice
+    /// the mean of the pool's other connections.
     private static func poolingConnections(_ connections: [ClientLabel: Rate]) -> [ClientLabel: Rate] {
         func pool(of client: ClientLabel) -> ClientLabel {
             var pool = client

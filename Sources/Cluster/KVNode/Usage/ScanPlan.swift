@@ -26,11 +26,13 @@ struct ScanPlan {
         var notBefore: UInt64 = 0
     }
 
-    /// The rounds and the pause between them outlast an election or the move of a shard.
+    /// The maximum number of rounds in which all replicas of a shard are tried.
+    ///
+    /// Together with the pauses between them, the rounds last longer than an election or a shard move.
     private static let roundsMax = 5
     private static let pauseNanoseconds: UInt64 = 1_000_000_000
 
-    /// A step counts only if it covered exactly the slots that its shard has here.
+    /// The shard ranges of this plan; a step counts only if it covered exactly the slots that they give its shard.
     private(set) var ranges: ShardRanges
     /// The shards that were given up, with the reasons.
     private(set) var missing: [ShardID: String] = [:]
@@ -45,9 +47,9 @@ struct ScanPlan {
     var isFinished: Bool { unfinished.isEmpty }
     var finishedCount: Int { shardCount - unfinished.count - missing.count }
 
-    /// Takes over the splits of a newer map; both halves continue where their shard was.
+    /// Adopts the splits of a newer map; both halves continue at the cursor of the shard that was split.
     ///
-    /// If a shard has a step under way, its split waits for a later call, because that step may cover both halves.
+    /// If a shard has a step in progress, its split waits for a later call, because that step may cover both halves.
     mutating func follow(_ newer: ShardRanges) {
         for split in newer.splits.dropFirst(ranges.splits.count) {
             guard unfinished[split.shard]?.reader == nil else { return }
@@ -78,7 +80,7 @@ struct ScanPlan {
         return assignments
     }
 
-    /// `next` is nil at the end of the shard.
+    /// Records a successful step; `next` is nil at the end of the shard.
     mutating func stepped(_ shard: ShardID, to next: SpaceCursor?) {
         unfinished[shard] = next.map { Unfinished(cursor: $0, refusals: unfinished[shard]?.refusals ?? [:]) }
     }

@@ -12,7 +12,7 @@ struct SlotLoad {
     }
 
     static let periodNanoseconds: UInt64 = 10_000_000_000
-    /// A node is busy at this cost per second, in reads of strings.
+    /// A node counts as busy from this cost per second on; one read of a string costs 1.
     static let busyCost = 30_000
     /// The number of hot periods in a row after which the alarm is raised.
     private static let periodsMin = 2
@@ -30,7 +30,7 @@ struct SlotLoad {
     mutating func count(_ item: RequestBatch.Item) -> Int {
         let cost = Self.cost(of: item.operation)
         total &+= cost
-        // The slot of these operations only selects a shard.
+        // The slot of these operations only selects a shard, so it says nothing about hot keys.
         switch item.operation {
         case .coordinated, .round, .etcdRead, .etcdWrite: return cost
         default: break
@@ -41,7 +41,7 @@ struct SlotLoad {
         return cost
     }
 
-    /// A rough estimate of a request's processor time, in reads of strings.
+    /// A rough estimate of a request's processor time, relative to one read of a string.
     @inline(__always)
     private static func cost(of operation: Operation) -> Int {
         switch operation {

@@ -8,7 +8,7 @@ package import KVShard
 // Numbers are varints. Bytes and texts have their length before them, and lists their count.
 
 enum UsageFormat {
-    /// A changed format gets a new name.
+    /// The service names; a service whose format changes must get a new name.
     static let hotService = "hot"
     static let bigService = "big"
     static let transports: [ServedRequest.Transport] = [.resp, .http, .grpc]
@@ -84,7 +84,7 @@ extension NodeTraffic {
     }
 }
 
-/// Asks a replica for one step through a shard.
+/// Asks a replica to scan the next part of a shard for big keys.
 package struct SpaceStep: Sendable, Equatable {
     package var shard: ShardID
     package var query: SpaceQuery

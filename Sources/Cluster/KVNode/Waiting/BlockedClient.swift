@@ -258,9 +258,10 @@ final class BlockedClient: @unchecked Sendable {
         session.later { self.settle(sources, since: began) }
     }
 
-    /// Whether a move to another group still fails well after the command's timeout.
+    /// Whether a command that moves an element to another group still fails well after its timeout.
     ///
-    /// The source's leader would offer its element again and again while the other group is down.
+    /// Such a command must end. While the destination's group is down, the source's leader would keep offering the
+    /// element, and every attempt to move it would fail.
     private var isStuckAcrossGroups: Bool {
         now > deadline && now - deadline >= waits.settings.leaderWaitNanoseconds
             && waits.cluster.spansGroups(take: request.sources[0].take)

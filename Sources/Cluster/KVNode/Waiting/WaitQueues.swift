@@ -2,7 +2,7 @@ import DequeModule
 import KVBase
 import KVRequests
 
-/// The blocked clients at this node's leaders, in one queue for each key; decides whose turn it is.
+/// Queues the blocked clients of the groups that this node leads, by key, and decides which client is served next.
 ///
 /// ```
 ///         looked                 probed

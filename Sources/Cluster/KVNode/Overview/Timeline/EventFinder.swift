@@ -35,7 +35,7 @@ struct EventFinder {
             shared += Self.shards(old.owners, facts.layout.owners)
             layout = facts.layout
         }
-        // Causes come first: a node fails, and then another node is elected.
+        // List causes before their effects: a node fails, and then another node is elected.
         return shared + own
     }
 
@@ -47,7 +47,7 @@ struct EventFinder {
         return won.isEmpty ? [] : [.init(.election, "Node \(node) was elected leader of \(named("group", won)).")]
     }
 
-    /// Reports an alarm only if two readings in a row have it, because every election briefly raises one.
+    /// Reports an alarm only if two readings in a row contain it, because every election briefly raises an alarm.
     private mutating func alarms(_ new: [String: String]) -> [Timeline.Event] {
         let raised = seenAlarms.intersection(new.keys).subtracting(reportedAlarms)
         let cleared = reportedAlarms.subtracting(new.keys)
@@ -66,7 +66,7 @@ struct EventFinder {
     private mutating func contacts(_ facts: ClusterFacts, before: [NodeID: ClusterFacts.Role]) -> [Timeline.Event] {
         let members = facts.layout.members.filter { $0.value != .awaited && $0.value != .leaving }.keys.ordered()
         let missing = members.filter { !facts.reachable.contains($0) }
-        // A node that misses most members may be the one that is cut off, so it speaks only about itself.
+        // A node that cannot reach most members may itself be cut off, so it reports only its own loss of contact.
         guard missing.count * 2 <= members.count else {
             defer { isCutOff = true }
             let text = "Node \(node) lost contact with the majority; it cannot reach \(named("node", missing))."

@@ -37,7 +37,7 @@ final class FactReader: @unchecked Sendable {
 
     var connectedPeers: [NodeID] { cluster.connected.keys.ordered() }
 
-    /// `now` is in milliseconds since 1970.
+    /// Reads the current state; `now` is in milliseconds since 1970.
     func read(now: UInt64) -> (process: NodeSummary.Process, facts: ClusterFacts, note: NodeNote) {
         let summary = overview.makeSummary()
         if layout?.appliedIndex != controller.appliedIndex {

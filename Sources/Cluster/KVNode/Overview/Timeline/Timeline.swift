@@ -3,8 +3,9 @@ import KVService
 
 /// One node's copy of the whole cluster's recent traffic, events and node notes.
 ///
-/// Each process numbers the entries that it writes. Two copies converge if each fetches the entries above its own
-/// `versions` from the other. An entry therefore outlives its writer, and a restarted node gets the past back.
+/// Each process numbers the entries that it writes. Two copies converge if each fetches from the other the entries
+/// above its own `versions`. An entry therefore outlives its writer, and a restarted node gets the history back from
+/// its peers.
 struct Timeline {
     /// The random id of one process of a node.
     typealias RunID = UInt64
@@ -18,9 +19,10 @@ struct Timeline {
 
     struct Event: Equatable {
         var event: TimelineEvent
-        /// The thing whose state changed; empty if only one node can see this event.
+        /// The node, group or shard whose state changed; empty if only one node can see this event.
         ///
-        /// Several nodes report such a change. An event is a duplicate if the subject's previous event has its state.
+        /// Several nodes report such a change. An event is a duplicate if the subject's previous event has the same
+        /// `state`.
         var subject = ""
         var state = ""
         var run: RunID = 0
@@ -46,7 +48,7 @@ struct Timeline {
 
     static let spanMilliseconds: UInt64 = 3_600_000
     static let eventsPerKindMax = 100
-    /// A list of updates ends with the process that takes it over this number of samples.
+    /// Once a list of updates has this many samples, no further process is added to it.
     static let updateSamplesMax = 2_000
     private static let samplesPerRunMax = Int(spanMilliseconds / TrafficSample.intervalMilliseconds) + 10
 
@@ -97,7 +99,7 @@ struct Timeline {
 
     var versions: Versions { runs.mapValues(\.version) }
 
-    /// The entries that a copy with the given versions lacks; if they are many, the next exchange brings the rest.
+    /// The entries that a copy with the given versions lacks, up to a limit; the next exchange brings the rest.
     func updates(after known: Versions) -> [Update] {
         var newEvents: [RunID: [Event]] = [:]
         for event in eventsByKind.values.joined() where event.number > known[event.run] ?? 0 {
@@ -118,7 +120,7 @@ struct Timeline {
 
     /// Adopts a peer's entries.
     ///
-    /// Only this process numbers its own entries, so a peer cannot have newer ones.
+    /// Updates to this process's own entries are ignored, because a peer cannot have newer ones.
     mutating func merge(_ updates: [Update]) { apply(updates.filter { $0.run != own }) }
 
     private mutating func apply(_ updates: [Update]) {
@@ -156,7 +158,7 @@ struct Timeline {
         return distinct.suffix(eventsPerKindMax)
     }
 
-    /// Drops old traffic, the notes of removed nodes, and the processes of which nothing is left.
+    /// Drops old traffic, the notes of removed nodes, and the processes that have no entries left.
     mutating func trim(now: UInt64, members: Set<NodeID>) {
         // A node with a wrong clock may have written samples that lie in the future.
         let kept = (now - min(now, Self.spanMilliseconds))...(now + Self.spanMilliseconds)

@@ -94,7 +94,7 @@ extension ByteReader {
         for _ in 0..<(try readListCount()) {
             let (number, time, isProblem) = try (readVarint(), readVarint(), readBits().0)
             let (name, text, subject, state) = try (readText(), readText(), readText(), readText())
-            // A later release may have more kinds.
+            // Skip an unknown kind of event, which may come from a later release.
             guard let kind = TimelineEvent.Kind(rawValue: name) else { continue }
             var event = TimelineEvent(kind, text, isProblem: isProblem)
             (event.time, event.node) = (time, update.node)

@@ -12,7 +12,7 @@ final class TimelineKeeper: TimelineService, @unchecked Sendable {
     /// This divides `TrafficSample.intervalMilliseconds`, so that every interval gets the same number of readings.
     private static let tickMilliseconds: UInt64 = 2_000
     private static let ticksPerTrim = 30
-    /// How many peers one exchange tries, because older nodes refuse it.
+    /// The maximum number of peers that one exchange tries; a peer that runs an older release refuses the call.
     private static let attemptsMax = 4
 
     private let context: NodeContext
@@ -26,7 +26,7 @@ final class TimelineKeeper: TimelineService, @unchecked Sendable {
     private var tickCount = 0
     /// The peers that have not answered yet.
     ///
-    /// A frozen peer gets no second question.
+    /// They are not asked again, so that calls to a frozen peer do not pile up.
     private var asked: Set<NodeID> = []
     private var rotation: Int
 
@@ -61,7 +61,7 @@ final class TimelineKeeper: TimelineService, @unchecked Sendable {
         }
     }
 
-    /// Ticks follow the wall clock, so all nodes see a change at about the same time.
+    /// Schedules the next tick by the wall clock, so that all nodes see a change at about the same time.
     private func scheduleTick(_ certificateExpiry: @escaping @Sendable () -> UInt64?) {
         let margin = Self.tickMilliseconds / 10
         let delay = Self.tickMilliseconds - (now + margin) % Self.tickMilliseconds + margin
@@ -87,7 +87,7 @@ final class TimelineKeeper: TimelineService, @unchecked Sendable {
 
     // MARK: Exchanging
 
-    /// Swaps news with the next peer in turn.
+    /// Exchanges new timeline entries with the next peer, round-robin.
     private func exchange(attempt: Int = 1) {
         let peers = reader.connectedPeers.filter { !asked.contains($0) }
         guard attempt <= min(Self.attemptsMax, peers.count) else { return }
@@ -117,8 +117,9 @@ final class TimelineKeeper: TimelineService, @unchecked Sendable {
 
     func traffic(since: UInt64, completion: @escaping @Sendable ([TrafficSample]) -> Void) {
         context.home.perform { [self] in
-            // An interval is left out until all nodes' samples have had time to arrive, or the chart would dip at its
-            // end. The number of nodes that have a sample at least doubles with each tick.
+            // Omit an interval until all nodes' samples have had time to arrive, or the chart would dip at its end. The
+            // number of nodes that know a sample at least doubles with each tick, so the delay grows with the logarithm
+            // of the cluster's size.
             let ticks = UInt64(Int.bitWidth - reader.members.count.leadingZeroBitCount)
             let (now, delay) = (now, ticks * Self.tickMilliseconds)
             let start = max(since, now - min(now, Timeline.spanMilliseconds))
