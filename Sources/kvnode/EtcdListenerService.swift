@@ -61,7 +61,7 @@ struct EtcdListenerService: Service {
 extension NodeConfiguration {
     fileprivate var etcdResponseBytes: Int { min(etcd.responseBytes, memoryPlan.replyBytes) }
 
-    /// Nodes without the listener need these settings too, because they may lead a keyspace.
+    /// Copies the etcd settings; nodes without an etcd listener need them too, because any node may lead a keyspace.
     func applyEtcd(to settings: inout NodeSettings) {
         settings.addresses[EtcdSettings.addressName(ofKeyspace: etcd.keyspace)] = etcd.address.listener.map {
             "\(tls.isOnEtcd ? "https" : "http")://\($0.advertised)"

@@ -80,7 +80,8 @@ enum HostProcess {
     }
 
     static var openDescriptors: Int {
-        // From Linux 6.2 on, the directory's size is the count, which spares listing thousands of open tables.
+        // Since Linux 6.2, the directory's size is the number of open descriptors. That avoids listing thousands of
+        // open SSTables.
         var status = stat()
         if stat("/proc/self/fd", &status) == 0, status.st_size > 0 { return Int(status.st_size) }
         guard let directory = opendir("/proc/self/fd") else {

@@ -10,7 +10,7 @@ import Synchronization
 /// Keeps the process within its memory limit by measuring resident memory and resizing the cache and buffers.
 ///
 /// Resident memory includes allocations that no budget tracks, such as scripts and allocator overhead. A large cache
-/// also gives way if the machine runs short of memory.
+/// also shrinks if the machine runs short of memory.
 final class MemoryKeeper: Sendable {
     static let interval = TimeAmount.milliseconds(250)
     /// A bound on how much the cache can grow in one interval.

@@ -8,7 +8,7 @@ import KVTelemetry
 import Logging
 import Synchronization
 
-/// Serves operators' requests to change settings and to compact, and follows the settings that the cluster stores.
+/// Serves operators' requests to change settings and to compact, and applies the cluster-wide settings from group 0.
 final class Operations: OperationsService {
     private struct State {
         var running: RunningConfiguration
@@ -24,7 +24,7 @@ final class Operations: OperationsService {
     private let started: NodeConfiguration
     private let state: Mutex<State>
 
-    /// Call it before the node starts, so that the settings on its disk apply from the beginning.
+    /// Must be called before the node starts, so that the cluster-wide settings on its disk apply from the beginning.
     init(_ loaded: LoadedConfiguration, _ node: Node, _ log: Logger) {
         state = Mutex(State(running: RunningConfiguration(loaded)))
         started = loaded.configuration

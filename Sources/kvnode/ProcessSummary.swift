@@ -24,7 +24,8 @@ extension Node {
         }
     }
 
-    /// Starts to record traffic and events for the console, including the changes in this process's audit lines.
+    /// Starts to record traffic and events for the console, including the administrative changes that this process
+    /// audits.
     func recordTimeline(as id: NodeID, _ certificates: TLSContexts?) {
         startTimeline { certificates.map { UInt64(clamping: $0.expiry.ends) * 1_000 } }
         AuditTrail.observe { [self] fields in

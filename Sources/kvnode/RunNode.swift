@@ -204,7 +204,8 @@ private func makeRESPServices(
         services.append(RESPService("resp_cluster", listener.listen, makeServer(settings)))
     }
     if let listener = configuration.respSentinel.listener {
-        // These settings are not a copy, so CLIENT PAUSE and busy scripts do not hold the sentinel back.
+        // Build fresh settings: a copy would share state with the other listeners, so CLIENT PAUSE and busy scripts
+        // would also block the sentinel.
         var own = configuration.respSettings(buffers) { clock.wallMilliseconds }
         own.replies = node.replyBudget
         own.serve(as: SentinelListener.start(configuration.sentinelMasterName, node, dataServer: plain, metrics))

@@ -4,7 +4,7 @@ import KVRedisCommands
 import KVService
 import KVTelemetry
 
-/// Connects the node's sentinel to the listener `resp_sentinel`, and to the listener `resp` to which it sends clients.
+/// Connects the node's sentinel to two listeners: `resp_sentinel`, and `resp`, to which the sentinel directs clients.
 struct SentinelListener: SentinelObserver {
     private let sentinel: Sentinel
     private let dataServer: RESPServer
