@@ -45,9 +45,11 @@ package final class GroupHost: @unchecked Sendable {
 
     /// The schedule of the node's ticks.
     package var pace = TickPace()
-    /// Whether idle replicas may sleep, because the node would learn of a failed peer without their heartbeats.
+    /// Whether idle replicas may sleep.
+    ///
+    /// It is true only while the node can detect a failed peer through group 0, without those replicas' heartbeats.
     package var allowsSleep = false
-    /// The groups that have woken or got work since the node last emptied this list.
+    /// The groups that have woken up or received work since the node last emptied this list.
     package var newlyListed: [GroupID] = []
 
     /// Each group's share of the memory for recent log entries, in bytes.
@@ -152,7 +154,7 @@ package protocol GroupObserver: AnyObject {
     func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking
     /// The replica has applied a split.
     func shardWasSplit(in group: GroupReplica)
-    /// Whether the node's map gives the group's shards the slots that their tablets have.
+    /// Whether the node's shard map agrees with the group's tablets on each shard's range of slots.
     func knowsRanges(of group: GroupReplica) -> Bool
     /// Returns a request to the node without executing it, because the request's shard is moving or has moved.
     func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin)
@@ -186,13 +188,13 @@ package protocol GroupObserver: AnyObject {
     func historyChanged(_ group: GroupReplica)
     /// Called when a leader or follower has applied an entry that changed an etcd keyspace.
     func etcdChanged()
-    /// Whether the logs may hold locks of transactions across groups.
+    /// Whether cross-group transactions are possible, so that a group's log may hold their locks.
     var mayHaveRounds: Bool { get }
     /// Takes a `coordinated` request that has reached the leader of shard 0.
     func coordinate(_ request: RoutedRequest, origin: Origin)
     /// Sends a request that needs several groups to the coordinator; returns false if the cluster has none yet.
     func passToCoordinator(_ request: RoutedRequest, origin: Origin) -> Bool
-    /// Whether this node's coordinator is still working on a round.
+    /// Whether this node's coordinator is still working on the given round.
     func isRunning(_ round: RoundID) -> Bool
 }
 

@@ -22,7 +22,6 @@ extension GroupReplica {
     package var lastTerm: Term { core.term(at: core.log.lastIndex) ?? 0 }
     /// The progress of each replica; meaningful only on the leader.
     package var progress: [ReplicaProgress] { core.progress }
-    /// The tablets that hold the replica's state.
     package var tablets: [HostedTablet] { machine.tablets }
     /// The node on which a replica lives.
     package func node(of replica: ReplicaID) -> NodeID? { membership.node(of: replica) }

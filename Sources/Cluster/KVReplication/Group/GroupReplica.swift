@@ -16,9 +16,11 @@ import KVStorage
 ///    message that depends on a log write waits for that write.
 /// 5. Entries that are committed and durable here are applied in order, and their callers are answered.
 ///
-/// Each subfolder holds one subject: structs that keep its state and decide, and extensions of this class that act.
+/// Each subfolder covers one subject. Its structs hold the state and make the decisions, and its extensions of this
+/// class carry the decisions out.
 ///
-/// SENDABLE: touched on the home scheduler only; jobs on other threads take their inputs along and return there.
+/// SENDABLE: touched on the home scheduler only; jobs on other threads carry their own inputs, and post their results
+/// to the home scheduler.
 package final class GroupReplica: @unchecked Sendable {
     package let id: GroupID
     package let replica: ReplicaID
@@ -66,7 +68,7 @@ package final class GroupReplica: @unchecked Sendable {
     // Time.
     var ticks = ReplicaTicks()
     var sleep = ReplicaSleep()
-    /// Whether the node's turns visit this replica, or `GroupHost.newlyListed` asks them to.
+    /// Whether this replica is on the list that the node visits in each turn, or in `GroupHost.newlyListed`.
     package var isListed = false
     var logClock = LogClock()
     /// How far the log's time is ahead of real time; zero if the difference is negligible.
@@ -79,7 +81,9 @@ package final class GroupReplica: @unchecked Sendable {
     package private(set) var stopReason: String?
     var entryClock = EntryClock()
     var counters = ReplicaCounters()
-    /// The cost of the requests that the node has submitted to this replica as a leader, in reads of strings.
+    /// The total cost of the requests that the node has submitted to this replica as leader.
+    ///
+    /// The unit is the estimated processor time of reading one string value.
     package var servedCost = 0
 
     /// Creates a replica that resumes from the contents of the log and the tablets.

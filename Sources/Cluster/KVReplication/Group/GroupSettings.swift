@@ -9,7 +9,7 @@ package struct GroupSettings: Sendable {
     package var heartbeatTicks = 5
     /// The minimum election timeout, in ticks; the actual timeout is random, and less than twice as long.
     package var electionTicks = 25
-    /// How long a leader must be idle before it offers its followers to sleep, in ticks.
+    /// How long a leader must be idle before it proposes to its followers that the group sleep, in ticks.
     package var ticksBeforeSleep = 200
     /// Whether leaders may serve reads from a lease if the client asks for that; must be the same on all nodes.
     package var leases = false

@@ -214,7 +214,8 @@ package final class NodeLog: @unchecked Sendable {
         if isStuck || smallCount > NodeLogOptions.smallSegmentsMax || areOrdinary && smallCount > 0 { return true }
         var (left, kept) = (segments.bytesLeftInNewest, (segments.segments.last?.capacity ?? 0) / 8)
         if !areOrdinary, smallCount < NodeLogOptions.smallSegmentsMax, preparer.hasSpare {
-            // Entries must be able to reach the spare, because the newest segment can never be dropped.
+            // Count the spare segment as room. The newest segment can never be dropped, so entries must be able to
+            // spill into the spare before the current segment can be freed.
             (left, kept) = (left + options.spareBytes, min(kept, options.spareBytes / 2))
         }
         return UInt64(queuedBytes + bytes) + kept > left

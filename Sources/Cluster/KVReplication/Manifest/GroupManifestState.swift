@@ -54,7 +54,7 @@ package struct GroupManifestState: Equatable, Sendable {
     package var truncatedTerm: Term = 0
     /// The group's logged time when the truncation point last moved, in milliseconds since 1970.
     ///
-    /// The tablets' marks may be earlier: they lack the times of entries for frozen or absent shards.
+    /// The times in the tablets' marks may be earlier, because entries for frozen or absent shards do not advance them.
     package var loggedTime: UInt64 = 0
     /// The index of the last installed snapshot.
     ///

@@ -25,7 +25,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     private let workers: any WorkerPool
     private let fileSystem: any FileSystem
     private var outgoing: [Target: SnapshotSender] = [:]
-    /// Replaces the settings with which the groups were opened.
+    /// If set, these settings override the settings with which the groups were opened.
     private var changedSettings: GroupSettings?
     /// The checkpoints being created, with their indexes.
     private var preparing: [Target: LogIndex] = [:]
@@ -167,7 +167,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         return true
     }
 
-    /// Takes the chunk size and the limit on retained log from `changed`, also for running transfers.
+    /// Adopts a new chunk size and a new limit on retained log; both also apply to running transfers.
     package func follow(_ changed: GroupSettings) {
         changedSettings = changed
         for sender in outgoing.values { sender.chunkBytes = changed.snapshotChunkBytes }

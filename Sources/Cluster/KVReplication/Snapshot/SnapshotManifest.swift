@@ -1,6 +1,6 @@
 import KVBase
 
-/// The list of a snapshot's contents, which is sent first. docs/formats/peer-frame.md
+/// The list of a snapshot's contents, which is sent first (docs/formats/peer-frame.md).
 ///
 ///     varint version (1) · varint index · varint term · varint length · membership ·
 ///     varint tablets × (varint shard · varint epoch · varint files × (varint length · name · varint size))
@@ -39,9 +39,10 @@ struct SnapshotManifest: Equatable, Sendable {
     let term: Term
     let membership: [UInt8]
     let parts: [Part]
-    /// The group's logged time at `index`; 0 if the sender is too old to give it.
+    /// The group's logged time at `index`; 0 if the sender runs an older release that does not send it.
     ///
-    /// The encoded manifest omits it, because older nodes refuse further bytes. The snapshot's first chunk carries it.
+    /// The time travels in a field of the snapshot's first chunk. It is not in the encoded manifest, because older
+    /// nodes refuse a manifest with extra bytes.
     var loggedTime: UInt64 = 0
 
     /// All files in the order in which they are sent.

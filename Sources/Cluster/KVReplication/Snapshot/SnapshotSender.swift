@@ -27,9 +27,11 @@ final class SnapshotSender: @unchecked Sendable {
     /// Whether the receiver has been told a second time to install the snapshot.
     var wasToldAgain = false
 
-    /// The size of the chunks that have not been read yet.
+    /// The size of future chunks; changing it does not affect the chunks that were already read.
     var chunkBytes: Int
-    /// The sizes of unacknowledged chunks by number; the receiver counts chunks, so a resent one must keep its size.
+    /// The size of each unacknowledged chunk, by chunk number.
+    ///
+    /// A resent chunk must keep its size, because the receiver reports its progress as a number of chunks.
     private var sizes: [UInt64: Int] = [:]
     private let fileSystem: any FileSystem
     private let workers: any WorkerPool

@@ -3,7 +3,7 @@ import KVTransport
 
 /// Decides whether a node has room for another snapshot transfer.
 ///
-/// Concurrent transfers share the disk and the network, so each would pin the shared log for longer. Only large
+/// Concurrent transfers slow each other down, so each keeps the shared log from being truncated for longer. Only large
 /// snapshots for new replicas wait. A voter never waits, because its group may need it for a majority.
 struct TransferLimits {
     enum Direction {

@@ -5,8 +5,7 @@
 package struct LogClock: Sendable {
     /// The highest time that was logged, in milliseconds since 1970.
     private var logged: UInt64 = 0
-    /// The point from which the logged time is extrapolated: a logged timestamp, and the monotonic time at which it was
-    /// seen.
+    /// The base for extrapolating the logged time: a logged timestamp, and the monotonic time at which it was seen.
     private var start: UInt64 = 0
     private var startedAt: UInt64 = 0
 

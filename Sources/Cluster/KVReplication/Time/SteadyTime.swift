@@ -97,9 +97,9 @@ package struct SteadyTime: Sendable {
 
     private mutating func follow(_ median: ClosedRange<Int64>, peers: [Peer], _ now: UInt64) {
         let times = peers.filter { $0.confidence == confidence }.map(\.offset)
-        // The median is known only as a range, and all nodes must choose the same end of that range. Choose the end
-        // that is nearest to the earliest of the nodes' times. An earlier time is safer, because it cannot expire a key
-        // too soon.
+        // The median is known only as a range, and all nodes must choose the same end of that range. Take the earliest
+        // time that any node uses, and choose the end nearest to it. An earlier time is safer, because it cannot expire
+        // a key too soon.
         let target = Self.nearest(of: [median.lowerBound, median.upperBound], to: times.reduce(offset, min))
         if confidence < .confirmed, Self.isSame(median.lowerBound, median.upperBound) {
             confidence = .confirmed

@@ -36,7 +36,7 @@ struct ApplyPipeline {
     private var retries = 0
     /// How long the next quarantine for a disk error lasts.
     ///
-    /// It doubles each time, so that a disk which keeps failing leaves a snapshot the time to arrive.
+    /// The duration doubles each time, so that a snapshot has time to arrive if the disk keeps failing.
     private var quarantineNanoseconds = quarantineNanosecondsMin
     /// Whether a snapshot is being installed.
     private(set) var isInstalling = false

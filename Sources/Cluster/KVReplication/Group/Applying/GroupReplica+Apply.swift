@@ -57,7 +57,8 @@ extension GroupReplica {
         switch entry.kind {
         case .empty:
             guard entry.index != store.state.versionsIndex || continueVersions(entry) else { return false }
-            // A new leader now knows all locks.
+            // A new leader's first entry is empty. Once it is applied, the leader knows all locks from earlier terms,
+            // so check the waiting requests again.
             locks.noteChange()
             _ = proposals.takeWaiter(at: entry.index, term: entry.term)
             return true
@@ -140,7 +141,7 @@ extension GroupReplica {
         if !origins.isEmpty, shards?.hasRefusedForSize == true { requestAllowances() }
         if shards?.hasChangedLocks == true { locks.noteChange() }
         if shards?.hasChangedEtcd == true {
-            // Followers serve watches, which should not wait for the next tick.
+            // Send the commit index now instead of at the next tick, because followers serve etcd watches.
             core.announceCommit()
             observer?.etcdChanged()
         }
@@ -150,7 +151,7 @@ extension GroupReplica {
         return true
     }
 
-    /// Raises the version counters after a recovery; returns whether that is done.
+    /// Raises the shards' revision counters after a recovery; returns false if the entry cannot be applied yet.
     private func continueVersions(_ entry: Entry) -> Bool {
         guard let shards = machine as? ShardGroupMachine else { return true }
         do {

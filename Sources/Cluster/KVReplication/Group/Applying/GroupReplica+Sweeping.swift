@@ -12,7 +12,7 @@ extension GroupReplica {
     /// How often `sweepExpired` should be called.
     package static let sweepIntervalNanoseconds: UInt64 = 200_000_000
 
-    /// How far the search for expired rows lags behind; meaningful only on the leader.
+    /// How far the search for expired rows lags behind the current time; meaningful only on the leader.
     package var expiryDelayMilliseconds: UInt64 { expirySweep.delayMilliseconds }
 
     /// Starts to remove the rows that have expired by now.
@@ -32,7 +32,8 @@ extension GroupReplica {
             if isAsleep, !expirySweep.isClearAhead { wake() }
             if expirySweep.hasWork { listForTurns() }
         }
-        // The leader executor waits until the whole log is applied, so removals must wait, like other writes.
+        // The leader executor can start only once the whole log is applied. While it waits or runs, hold back removals
+        // like all other writes.
         if !executor.holdsWrites { proposeRemovals() }
         guard expirySweep.wantsRound else { return }
         let seeds = shards.seeds.values.filter { TabletRows.expiry.applies(to: $0.mark) }.ordered {

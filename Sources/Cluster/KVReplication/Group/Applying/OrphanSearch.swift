@@ -22,7 +22,7 @@ struct OrphanSearch {
 
     /// Whether all shards have been searched and counted from start to end since the entry `index` was applied.
     ///
-    /// That takes two passes, because the first may have begun earlier.
+    /// This takes two passes, because the first pass may have begun before that entry was applied.
     func isFinished(at index: LogIndex) -> Bool {
         index == searched.index && passes.values.count { $0 >= 2 } == searched.shardCount
             && census.passCount >= censusPasses + 2

@@ -127,7 +127,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         return place.slot.map(machine.isLocked) ?? true
     }
 
-    /// Whether a read waits for locks when it is served; a stale read does not.
+    /// Whether this read must wait if its slot is locked; stale reads and etcd reads ignore locks.
     func heedsLocks(_ item: RequestBatch.Item) -> Bool {
         item.consistency != .stale && item.operation != .etcdRead && !plantedBugs.contains(.readsLockedSlot)
             && !plantedBugs.contains(.checksLockOnArrival)
@@ -145,7 +145,7 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     package func advanceTime(to time: UInt64) { applier.advanceTime(to: time) }
 
-    /// Raises the version counters of all shards after a recovery.
+    /// Raises the revision counters of all shards after a recovery.
     ///
     /// The new value, `moment`, is a time in microseconds since 1970. `entry` is the empty log entry at which the
     /// counters are raised.

@@ -4,16 +4,20 @@ import KVRaft
 package import KVShard
 package import KVStorage
 
-/// Runs a leader's `Evictor` on a worker, and logs the evictions that it chooses; it lasts for one term.
+/// Runs a leader's `Evictor` on a worker, and logs the evictions that the evictor chooses.
+///
+/// An instance lasts for one term.
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class GroupEviction: @unchecked Sendable {
-    /// The worker starts once this share of the smallest limit has been written, or this many rows.
+    /// A round starts once `1 / roundsPerLimit` of the smallest limit has been written, or `rowsPerRound` rows.
     private static let roundsPerLimit: UInt64 = 256
     private static let rowsPerRound = 16_384
-    /// If the worker is so far behind, the changes are dropped and the group is measured again.
+    /// If more row changes than this wait for the worker, they are dropped and the group is measured from scratch.
     private static let pendingRowsMax = 1 << 20
-    /// The limit on the commands that wait or are in the log, in bytes; clients' writes queue behind them.
+    /// The limit on the bytes of eviction commands that are queued, or logged but not yet applied.
+    ///
+    /// The limit is needed because clients' writes queue behind these commands.
     private static let windowBytes = 1 << 20
 
     private unowned let group: GroupReplica
@@ -26,9 +30,12 @@ package final class GroupEviction: @unchecked Sendable {
     private var rules = EvictionRules()
     private var bytesPerRound = 0
     private var quotas: [EvictionScope: EvictionQuota] = [:]
-    /// The shards whose sizes the quotas take to be this group's; any other shard may still count for another group.
+    /// The shards that were counted as this group's when `quotas` was computed.
+    ///
+    /// Any other shard may still count toward another group's quota. While the group serves such a shard, it chooses no
+    /// keys to evict.
     private var reportedShards: Set<ShardID> = []
-    /// The monotonic time until which the rules count as current, and evictions may be proposed.
+    /// The monotonic time until which the rules count as current; no evictions are proposed after that time.
     private var confirmedUntil: UInt64 = 0
     private var queues: [EvictionScope: RemovalQueue] = [:]
     private var isRunning = false
@@ -52,7 +59,8 @@ package final class GroupEviction: @unchecked Sendable {
         if exchange(&rules, with: next) != next {
             (quotas, sizes) = ([:], [])
             for scope in Array(queues.keys) { queues[scope]?.dropWaiting() }
-            // Only add databases here. The evictor still has its samples, and might need them for the next rules.
+            // Add databases to the tracked set, but remove none. The evictor still has samples of the old databases,
+            // and the next rules might need those samples.
             changes.databases.formUnion(rules.measuredDatabases)
             bytesPerRound = Int(max(1, min((rules.smallestLimit ?? .max) / Self.roundsPerLimit, 64 << 20)))
         }
@@ -60,7 +68,7 @@ package final class GroupEviction: @unchecked Sendable {
         advance()
     }
 
-    /// Takes the sizes of the whole cluster, which include the sizes that this group has `reported`.
+    /// Computes this group's quotas from the cluster-wide `totals`, which include the sizes that it has `reported`.
     package func note(_ totals: [EvictionScope: ScopeSize], reported: [ShardSize], confirmedUntil: UInt64) {
         (self.confirmedUntil, reportedShards) = (confirmedUntil, Set(reported.map(\.shard)))
         for (scope, rule) in rules.measured {
@@ -105,7 +113,8 @@ package final class GroupEviction: @unchecked Sendable {
         (isRunning, isRoundDue) = (true, isRoundDue && !mayEvict)
         let served = shards.pin().filter { shards.serves($0.shard, $0.mark.epoch) }
         var round = Evictor.Round(rules, served, changes.take())
-        // The evictor forgets the other databases in this round, so their changes are no longer needed.
+        // In this round, the evictor forgets the databases that the rules no longer measure, so stop tracking their
+        // changes.
         changes.databases = rules.measuredDatabases
         if mayEvict, isConfirmed, reportedShards.isSuperset(of: served.map(\.shard)) { round.quotas = quotas }
         round.evictingBytes = queues.mapValues(\.freedBytes)
@@ -138,7 +147,7 @@ extension GroupReplica {
     /// `shardCount` is the number of shards with which the cluster was created.
     package func enforce(_ rules: EvictionRules, _ accesses: AccessTable, shardCount: Int) {
         if eviction?.isCurrent == false { endEviction() }
-        // A leader that has not applied its predecessors' entries would judge keys by an outdated state.
+        // Until a new leader has applied the entries of earlier terms, it would choose keys from an outdated state.
         guard !rules.measured.isEmpty, isLeader, hasAppliedItsTerm, stopReason == nil, !isQuarantined,
             let shards = machine as? ShardGroupMachine
         else { return endEviction() }

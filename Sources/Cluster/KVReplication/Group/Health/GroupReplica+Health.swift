@@ -39,7 +39,7 @@ extension GroupReplica {
         health.note(ReplicaHealth.Sample(index: index, digest: digest.value))
     }
 
-    /// Adds the state of disk, health and sleep to a heartbeat or its response; the Raft core leaves these fields empty.
+    /// Fills in the disk, health and sleep fields of a heartbeat or its response, which the Raft core leaves empty.
     func addHealth(to message: inout Message) {
         switch message.payload {
         case .heartbeat(var heartbeat):

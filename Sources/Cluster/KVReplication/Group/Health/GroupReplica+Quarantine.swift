@@ -8,7 +8,7 @@ import KVStorage
 //
 //     healthy ── differs · damaged ──▶ quarantined: asks the leader ──▶ snapshot installed ──▶ healthy
 //
-// A replica that only has disk errors also tries its own tablets again, because they may be the last intact copy.
+// If the only problem is disk errors, the replica also retries its own tablets, which may be the last intact copy.
 
 extension GroupReplica {
     /// Why this replica is quarantined; nil while it is healthy.
@@ -71,7 +71,7 @@ extension GroupReplica {
     /// the majority's. A local failure need not be recorded: either it happens again after the restart, or it was
     /// transient, like running out of file descriptors.
     package func quarantine(_ reason: String, isKept: Bool = false) {
-        // A second reason for a quarantine means that the tablets must not be tried again.
+        // If a second reason for the quarantine appears, cancel the planned retry of this replica's own tablets.
         activeQuarantine?.retryAt = nil
         guard stopReason == nil, !isQuarantined else { return }
         guard core.configuration.replicas.contains(where: { $0 != replica }) else { return stop(reason) }
@@ -132,7 +132,7 @@ extension GroupReplica {
     /// A marker file that records a loss of log entries, so that the replica stays stopped after a restart.
     var lostLogPath: String { store.directory + ".lost-log" }
 
-    /// Stops this replica because it has lost entries that it acknowledged, and on which the leader relies.
+    /// Stops this replica because it has lost acknowledged entries, which the leader relies on.
     ///
     /// If the replica kept running, its vote could elect a leader that lacks acknowledged writes.
     func noticeLostLog(last: LogIndex, needed: LogIndex) {

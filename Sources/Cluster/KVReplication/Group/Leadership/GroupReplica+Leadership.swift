@@ -86,7 +86,8 @@ extension GroupReplica {
     /// - Its disk is full and the successor's is not.
     /// - A tablet is read-only, so no snapshot can be made.
     /// - It cannot adopt a moving shard, because the source group's replica on this node is unhealthy.
-    /// - Its clock is wrong. If more nodes failed, too few clocks would remain to detect that.
+    /// - Its clock is wrong. It gives up leadership now, because after further node failures too few clocks might
+    ///   remain to detect the error.
     ///
     /// A failed log write needs no transfer: this replica stops, and the other replicas elect a leader.
     func leaveLeadershipToFitterNode(_ now: UInt64) {

@@ -8,7 +8,7 @@ package import KVRaft
 ///     close ── lacks what was committed 3 s ago, or needs a snapshot ──▶ behind
 ///     close ◀── holds what was committed 1 s ago ─────────────────────── behind
 ///
-/// Heartbeats carry the result, so each follower knows whether it is behind and whether the group could do without it.
+/// Heartbeats carry the result, so each follower knows whether it is behind and whether the group could spare it.
 package struct ReplicaStandings: Sendable {
     /// The reasons why a replica is not ready to take over leadership.
     package struct Shortfall: Sendable, Equatable {
@@ -62,7 +62,7 @@ package struct ReplicaStandings: Sendable {
     /// Records that `replica` responded at the time `now`.
     package mutating func heard(from replica: ReplicaID, at now: UInt64) { heardAt[replica] = now }
 
-    /// Leaves a time in which the group slept out of each replica's silence.
+    /// Advances each replica's last response time, so that the time in which the group slept does not count as silence.
     mutating func excuseSilence(of nanoseconds: UInt64) {
         for position in heardAt.values.indices { heardAt.values[position] += nanoseconds }
     }
@@ -129,7 +129,8 @@ package struct ReplicaStandings: Sendable {
             body.append(varint: shortfall.entries)
             body.append((shortfall.needsSnapshot ? 1 : 0) | (shortfall.isSilent ? 2 : 0))
         }
-        // Every read round sends this note, so allocate only once; 4 bytes are for the kind and the length.
+        // Every round of heartbeats for reads sends this note, so allocate only once. The 4 extra bytes hold the kind
+        // and the length.
         var note: [UInt8] = []
         note.reserveCapacity(body.count + 4)
         note.append(Self.noteKind)

@@ -4,21 +4,24 @@ import KVRequests
 package import KVShard
 import KVStorage
 
-/// Makes a leader's requests respect the locks of the coordinator's rounds; `LockQueue` decides which must wait.
+/// Makes a leader's requests respect the locks that the coordinator's rounds hold.
 ///
-/// It is a view of the replica, whose `locks` property holds the state.
+/// `LockQueue` decides which requests must wait. This struct only wraps the replica; the state is in the replica's
+/// `locks` property.
 struct LockKeeper {
     struct State {
         var queue: LockQueue
-        /// Whether writes must be checked; false only while the leader knows that nothing is locked or waiting.
+        /// Whether writes must be checked against locks; false only if the leader knows that nothing is locked or
+        /// waiting.
         var isActive = true
         /// Whether locks have changed since the waiters and `fetches` were last served.
         var hasNews = false
-        /// The queries whose locks have just been applied.
+        /// The coordinator's row queries that can now be answered, because their locks have just been applied.
         var fetches: [RoundServer.Fetch] = []
-        /// Set if a lock has timed out in the log, and may still take effect at an index up to this one.
+        /// The last log index at which a timed-out `lock` command may still take effect; nil if there is no such
+        /// command.
         var uncertainThrough: LogIndex?
-        /// The fate of the last checked write, which a joined write shares.
+        /// The outcome of the last write's lock check; a write that is joined to that write gets the same outcome.
         var lastWrite = Fate.admitted
 
         mutating func noteChange() { (isActive, hasNews) = (true, true) }
@@ -31,14 +34,17 @@ struct LockKeeper {
 
     private var now: UInt64 { group.host.clock.monotonicNanoseconds }
 
-    /// Whether unapplied entries may hold locks that the queue does not know, as those of an earlier leader do.
+    /// Whether unapplied entries may hold locks that the queue does not know about.
+    ///
+    /// Such a lock comes from an earlier leader, or from a `lock` command that timed out.
     private var mayLackLocks: Bool {
         group.locks.uncertainThrough != nil
             || (group.isLeader && !group.hasAppliedItsTerm && group.observer?.mayHaveRounds == true)
     }
 
     func mustWait(_ kind: LockQueue.Waiter.Kind, at places: some Sequence<LockQueue.Place>) -> Bool {
-        // Until the pause ends, a write may name the lower half of a split, and would miss the upper half's locks.
+        // During a split, a write may still name the old shard, which is now the lower half. Checking that shard would
+        // miss the locks on the upper half, so wait until the pause ends.
         if kind == .write, group.isPausedForSplit, shards.hasLocks || group.observer?.mayHaveRounds == true {
             return true
         }
@@ -52,7 +58,7 @@ struct LockKeeper {
 
     // MARK: Entering the queue
 
-    /// Queues a write or a job if it must wait; returns false if the caller should go on with it.
+    /// Queues a write or a leader executor request if it must wait; returns false if the caller should proceed with it.
     func holds(write request: RoutedRequest, origin: Origin) -> Bool {
         let isJoined = request.item.joinsPrevious && !group.settings.plantedBugs.contains(.admitsHalfAnMSET)
         if isJoined, group.locks.lastWrite == .refused {
@@ -106,7 +112,7 @@ struct LockKeeper {
 
     // MARK: Leaving the queue
 
-    /// Lets the waiters go on whose locks have ended, and fails those that have waited too long.
+    /// Resumes the waiting requests whose locks were released, and fails the requests that have waited too long.
     func serveWaiters() {
         group.locks.hasNews = false
         guard group.isLeader else { return }
@@ -127,7 +133,8 @@ struct LockKeeper {
                 release(waiter)
             }
         }
-        // Answer only now that the queue is whole again, because a caller may respond with its next request.
+        // Answer only after the remaining waiters are back in the queue, because a caller may react to its reply by
+        // submitting another request.
         for request in late { request.origin.fail(.locked(request.shard)) }
         for read in reads { read.withRequest { group.serve($0, origin: read.origin, now: group.logTime) } }
     }
@@ -150,7 +157,9 @@ struct LockKeeper {
         group.noteLockWait(of: waiter.requests, nanoseconds: now - waiter.since)
     }
 
-    /// Shorter than the request timeout, so that a forwarding node learns that the request had no effect.
+    /// How long a request may wait for a lock.
+    ///
+    /// It is shorter than the request timeout, so that a forwarding node learns in time that the request had no effect.
     var waitNanosecondsMax: UInt64 { group.settings.requestTimeoutNanoseconds / 5 * 4 }
 
     func tick() {
@@ -174,15 +183,15 @@ struct LockKeeper {
 }
 
 extension GroupReplica {
-    /// Nil for group 0, which has no shards.
+    /// The lock keeper of this replica; nil for group 0, which has no shards.
     var lockKeeper: LockKeeper? { (machine as? ShardGroupMachine).map { LockKeeper(group: self, shards: $0) } }
 
-    /// The shards that rounds hold, as of the last applied entry.
+    /// The locked shards, each with the coordinator's round that holds the lock, as of the last applied entry.
     package var heldLocks: [(shard: ShardID, round: RoundID)] {
         locks.isActive && stopReason == nil ? lockKeeper?.shards.heldLocks ?? [] : []
     }
 
-    /// Serves the requests that waited for the entries just applied.
+    /// Serves the requests and row queries that were waiting for the lock changes that have just been applied.
     func followLocks() {
         guard let keeper = lockKeeper else {
             locks.hasNews = false

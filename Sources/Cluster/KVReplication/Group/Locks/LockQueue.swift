@@ -4,9 +4,11 @@ import KVShard
 
 /// The requests that wait at a leader until a round of the coordinator unlocks their slots.
 ///
-/// A slot counts as locked from the moment that its `lock` is queued for the log until `finish` is applied. No client's
-/// write therefore meets a lock in the log. A new round queues behind the waiting requests, so each of them waits only
-/// for the rounds that were under way when it came.
+/// A slot counts as locked from when its `lock` command is queued for the log until the `finish` command is applied. A
+/// client's write is therefore never logged while its slot is locked.
+///
+/// A new round queues behind the waiting requests. Each request thus waits only for the rounds that were already
+/// running when the request arrived.
 struct LockQueue {
     /// A slot, or a whole shard if `slot` is nil.
     struct Place: Hashable {
@@ -14,7 +16,7 @@ struct LockQueue {
         let slot: Slot?
     }
 
-    /// The leader's own entries that need unlocked slots.
+    /// The kinds of entries that the leader proposes by itself, and that must also wait for locked slots.
     enum Upkeep: Equatable {
         case removals
         case collection([UInt8])
@@ -24,9 +26,9 @@ struct LockQueue {
     struct Waiter {
         enum Kind: Equatable {
             case read
-            /// A write or a job, or several writes that must share an entry.
+            /// A write, a request for the leader executor, or several writes that must share an entry.
             case write
-            /// A `lock` of a round that holds nothing in this group yet.
+            /// A `lock` command from a round that holds no lock in this group yet.
             case firstLock(RoundID)
             case upkeep(Upkeep)
         }
@@ -52,7 +54,7 @@ struct LockQueue {
     private var bytes = 0
     /// The places of the waiting writes, which later writes must not overtake.
     private var writtenPlaces: Set<Place> = []
-    /// The locks that are on their way through the log, by ticket and as a count for each place.
+    /// The locks that are queued or logged but not yet applied, by ticket; `unappliedPlaces` counts them by place.
     private var unapplied: [UInt64: (round: RoundID, places: [Place])] = [:]
     private var unappliedPlaces: [Place: Int] = [:]
     private var lastTicket: UInt64 = 0
@@ -90,7 +92,8 @@ struct LockQueue {
             return places.contains { unappliedPlaces[$0] != nil || applied.isLocked($0) || followsWrite(at: $0) }
         case .firstLock(let round):
             guard !waiters.isEmpty else { return false }
-            // The waiting requests may wait for this very round.
+            // A round that already has a lock here must not queue. The waiting requests may be waiting for that same
+            // round, which would be a deadlock.
             let hasBegun = applied.isHeld(round) || unapplied.values.contains { $0.round == round }
             return !hasBegun || plantedBugs.contains(.waitsForOwnRound)
         }
@@ -101,7 +104,7 @@ struct LockQueue {
         return writtenPlaces.contains(place) || writtenPlaces.contains(Place(shard: place.shard, slot: nil))
     }
 
-    /// Adds a waiter; upkeep that already waits is not added again.
+    /// Adds a waiter, unless it is an `Upkeep` entry that is already in the queue.
     mutating func add(_ waiter: Waiter) {
         if case .upkeep = waiter.kind, waiters.contains(where: { $0.kind == waiter.kind }) { return }
         waiters.append(waiter)
@@ -123,13 +126,15 @@ struct LockQueue {
         return true
     }
 
-    /// Empties the queue; the caller adds those waiters again, in order, that must still wait.
+    /// Empties the queue and returns the waiters.
+    ///
+    /// The caller must add back, in order, the waiters that are still blocked.
     mutating func takeWaiters() -> [Waiter] {
         (count, bytes, writtenPlaces) = (0, 0, [])
         return exchange(&waiters, with: [])
     }
 
-    /// Moves the requests and the locked slots to the shards that have them now.
+    /// After a split, reassigns the waiting requests and the unapplied locks to the shards that now own their slots.
     mutating func relocate(by locate: ShardLocator) {
         func moved(_ place: Place) -> Place { place.slot.map { Place(shard: locate($0).shard, slot: $0) } ?? place }
         unapplied = unapplied.mapValues { ($0.round, $0.places.map(moved)) }
@@ -149,17 +154,17 @@ struct LockQueue {
 }
 
 extension LockQueue.Place {
-    /// The place that a write needs; nil if the write ignores locks.
+    /// Creates the place that must be unlocked before a write can proceed; nil if the write ignores locks.
     init?(_ operation: Operation, _ slot: Slot, in shard: ShardID) {
         guard operation.lockScope != .nothing else { return nil }
         self.init(shard: shard, slot: operation.lockScope == .slot ? slot : nil)
     }
 
-    /// The places that the commands of an entry need.
+    /// The places that must be unlocked before an entry with this payload can be proposed.
     static func all(inEntry payload: [UInt8]) -> [Self] {
         payload.withUnsafeBytes { payload in
             var (reader, places) = (EntryReader(payload), [Self]())
-            // The builder's own output always decodes.
+            // Decoding cannot fail, because this node's `EntryBuilder` produced the payload.
             while let command = try? reader.next(),
                 let request = try? Request(command.request(in: payload), from: .logged)
             {

@@ -3,7 +3,7 @@ import KVRequests
 import KVShard
 import KVStorage
 
-/// Takes the steps of the coordinator's rounds at a leader: it logs them, and answers their queries for rows.
+/// Handles the coordinator's commands at a group's leader: logs each step of a round, and answers queries for rows.
 struct RoundServer {
     struct Fetch: Sendable {
         let round: RoundID
@@ -35,7 +35,7 @@ struct RoundServer {
         }
     }
 
-    /// Logs a lock without its query, which only this replica has to answer.
+    /// Logs a `lock` command without its row query, because only this replica has to answer the query.
     private func lock(_ fetch: Fetch, _ request: RoutedRequest) {
         let ticket = group.locks.queue.lockQueued(fetch.slots, in: fetch.shard, by: fetch.round)
         group.locks.isActive = true
@@ -46,7 +46,8 @@ struct RoundServer {
             }
             group?.locks.noteChange()
             group?.askForTurn()
-            // If the router has taken the lock to another leader, the reply is that leader's grant without any rows.
+            // If the command was rerouted to another leader, that leader replies with a grant that has no rows. Pass
+            // such a reply, or a failure, straight to the caller.
             guard reply.outcome == .done, reply.value == nil else { return fetch.origin.complete(reply) }
             group?.locks.fetches.append(fetch)
         }
@@ -57,9 +58,10 @@ struct RoundServer {
         }
     }
 
-    /// Answers queries from the applied state.
+    /// Answers row queries from the applied state.
     ///
-    /// Locked rows do not change, so a replica that has applied the lock need not confirm that it still leads.
+    /// Locked rows cannot change. Once a replica has applied the lock, it can therefore read them without confirming
+    /// that it is still the leader.
     func answer(_ fetches: [Fetch]) {
         for fetch in fetches {
             guard !group.isQuarantined, let machine = keeper.shards.machine(of: fetch.shard),
@@ -89,7 +91,8 @@ struct RoundServer {
             group.host.readers.submit { [rows, home = group.host.home, weak group] in
                 let grant = Result { try rows.answer() }
                 home.execute { [weak group] in
-                    // The shard may have been released meanwhile, which ends its snapshots.
+                    // Check that the lock is still held. Otherwise the shard may have been released during the read,
+                    // which invalidates its snapshots.
                     guard group?.heldLocks.contains(where: { $0 == (fetch.shard, lock.round) }) == true else {
                         return fetch.origin.complete(Reply(.conditionFailed))
                     }

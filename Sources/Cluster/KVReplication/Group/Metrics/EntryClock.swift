@@ -22,16 +22,18 @@ struct EntryClock {
     private static let openMax = 4_096
     /// The longest lock wait among the writes that were released since the last proposal.
     private var released: LockWait?
-    /// The longest lock wait in each open entry that has one.
+    /// For each entry that is being timed, the longest lock wait among its writes, if any write waited.
     private var lockWaits: Deque<(index: LogIndex, term: Term, wait: LockWait)> = []
     private static let lockWaitsMax = 16
 
-    /// Notes a write that leaves the lock queue for the next entry.
+    /// Records the lock wait of a write that has left the lock queue and will join the next entry.
     mutating func release(_ wait: LockWait) {
         if wait.nanoseconds > released?.nanoseconds ?? 0 { released = wait }
     }
 
-    /// Assigns the released write to a proposed entry; returns the write's origin if the entry holds the write.
+    /// Attaches the lock wait in `released` to a proposed entry, and returns the origin of the write that waited.
+    ///
+    /// Returns nil if there is no such write, or if the entry does not contain it.
     mutating func assignLockWait(to index: LogIndex, _ term: Term, holding origins: [Origin]) -> Origin? {
         guard let wait = released.take() else { return nil }
         let own = wait.request.origin

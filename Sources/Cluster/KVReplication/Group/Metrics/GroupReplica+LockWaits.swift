@@ -7,9 +7,10 @@ struct LockWait {
 }
 
 extension GroupReplica {
-    /// Records that clients' requests have left the lock queue.
+    /// Records how long clients' requests waited, when they leave the lock queue.
     ///
-    /// A plain write enters the slow log with its entry, which has the later stages. Any other request enters it now.
+    /// A plain write is considered for the slow log only after its entry is applied, so that the record includes the
+    /// later stages. Any other request is considered now.
     func noteLockWait(of requests: [HeldRequest], nanoseconds: UInt64) {
         host.timings.lockWaits.observe(nanoseconds, times: UInt64(requests.count))
         guard host.timings.isTiming, let first = requests.first else { return }

@@ -155,7 +155,7 @@ extension GroupReplica {
     /// Whether the tables of a moving or splitting shard are being linked into a new tablet.
     package var isTakingOver: Bool { handover.isLinking }
 
-    /// Why those tables cannot be linked yet; nil if nothing is wrong.
+    /// Why the tables of a moving or splitting shard cannot be linked yet; nil if nothing is wrong.
     package var adoptionProblem: String? { handover.problem }
 
     /// A shard's tablet as of the last applied entry; nil if the group never had the shard.
@@ -189,15 +189,16 @@ extension GroupReplica {
         return true
     }
 
-    /// As leader: raises the revisions of a shard that a recent recovery may have skipped.
+    /// As leader: raises a shard's revision counter, in case a recent recovery skipped the shard because it was moving.
     ///
-    /// Call it directly after the order that makes the shard serve, so that no write comes between them.
+    /// Call this directly after proposing the `ShardOrder` that makes the shard serve again, so that no write is logged
+    /// between the two.
     package func proposeMissedJump(of shard: ShardID, epoch: Epoch) {
         guard handover.mayHaveMissedJump else { return }
         propose(.continueRevisions(from: store.state.versionsFrom), shard: shard, epoch: epoch)
     }
 
-    /// Records that no shard is moving, so that later moves have nothing to do with a past recovery.
+    /// Records that no shard is moving, so that `proposeMissedJump` does nothing for moves that start later.
     package func movesHaveEnded() { handover.mayHaveMissedJump = false }
 
     /// Starts a round of heartbeats, because their responses carry the digests by which replicas are compared.
@@ -209,8 +210,9 @@ extension GroupReplica {
 
 /// Whether a group's replica on this node is about to take a shard over.
 package enum ShardTaking: Sendable {
-    /// The replica does not need the shard's old tablet on this node, because it has already adopted the shard or will
-    /// never adopt that tablet.
+    /// The replica does not need the shard's old tablet on this node.
+    ///
+    /// Either it has already adopted the shard, or it will never adopt that tablet.
     case settled
     /// The replica has not yet applied the `adopt` command for the shard.
     case awaited

@@ -11,7 +11,9 @@ struct ShardHandover {
     private(set) var isLinking = false
     /// Why the arriving shard cannot be adopted yet.
     private(set) var problem: String?
-    /// Whether a recovery has raised the revisions, and the moves of that time may still bring shards that missed it.
+    /// Whether a shard that resumes or arrives may still need its revision counter raised.
+    ///
+    /// A recovery raises the counters of the group's shards, but skips the shards that are moving at that time.
     var mayHaveMissedJump = false
     /// When the pending adoption began to wait, in monotonic nanoseconds; zero if none is pending.
     private var adoptionWaitsSince: UInt64 = 0

@@ -34,7 +34,7 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
     let trial: GroupTrial<Store>
     /// The writes of the last request that ran, if they are too large for one entry and must be logged in parts.
     var parted: PartedWrite?
-    /// The changes that the round's entry makes, which the leader need not compute again.
+    /// The changes that the round's entry makes, kept so that the leader need not recompute them to apply the entry.
     private(set) var changes: [ComputedChanges] = []
     private let millisecondsAhead: UInt64
 

@@ -122,7 +122,7 @@ extension GroupReplica {
             executor.lastTrial != nil && core.lastIndex == round.stamp.index ? round.outcomes.count : nil
     }
 
-    /// If a program has met an obstacle, hands it to the lock queue or to the coordinator.
+    /// If a program was blocked by a lock, queues it; if it needs another group, passes it to the coordinator.
     private func passOn(_ program: HeldRequest, after outcome: ExecutorRound<Tablet>.Outcome) {
         guard let obstacle = outcome.obstacle, case .failure(let error) = outcome.answer else { return }
         switch obstacle {

@@ -12,7 +12,7 @@ import KVStorage
 struct LeaderExecutor {
     static let countMax = 4_096
     static let bytesMax = 64 << 20
-    /// The number of programs up to which the queue is not split into two rounds.
+    /// If at most this many programs are queued, they run in one round instead of being split into two.
     ///
     /// Running so few programs takes less time than a commit.
     private static let sharedRoundMin = 16

@@ -51,7 +51,7 @@ extension GroupReplica {
 
     /// Makes this replica the group's only member, overriding all membership changes in its log.
     ///
-    /// The counters for key versions jump ahead, because the lost replicas may have issued higher versions.
+    /// The shards' revision counters jump ahead, because the lost replicas may have issued higher versions.
     ///
     /// - Parameters:
     ///   - node: This replica's node.
@@ -73,9 +73,9 @@ extension GroupReplica {
         let term = skipsTerms ? RecoveryTerms.first(after: core.term) : core.term
         store.change { state in
             overwrite(&state, with: alone)
-            // The lost entries may have used key versions, so the shards' version counters must skip ahead. They do so
-            // when the first entry of the next term is applied. Only this replica applies that entry; new members start
-            // from a later snapshot.
+            // The lost entries may have issued key versions, so the shards' revision counters must skip ahead. They do
+            // so when the first entry of the next term is applied. Only this replica applies that entry; new members
+            // start from a later snapshot.
             state.versionsIndex = core.log.lastIndex + 1
             state.versionsFrom = host.clock.wallMilliseconds * 1_000
             if skipsTerms { (state.peerReplicaMin, state.recoveryTerm) = (peerReplicaMin, term) }

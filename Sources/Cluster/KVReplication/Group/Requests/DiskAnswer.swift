@@ -6,7 +6,7 @@ import KVStorage
 
 /// A reply that a worker read from the disk, copied for the home scheduler.
 struct DiskAnswer: Sendable {
-    /// Nil if the read must be retried, either with more memory or after the leader has logged the current time.
+    /// The reply; nil if the read must be retried, with more memory or after the leader has logged the current time.
     private var reply: Result<OwnedReply, ServiceError>?
     /// The elements that did not fit into this part of a long reply.
     private(set) var rest: Listing?

@@ -170,7 +170,7 @@ extension GroupReplica {
         }
     }
 
-    /// Makes progress on the reads that found an expired key.
+    /// Retries the reads that found an expired key.
     ///
     /// The leader first logs its current time, so that the keys expire on every replica, and then retries the reads. If
     /// leadership has moved, the reads are rerouted, because only the leader's clock decides expiry.

@@ -81,7 +81,8 @@ struct GroupView: Sendable {
 
     /// Whether `machine` still serves all shards of this view.
     ///
-    /// If a shard was frozen after the view was created, the shard's rows may be gone. A split leaves snapshots whole.
+    /// If a shard was frozen after the view was created, the shard's rows may be gone. A split is harmless, because
+    /// earlier snapshots still see the rows of both halves.
     func isServed(by machine: ShardGroupMachine) -> Bool {
         shards.allSatisfy { shard, reader in
             machine.machine(of: shard).map { $0.store === reader.store && $0.serves($0.mark.epoch) } == true

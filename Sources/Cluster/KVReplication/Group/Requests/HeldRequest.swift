@@ -28,7 +28,7 @@ struct HeldRequest: Sendable {
         return judged
     }
 
-    /// The same request, for the shard that has its slot now.
+    /// A copy of this request, addressed to the shard that now owns its slot.
     func relocated(by locate: ShardLocator) -> HeldRequest {
         var moved = self
         (moved.shard, _, moved.epoch) = locate(item.slot)

@@ -5,7 +5,7 @@
 struct OpenViews<View> {
     static var countMax: Int { 16_384 }
     static var bytesMax: Int { 64 << 20 }
-    /// How long a view stays after its last part has been read.
+    /// How long a view is kept after its last part has been read, in case that part is requested again.
     static var lingerNanoseconds: UInt64 { 2_000_000_000 }
     /// The low bits of a cursor, which hold the position of the next read; 24 bits are enough for any request.
     private static var positionMask: Int64 { (1 << 24) - 1 }

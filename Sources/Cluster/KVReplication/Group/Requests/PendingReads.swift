@@ -53,7 +53,6 @@ struct PendingReads {
             for read in items { read.origin.fail(ServiceError(.timeout, why)) }
         }
 
-        /// Calls `body` with each read.
         func visit(_ body: (RoutedRequest, Origin) -> Void) {
             visitWhile { request, origin in
                 body(request, origin)

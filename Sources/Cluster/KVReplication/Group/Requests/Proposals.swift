@@ -20,7 +20,10 @@ struct Proposals {
         ///
         /// This can happen because joined requests (`joinsPrevious`) are added even to a full entry.
         var mayOverflow = false
-        /// Whether the entry holds steps of rounds, whose writes could leave no room for those of clients.
+        /// Whether the entry holds steps of the coordinator's rounds.
+        ///
+        /// Clients' writes are kept out of such an entry, because the rounds' writes could use up the entry's size
+        /// limit.
         var isOfRounds = false
 
         @inline(__always)
@@ -41,7 +44,7 @@ struct Proposals {
 
         /// Adds the request and returns true if the entry has room, or if the request joins the previous one.
         ///
-        /// Calling `isFull` from outside would copy the entry, and retain each of its arrays.
+        /// The check is made here because calling `isFull` from outside would copy the entry and retain its arrays.
         @inline(__always)
         mutating func add(_ request: RoutedRequest, origin: Origin, unlessFullAt bytesMax: Int) -> Bool {
             guard request.item.joinsPrevious || !isFull(at: bytesMax) else { return false }
@@ -91,7 +94,7 @@ struct Proposals {
         func forEachRequest(_ body: (UnsafeRawBufferPointer, RequestBatch.Item, Origin) -> Void) {
             entry.payload.withUnsafeBytes { payload in
                 var reader = EntryReader(payload)
-                // The builder's own output always decodes.
+                // Decoding cannot fail, because this node's `EntryBuilder` produced the payload.
                 while let command = try? reader.next() {
                     let position = Int(command.ordinal)
                     body(command.request(in: payload), items[position], origins[position])
@@ -146,7 +149,7 @@ struct Proposals {
         bytes += request.bytes.count
     }
 
-    /// Adds a step of a round, in an entry without clients' writes.
+    /// Adds a step of one of the coordinator's rounds, in an entry that holds no clients' writes.
     mutating func add(step: RoutedRequest, origin: Origin) {
         guard !plantedBugs.contains(.finishesInFullEntry) else { return add(step, origin: origin) }
         if filling.last.map({ !$0.isOfRounds || $0.entry.size >= entryBytesMax }) ?? true {
@@ -156,7 +159,7 @@ struct Proposals {
         bytes += step.bytes.count
     }
 
-    /// Takes back a caller's last write together with the writes to which it is joined.
+    /// Removes and returns a caller's last unproposed write, together with the earlier writes that it is joined to.
     mutating func takeLastJoined(of caller: any ReplySink) -> [HeldRequest] {
         guard let last = filling.last, last.origins.last?.sink === caller else { return [] }
         let start = last.items.lastIndex { !$0.joinsPrevious } ?? 0
@@ -171,7 +174,7 @@ struct Proposals {
         }
     }
 
-    /// Addresses the writes that are not logged yet to the shards that have their slots now.
+    /// After a split, readdresses the unproposed writes to the shards that now own their slots.
     mutating func relocate(by locate: ShardLocator) {
         for position in filling.indices {
             filling[position].entry.take().withUnsafeBytes { payload in

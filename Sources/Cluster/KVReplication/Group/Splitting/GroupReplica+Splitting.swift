@@ -4,14 +4,14 @@ import KVRequests
 import KVShard
 import KVStorage
 
-// Splits a shard within its group. docs/design/splits.md
+// Splits a shard within its group. See docs/design/splits.md.
 //
 // 1. The shard's tables are linked into a tablet for the upper half, which one synced edit adds to the manifest.
 // 2. Only then is the entry applied, which narrows the old tablet. After a crash in between, replay finds the upper
 //    half in the manifest, and only narrows.
 
 extension GroupReplica {
-    /// Starts making the tablet of a split's upper half; returns true if the entry must wait for that.
+    /// Starts creating the tablet for a split's upper half; returns true if applying must wait for that tablet.
     func waitsForUpperHalf(_ order: ShardOrderEntry, _ entry: Entry) -> Bool {
         guard let whole = tablet(of: order.shard), let upper = order.upperHalf(of: whole.tablet.mark, at: entry),
             tablet(of: upper.shard) == nil
@@ -23,10 +23,10 @@ extension GroupReplica {
         return true
     }
 
-    /// Whether this replica leads, but keeps writes out of the log because a shard may be splitting.
+    /// Whether this replica is the leader, but proposes no writes because a split may be in progress (`SplitPause`).
     var isPausedForSplit: Bool { splitPause.lasts(in: core.term) && isLeader }
 
-    /// Ends the pause if possible, and addresses the waiting requests to their present shards.
+    /// Ends the `SplitPause` if possible, and readdresses the waiting requests to the shards that now own their slots.
     package func resumeAfterSplit() {
         guard isPausedForSplit, hasAppliedItsTerm,
             !executor.isRunning || settings.plantedBugs.contains(.proposesRoundInLaterTerm),
@@ -42,7 +42,9 @@ extension GroupReplica {
         if !locks.queue.isIdle { locks.noteChange() }
     }
 
-    /// The error for writes that time out before they are logged; nil if storage is merely behind.
+    /// The error for writes that time out before they are logged.
+    ///
+    /// It is nil if flushes have merely fallen behind, in which case the default error applies.
     var unproposedError: ServiceError? {
         if pressure.isFull { return diskFullError }
         guard isPausedForSplit else { return nil }

@@ -1,10 +1,12 @@
 import KVBase
 
-/// Decides when a leader may log writes without meeting a split.
+/// Keeps a leader from logging writes while a split may be in progress.
 ///
-/// A write behind a split would name the old shard and have no effect, while the writes joined to it would. A leader
-/// therefore logs none from proposing a split until it is applied and the node's map has it. A new leader starts
-/// paused, because its log may hold a predecessor's split.
+/// A write that was logged after a split could still name the old shard. That write would have no effect, while the
+/// writes joined to it would take effect. After proposing a split, a leader therefore logs no writes until the split is
+/// applied and appears in the node's shard map.
+///
+/// A new leader starts paused, because its log may hold a split that an earlier leader proposed.
 struct SplitPause {
     /// The term in which writes may be logged; 0 during a pause.
     private var openTerm: Term = 0

@@ -208,7 +208,7 @@ extension GroupReplica {
             return completion(false)
         }
         let keepsLog = self.keepsLog(manifest)
-        // An older sender gives no time, but this replica's own time still holds.
+        // A sender that runs an older release gives no logged time. This replica's own logged time is still valid then.
         let loggedTime = max(manifest.loggedTime, machine.loggedTime)
         store.change { state in
             state.tablets = tablets.map(\.name)

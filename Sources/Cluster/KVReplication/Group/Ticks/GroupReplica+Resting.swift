@@ -33,7 +33,7 @@ extension GroupReplica {
         if stopReason == nil, count > ticks.ahead { core.hastenHeartbeat(toTick: count - ticks.ahead) }
     }
 
-    /// Wakes this replica, and makes Raft's timers current; call it before any input.
+    /// Wakes this replica, and brings Raft's timers up to date; call it before passing any input to the Raft core.
     func catchUp() {
         wake()
         deliverPassedTicks()

@@ -7,16 +7,19 @@ import KVStorage
 extension GroupReplica {
     /// Whether this replica needs no ticks until `sleepEnd`, or until it lists itself for a turn.
     package var isAsleep: Bool { sleep.state == .asleep }
-    /// Whether this replica sleeps or is about to, as it is after each heartbeat of a sleeping group.
+    /// Whether this replica is asleep or about to fall asleep.
+    ///
+    /// In a sleeping group, each heartbeat briefly puts the replicas in the second state.
     package var isIdle: Bool { sleep.state != .awake }
     package var sleepEnd: UInt64 { sleep.end }
 
-    /// Whether ticks would do nothing but exchange heartbeats.
+    /// Whether the replica is so idle that further ticks would only cause heartbeats.
     var maySleep: Bool {
         guard host.allowsSleep, id != .controller, stopReason == nil, isAtRest, core.peek({ $0.isSettled }),
             health.verifiedIndex >= core.log.applied, standings.shortfalls?.isEmpty == true, !pressure.local.isReadOnly
         else { return false }
-        // Cleaning after a split advances with the periodic upkeep.
+        // Stay awake until the other half's rows are removed after a split. That work advances only with the node's
+        // periodic maintenance.
         guard machine.activeTablets.allSatisfy({ $0.tablet.foreignBytes == 0 }) else { return false }
         return core.role != .leader || (!locks.isActive && expirySweep.isClearAhead)
     }
@@ -40,7 +43,7 @@ extension GroupReplica {
         sleep.becomeWilling(awaiting: core.peek { $0.configuration }.replicas.filter { $0 != replica })
     }
 
-    /// Falls asleep if the group has agreed to, and returns whether it did; call it before `tick`.
+    /// Puts this replica to sleep if the group has agreed to sleep, and returns whether it did; call it before `tick`.
     package func fallAsleep(at now: UInt64) -> Bool {
         guard sleep.isAgreed, maySleep, !hasTurnWork else { return false }
         sleep.begin(at: now, isLeader: core.role == .leader)
@@ -51,7 +54,9 @@ extension GroupReplica {
 
     // MARK: Messages
 
-    /// Prepares for a message; only the heartbeats of the current leader and their responses leave a replica idle.
+    /// Wakes this replica before it handles a message.
+    ///
+    /// The current leader's heartbeats and the responses to them are exceptions: they do not wake the whole group.
     func wake(for message: borrowing Message) {
         switch message.payload {
         case .heartbeat where message.term == core.term && message.from == core.leader:
@@ -67,7 +72,7 @@ extension GroupReplica {
 
     // MARK: Waking
 
-    /// Ends any sleep of the whole group, and lists this replica for turns; every input must call it.
+    /// Wakes the whole group if it sleeps, and lists this replica for turns; call it for every input.
     @inline(__always)
     func wake() {
         sleep.idleTicks = 0
@@ -84,7 +89,8 @@ extension GroupReplica {
         for message in core.peek({ $0.signsOfLife }) { send(message) }
     }
 
-    /// Called at `sleepEnd`: a leader renews its offer, and a follower asks for the missing heartbeat.
+    /// Called at `sleepEnd`: a leader offers sleep again, and a follower wakes up and prompts its leader for a
+    /// heartbeat.
     package func endSleep() {
         if sleepsThroughDeath { return }
         guard core.role == .leader, maySleep else { return wakeGroup() }
@@ -95,7 +101,8 @@ extension GroupReplica {
 
     /// Wakes the group if it has a replica on a node that has stopped responding.
     ///
-    /// If that node leads, part of its silence counts toward the election timeout. The rest lets a live leader answer.
+    /// If that node is the leader, the time slept counts toward the election timeout, up to three fifths of the minimum
+    /// timeout. The remainder gives the leader time to answer if it is still alive.
     package func suspect(_ node: NodeID) {
         guard sleep.state != .awake, membership.replica(on: node) != nil, !sleepsThroughDeath else { return }
         let now = host.clock.monotonicNanoseconds
@@ -103,7 +110,8 @@ extension GroupReplica {
         wakeGroup()
         guard core.role == .follower, leaderNode == node else { return }
         core.toleratesSilence = host.electionGrace.lasts(at: now)
-        // More ticks than have really passed would cut short the promise on which a lease rests.
+        // Never deliver more ticks than have really passed. That would shorten this follower's promise not to vote, on
+        // which the leader's lease depends.
         for _ in 0..<min(slept, settings.electionTicks * 3 / 5) { core.tick() }
     }
 

@@ -51,7 +51,7 @@ extension GroupReplica {
         guard distance > 0 else { return filled.entry.payload }
         return filled.entry.payload.withUnsafeBytes { payload in
             var (entry, reader) = (EntryBuilder(), EntryReader(payload))
-            // The builder's own output always decodes.
+            // Decoding cannot fail, because this node's `EntryBuilder` produced the payload.
             while let command = try? reader.next() {
                 let request = command.request(in: payload)
                 if let moved = Request.movingMoments(of: request, by: distance) {

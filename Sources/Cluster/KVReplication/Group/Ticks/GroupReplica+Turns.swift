@@ -1,8 +1,10 @@
 import KVRaft
 
-// A turn visits only the replicas that are listed for it. A replica lists itself when it gets input, and stays listed
-// while it has work. Each tick also lists all replicas that are awake, so a forgotten call only delays their work.
-// Builds with assertions check on each tick that no call was forgotten.
+// In each turn, the node visits only the replicas on its list of active groups. A replica adds itself to the list when
+// it gets input, and stays listed while it has work.
+//
+// Each tick also lists all replicas that are awake, so a missing call to `askForTurn` only delays their work. Builds
+// with assertions check on each tick that no such call is missing.
 
 extension GroupReplica {
     /// Whether `endTurn` or `apply` has work, now or once some condition outside this replica changes.
@@ -12,7 +14,7 @@ extension GroupReplica {
             || !expiryReads.isEmpty || expirySweep.hasWork || core.peek { $0.hasEffects }
     }
 
-    /// Wakes this replica, and has it visited at the end of the turn.
+    /// Wakes this replica, and makes the node visit it at the end of the current turn.
     @inline(__always)
     func askForTurn() {
         wake()

@@ -8,7 +8,7 @@ struct ReplicaSleep {
 
     /// The interval between a sleeping leader's heartbeats.
     static let heartbeatNanoseconds: UInt64 = 2_000_000_000
-    /// How long a follower sleeps without a heartbeat.
+    /// How long a follower stays asleep if no heartbeat arrives.
     static let nanosecondsMax: UInt64 = 2_500_000_000
 
     var state = State.awake
@@ -22,7 +22,7 @@ struct ReplicaSleep {
 
     var isAgreed: Bool { state == .willing && awaited.isEmpty }
 
-    /// Makes the replica willing to sleep once all `followers` have accepted.
+    /// Enters the `willing` state; the replica may fall asleep once all `followers` have accepted the offer.
     mutating func becomeWilling(awaiting followers: [ReplicaID]) { (state, awaited) = (.willing, followers) }
 
     mutating func note(_ follower: ReplicaID, accepts: Bool) {
@@ -30,14 +30,17 @@ struct ReplicaSleep {
         if !accepts { awaited.append(follower) }
     }
 
-    /// All leaders of a node wake together, so that their heartbeats share one message per peer.
+    /// Starts the sleep and sets its `end`.
+    ///
+    /// A leader's sleep ends at a multiple of `heartbeatNanoseconds`. All leaders on a node thus wake together, and
+    /// their heartbeats share one message per peer.
     mutating func begin(at now: UInt64, isLeader: Bool) {
         (state, start) = (.asleep, now)
         end = isLeader ? (now / Self.heartbeatNanoseconds + 1) * Self.heartbeatNanoseconds : now + Self.nanosecondsMax
     }
 
-    /// The part of the time since falling asleep in which no message was expected.
+    /// How much of the time since falling asleep does not count as silence, because no message was expected.
     ///
-    /// It is bounded, so that a paused process does not take old responses for recent ones.
+    /// The result is capped. Otherwise, a process that was paused for a long time would treat old responses as recent.
     func excusedNanoseconds(at now: UInt64) -> UInt64 { min(now - start, Self.nanosecondsMax) }
 }

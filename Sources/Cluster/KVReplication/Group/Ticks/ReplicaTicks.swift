@@ -25,7 +25,7 @@ struct ReplicaTicks {
         return missing
     }
 
-    /// Drops the `passed` ticks of the current batch, through which the replica has slept.
+    /// Marks the `passed` ticks of the current batch as delivered, because the replica slept through them.
     mutating func skip(to passed: Int) { ahead = passed }
 
     /// Ends a batch of `count` ticks; returns how many of them the Raft core has not received yet.
