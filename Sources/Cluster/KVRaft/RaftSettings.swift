@@ -28,7 +28,8 @@ package struct RaftSettings: Sendable {
     ///
     /// It is counted from when the leader sent the heartbeats that a quorum confirmed. The lease must end before any
     /// follower's `electionTicks` have passed, despite clock drift; see `leaseNanoseconds(ticks:of:)`. Requires
-    /// `isLeaseEnabled` and `checksQuorum`. Followers with a shorter setting do not count toward a lease.
+    /// `isLeaseEnabled` and `checksQuorum`. A follower whose `leaseNanoseconds` is shorter than the leader's does not
+    /// count toward a lease.
     package var leaseNanoseconds: UInt64 = 0
     /// Whether a new commit index waits for the next append or tick instead of being sent immediately.
     ///

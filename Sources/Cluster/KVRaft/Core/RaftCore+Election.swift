@@ -125,7 +125,8 @@ extension RaftCore {
     /// The commit index and its term, which are sent with election messages.
     ///
     /// A configuration takes effect when it is applied, so a voter that missed a commit may campaign with an outdated
-    /// configuration. Without this hint it might never win, because the removed voters may be gone or have longer logs.
+    /// configuration. Unless it learns of the commit this way, it might never win, because the removed voters that it
+    /// asks may be gone or have longer logs.
     private var knownCommit: Message.KnownCommit { .init(index: log.commit, term: log.term(at: log.commit) ?? 0) }
 
     /// Adopts the commit index of an election message if this log has the same term at that index.

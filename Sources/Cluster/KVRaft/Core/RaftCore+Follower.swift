@@ -33,7 +33,8 @@ extension RaftCore {
             if first <= log.lastIndex { log.truncateSuffix(from: first) }
             for entry in append.entries[new...] { log.append(entry) }
         }
-        // Commit no further than this append reaches: later entries may come from an older leader.
+        // Do not commit past the last entry of this append, because later entries in this log may come from an older
+        // leader.
         let confirmed = previous + LogIndex(append.entries.count)
         log.commit(through: min(append.commit, confirmed))
         acknowledge(through: confirmed, to: leader)

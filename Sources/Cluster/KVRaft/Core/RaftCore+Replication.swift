@@ -62,7 +62,7 @@ extension RaftCore {
         }
     }
 
-    /// Makes a leader tell its commit index with the next effects, instead of at the next tick.
+    /// Makes a leader send its commit index with the next batch of effects, instead of at the next tick.
     package mutating func announceCommit() { if role == .leader { isCommitDue = true } }
 
     /// Whether a message may now be sent just to announce the commit index.

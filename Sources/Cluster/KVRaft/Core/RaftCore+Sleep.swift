@@ -1,10 +1,10 @@
 import KVBase
 
-// A host may withhold ticks from an idle replica. That is always safe: it only delays heartbeats and elections, and
-// prolongs the promise not to vote. Leases go by the host's clock, and so expire as usual.
+// A host may withhold ticks from an idle replica. This is always safe: it only delays heartbeats and elections, and
+// prolongs a follower's promise not to vote. Leases are measured by the host's clock, so they expire as usual.
 
 extension RaftCore {
-    /// Whether the whole log is applied, and ticks serve only to detect failures.
+    /// Whether the whole log is applied and nothing is pending, so that ticks are needed only to detect failures.
     package var isSettled: Bool {
         guard log.applied == log.lastIndex, !tracker.configuration.isJoint, !isRebuilding else { return false }
         return role == .leader ? isAtRest : leader != nil && forwardedReads.count == 0
@@ -20,9 +20,10 @@ extension RaftCore {
         for position in tracker.replicas.indices { tracker[position].isRecentlyActive = true }
     }
 
-    /// A leader's heartbeats, or a follower's response to one, which the host may send at any time.
+    /// Messages that show that this replica is alive: a leader's heartbeats, or a follower's heartbeat response.
     ///
-    /// They belong to no read round, and so confirm no read and no lease.
+    /// The host may send them at any time. They belong to no read round, so they neither confirm reads nor renew a
+    /// lease.
     package var signsOfLife: [Message] {
         guard let leader, term == durableTerm else { return [] }
         guard role == .leader else {

@@ -35,8 +35,8 @@ extension RaftCore {
 
     /// Sends a follower the Raft message which announces that a snapshot's data has been delivered.
     ///
-    /// The leader repeats the message with its heartbeats until the follower answers. If the follower is rebuilding,
-    /// the follower repeats its own request instead.
+    /// The leader repeats the message with its heartbeats until the follower answers. During a rebuild, the leader does
+    /// not repeat it; the follower repeats its request for a snapshot instead.
     package mutating func snapshotDelivered(
         to peer: ReplicaID,
         index: LogIndex,

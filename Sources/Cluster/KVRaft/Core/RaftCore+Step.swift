@@ -122,8 +122,8 @@ extension RaftCore {
         case .follower:
             electionElapsed = 0
             lostLeader = false
-            // Each term has at most one leader, so this condition holds only if no leader was known yet. No reads can
-            // have been forwarded in that case, so none must be failed.
+            // Each term has at most one leader, so the leader changes here only if none was known. Without a known
+            // leader, no reads were forwarded, so there are no forwarded reads to fail.
             if leader != sender {
                 leader = sender
                 trace(.becameFollower(term: term, leader: sender))
@@ -168,7 +168,7 @@ extension RaftCore {
     /// The number of ticks until the next timer may fire; at least 1.
     ///
     /// An idle host may deliver that many ticks together. For the election and quorum timers, the result is one tick
-    /// too low on purpose. A process that was paused then reads its sockets before those timers fire.
+    /// too low on purpose. If the process was paused, this lets it read its sockets before those timers fire.
     package var ticksUntilDue: Int {
         guard !lostLeader, forwardedReads.count == 0, !leaderReads.awaitsQuickest else { return 1 }
         if role == .leader {

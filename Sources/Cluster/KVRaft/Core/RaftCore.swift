@@ -11,8 +11,8 @@ package import KVBase
 /// - *Replication* (RaftCore+Leader, +Replication, +Follower): pipelined appends, with a window for each follower.
 ///   Refusals carry a term, so one probe skips a whole term. Followers write in parallel with the leader, which counts
 ///   itself only once its write is durable.
-/// - *Commit*: replicas are counted only for entries of the current term. A follower commits no further than the latest
-///   append reaches.
+/// - *Commit*: replicas are counted only for entries of the current term. A follower never commits past the last entry
+///   of the latest append.
 /// - *Reads* (RaftCore+Reads): the commit index is confirmed by a round of heartbeats that many reads share.
 /// - *Membership* (RaftCore+Membership): joint consensus with learners, one change at a time, effective when applied.
 /// - *Snapshots* (RaftCore+Snapshot): the core tracks their position in the log; the host transfers the data.

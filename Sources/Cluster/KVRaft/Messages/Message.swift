@@ -130,7 +130,7 @@ extension Message {
         ///
         /// Writes that remove data are still accepted.
         package var refusesWrites = false
-        /// Whether the leader offers to let the idle group sleep.
+        /// Whether the leader proposes that the idle group go to sleep.
         package var offersSleep = false
         /// The encoded list of replicas that cannot take over leadership, because they lag or do not respond.
         package var standings: [UInt8] = []
@@ -147,7 +147,7 @@ extension Message {
 
         package var state = StateDigest()
         package var isDiskFull = false
-        /// Whether the follower suspends its election timer, as the leader has offered.
+        /// Whether the follower accepts the leader's offer to sleep, and so will suspend its election timer.
         package var acceptsSleep = false
     }
 }

@@ -31,8 +31,8 @@ package struct MessageFields: Sendable {
     package var rejectHint: UInt64
     package var context: UInt64
 
-    /// A special value of the `context` field, with which a follower that refuses an append asks for a snapshot to
-    /// rebuild its state.
+    /// A special value of the `context` field in a refused append: the follower asks for a snapshot to rebuild its
+    /// state.
     fileprivate static let rebuildMark: UInt64 = 1
 
     package init(

@@ -45,8 +45,7 @@ struct Progress: Sendable {
     var sentCommit: LogIndex = 0
     /// The latest read round that the replica confirmed in this term.
     var confirmedRead: UInt64 = 0
-    /// Like `confirmedRead`, but counts only responses in which the replica promises to grant no votes until the
-    /// leader's lease ends.
+    /// Like `confirmedRead`, but counts only responses that promise not to vote until the leader's lease ends.
     var promisedRead: UInt64 = 0
     /// Whether the replica asked for a snapshot to replace its applied state, although its log is intact.
     var isRebuilding = false

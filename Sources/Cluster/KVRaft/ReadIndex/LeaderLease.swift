@@ -5,8 +5,8 @@
 ///
 /// - One round is in flight at a time. Resending does not move its start.
 /// - A configuration change invalidates earlier rounds, because the quorum differs.
-/// - A leadership transfer ends leases for the rest of the term: its target gets votes despite the promises, and may
-///   receive the order to campaign late.
+/// - A leadership transfer ends leases for the rest of the term: its target gets votes despite the promises, and the
+///   `timeoutNow` message may reach the target much later.
 struct LeaderLease: Sendable {
     /// When the newest confirmed round was sent, in nanoseconds on the leader's clock.
     private(set) var start: UInt64?
