@@ -1,6 +1,6 @@
 package import KVBase
 
-/// A member's answer to a node that wants to join. docs/formats/join.md
+/// A member's answer to a node that wants to join (docs/formats/join.md).
 ///
 ///     u8 version 1 · u64 cluster high · u64 cluster low · varint shards · u8 state · text
 ///     varint members × (varint node · text address · u8 has incarnation [· u64 incarnation])

@@ -116,7 +116,7 @@ package struct SnapshotProgress: Sendable, Equatable {
     package var group: GroupID
     package var transfer: UInt64
     package var state: State
-    /// How many chunks arrived.
+    /// The number of chunks that have arrived in order.
     package var chunks: UInt64
     /// Why the snapshot was refused.
     package var reason: String

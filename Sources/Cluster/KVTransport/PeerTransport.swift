@@ -103,7 +103,7 @@ package struct PeerHello: Sendable, Equatable {
     }
 }
 
-/// Whether a peer may talk to us.
+/// The decision on whether a peer may connect to this node.
 package enum PeerVerdict: Sendable, Equatable {
     case admitted
     /// The peer is refused; the string gives the reason and the remedy.
