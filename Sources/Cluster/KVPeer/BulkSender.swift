@@ -11,9 +11,10 @@ final class BulkSender: @unchecked Sendable {
     private let settings: PeerSettings
     private let dial: (BulkSender) -> PeerConnection?
     var bytesPerSecond: Int
-    /// Each message with the rate at which it was queued.
+    /// The queued messages, each with the rate limit that applied when it was queued.
     ///
-    /// A chunk's size suits that rate. At a much lower one, its sender would take it for lost and send it again.
+    /// A chunk's size was chosen for that rate. At a much lower rate, the chunk would take so long that the snapshot
+    /// sender would consider it lost and resend it.
     private var queue: [(message: PeerMessage, bytesPerSecond: Int)] = []
     private var queueHead = 0
     private var queuedBytes = 0
@@ -44,7 +45,7 @@ final class BulkSender: @unchecked Sendable {
         return true
     }
 
-    /// Resumes sending.
+    /// Resumes sending once the connection's handshake is complete.
     func connectionIsReady() { pump() }
 
     /// Drops the connection and the queue; snapshot senders resend the chunks that were not acknowledged.

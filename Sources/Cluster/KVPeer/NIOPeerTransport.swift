@@ -458,7 +458,7 @@ extension NIOPeerTransport: PeerConnectionOwner {
             takeDown(link, closure)
         } else if connection === link.dialing {
             link.dialing = nil
-            // A refusal shows that the address is right, so do not switch to another.
+            // A refusal shows that the address reaches a node, so do not switch to another address.
             if !closure.isRefusal { link.attemptFailed() }
             if link.lastProblem != closure.reason {
                 logger.log(

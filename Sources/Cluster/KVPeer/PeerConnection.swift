@@ -372,7 +372,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         decoder.readsMessages = role == .accepting
         handshakeTimer?.cancel()
         owner?.connectionIsReady(self)
-        // Ping immediately, so that clocks are compared before the peer can become a leader.
+        // Ping immediately, so that the two nodes' clocks are compared before the peer can become a leader.
         if case .dialing = role, stage == .ready { write(.ping(at: .now())) }
     }
 
