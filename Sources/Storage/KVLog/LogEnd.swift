@@ -3,9 +3,9 @@ package import KVEnvironment
 
 /// The log's record count at its last clean close, stored in a file next to the segments.
 ///
-/// Each segment records the length of the previous segment. Nothing follows the last segment, so only this file can
-/// reveal that the last segment was lost. If the log grows again, the count remains a valid lower bound, but does not
-/// cover the new records.
+/// Each segment records the length of the previous segment. The last segment has no successor, so only this file can
+/// reveal that it was lost. If the log grows again, the count remains a valid lower bound, but does not cover the new
+/// records.
 package enum LogEnd: Equatable, Sendable {
     /// The log was never closed, or was closed by an older release.
     case unknown

@@ -4,8 +4,8 @@ package import KVEnvironment
 /// Reads the records of one file in order, and classifies the file's end.
 ///
 /// 1. `next` reads chunks until a record is complete. A single-chunk record is returned without copying.
-/// 2. At the first invalid chunk, it scans the rest of the file. A later chunk that claims this position as durable
-/// proves corruption. Other non-zero bytes mean a torn tail, and only zeros mean a clean end.
+/// 2. At the first invalid chunk, it scans the rest of the file. If a later chunk records this position as durable, the
+///    file is corrupt. Other non-zero bytes mean a torn tail, and only zeros mean a clean end.
 /// 3. If the successor's header gives a `limit`, all bytes before it must be valid, and none after it are read.
 ///
 /// No input can make it trap or hang. Not thread-safe.

@@ -41,7 +41,7 @@ package final class LogWriter {
     /// Direct I/O is turned off when this count reaches `longBatchesMax`.
     private var longBatches = 0
     private static let longBatchesMax = 16
-    /// The size from which a batch counts as long.
+    /// A batch of at least this size counts as long.
     ///
     /// If the average sync covers at least this many bytes, the next segment uses buffered I/O and is not zero-filled.
     private static let longBatchBytes: UInt64 = 32 * 1024
