@@ -12,10 +12,10 @@ package struct HistoryMark: Equatable, Sendable {
     package var trimmedBytes: UInt64 = 0
     /// A lower bound on the timestamps of the retained changes; 0 if there are none.
     package var oldestTime: UInt64 = 0
-    /// How many slots the shard had when the history began; 0 if the shard has not been split since.
+    /// The shard's number of slots before its first split since the history began; 0 if there was no such split.
     ///
-    /// Inherited rows hold the changes of all those slots. Later rows are weighted to match, so the byte counts of this
-    /// mark always stand for a shard of this size.
+    /// History rows from before the split hold the changes of all those slots. The sizes of later rows are scaled up to
+    /// match, so this mark's byte counts always refer to a shard with `countedSlots` slots.
     package var countedSlots: UInt16 = 0
 
     package init(generation: UInt64 = 0, start: UInt64 = 0) { (self.generation, self.start) = (generation, start) }

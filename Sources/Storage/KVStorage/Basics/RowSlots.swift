@@ -9,11 +9,12 @@ package struct RowSlots: Sendable {
     private let lastPrefix: UInt8
     private let read: Reader
 
-    /// Creates a rule.
+    /// Creates a rule that finds a row's slot from the first byte of its key.
     ///
-    /// A key that begins with one of `orderedPrefixes` continues with its slot, as a big-endian u16. `read` is asked
-    /// about the keys below those prefixes. The keys above them have no slot, except those with `lastPrefix`, which all
-    /// continue with the same slot.
+    /// - If the byte is in `orderedPrefixes`, the slot follows it as a big-endian u16.
+    /// - If the byte is below that range, `read` finds the slot.
+    /// - If the byte is `lastPrefix`, the slot follows it too, and is the same for all such keys.
+    /// - Any other key has no slot.
     package init(orderedPrefixes: Range<UInt8>, lastPrefix: UInt8, read: Reader) {
         self.lastPrefix = lastPrefix
         self.orderedPrefixes = orderedPrefixes
@@ -26,13 +27,13 @@ package struct RowSlots: Sendable {
         return slot < 0 ? nil : slot
     }
 
-    /// Whether a key between these two may have a slot outside `slots`.
+    /// Whether any key from `smallest` through `largest` may have a slot outside `slots`.
     func mayLeave(_ slots: Range<Int>, from smallest: [UInt8], through largest: [UInt8]) -> Bool {
         guard smallest.first ?? 0 >= orderedPrefixes.upperBound, largest.first ?? 0 <= lastPrefix else { return true }
         return largest.withUnsafeBytes { slot(of: $0) }.map { !slots.contains($0) } ?? false
     }
 
-    /// Whether this key and all later ones belong to a single slot.
+    /// Whether this key sorts at or after `lastPrefix`, so that it and all later keys belong to a single slot.
     func isInLastPrefix(_ key: [UInt8]) -> Bool { key.first ?? 0 >= lastPrefix }
 
     fileprivate func isOrdered(_ prefix: UInt8) -> Bool { orderedPrefixes.contains(prefix) || prefix == lastPrefix }
@@ -49,7 +50,7 @@ struct ForeignRows: Sendable {
     private let rule: RowSlots
     private let slots: Range<Int>
 
-    /// Nil if no row can be foreign.
+    /// Creates a test for the rows outside `slots`; nil if no row can be foreign.
     init?(_ rule: RowSlots?, outside slots: Range<Int>?) {
         guard let slots, let rule else { return nil }
         (self.rule, self.slots) = (rule, slots)
@@ -60,7 +61,9 @@ struct ForeignRows: Sendable {
         return slot >= 0 && !slots.contains(slot)
     }
 
-    /// The range of keys around a foreign key that are all foreign; nil if such keys are not ordered by slot.
+    /// Returns a range around the given foreign key that holds only foreign keys, so that a scan can skip it.
+    ///
+    /// The result is nil if keys with this prefix are not ordered by slot.
     func run(around key: ByteView) -> (start: [UInt8], end: [UInt8])? {
         let prefix = key.buffer[0]
         guard rule.isOrdered(prefix) else { return nil }

@@ -21,7 +21,9 @@ package struct TabletMark: Equatable, Sendable {
     package var history = HistoryMark()
     /// The shard's slots; nil if the shard still has the range that it got when the cluster was created.
     package var slots: Range<Int>?
-    /// The size of the initial range from which `slots` was cut, for estimating sizes; 0 if unknown or never split.
+    /// The number of slots that the shard had before any split; 0 if unknown or if it was never split.
+    ///
+    /// It is used only to estimate sizes.
     package var initialSlotCount: UInt16 = 0
 
     package struct Flags: OptionSet, Sendable {

@@ -1,7 +1,8 @@
 /// Decides which versions of a key a flush or compaction may drop; pure, and independent of time.
 ///
-/// Snapshots divide the sequences into stripes. Within a stripe, only the newest version is visible to any reader. A
-/// deletion can be dropped only if every reader sees it and no level below the output can hold the key.
+/// The live snapshots divide the sequence numbers into intervals (stripes). Of a key's versions within one stripe,
+/// readers can see only the newest. A deletion can be dropped only if every reader sees it and no level below the
+/// output can hold the key.
 struct DropRules {
     /// The sequences of live snapshots, ascending.
     let snapshots: [UInt64]

@@ -1,6 +1,7 @@
-/// The tables of a version that may hold foreign rows, because they were written for more slots than the tablet has.
+/// The tables that may hold foreign rows (see `RowSlots`), because they were written before a split.
 ///
-/// A tablet's range only shrinks, so comparing the numbers of slots is enough.
+/// Each table records the number of slots whose rows it keeps. A tablet's range of slots only shrinks, so comparing
+/// that count with the current count is enough.
 struct ForeignTables {
     private let tables: [(level: Int, file: SSTableFile)]
     private let slotCount: Int
@@ -24,10 +25,11 @@ struct ForeignTables {
         }
     }
 
-    /// Plans to rewrite one table in its level; nil if there is no table that `fits` on the disk.
+    /// Plans to rewrite one table within its level; nil if no table `fits` on the disk.
     ///
-    /// Tables that the other half has already replaced come first, because rewriting them frees their files. Deep
-    /// levels come next, because ordinary compactions soon rewrite the upper ones.
+    /// Tables that are no longer shared with the split's other half come first, because rewriting them frees their
+    /// files. After that, deeper levels come first, because ordinary compactions will soon rewrite the upper levels
+    /// anyway.
     func plan(fits: (SSTableFile) -> Bool) -> CompactionPlan? {
         let table = tables.last { !$0.file.isShared && fits($0.file) } ?? tables.last { fits($0.file) }
         return table.map { CompactionPlan(inPlace: $0.file, level: $0.level) }

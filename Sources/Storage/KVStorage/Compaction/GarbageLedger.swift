@@ -20,8 +20,9 @@ struct GarbageLedger: Sendable {
     private static let deletionsMin: UInt64 = 512
     /// A purge starts at the latest when scans have skipped this many tombstones.
     ///
-    /// If the tablet has fewer entries than this, its entry count is the threshold instead. The cap is safe because a
-    /// purge rarely affects more entries than this, and costs only about as much as scanning them a few times.
+    /// If the tablet has fewer entries than this, its entry count is the threshold instead. A larger tablet needs no
+    /// higher threshold, because a purge rarely affects more entries than this. The purge then costs only about as much
+    /// as scanning those entries a few times.
     private static let purgedEntriesMax: UInt64 = 4 << 20
 
     /// The sampling results for each table, keyed by table number.

@@ -20,11 +20,11 @@ struct SSTableWriting {
     ///
     /// The other inputs are read only to find out which entries are obsolete.
     var lastRunOnly: RangeTombstoneSet?
-    /// For how many slots the outputs are written; nil for the shard's initial range.
+    /// The number of slots whose rows the new tables keep; nil for the shard's range before any split.
     var slotCount: Int?
-    /// The rows to leave out; nil if the inputs have none outside those slots.
+    /// Recognizes the foreign rows, which are left out; nil if the inputs have no foreign rows.
     var foreign: ForeignRows?
-    /// Nil to write at full speed.
+    /// Throttles the writing; nil to write at full speed.
     var pace: WorkPace?
     /// An optional pool whose idle threads help to compress blocks.
     var helpers: (any WorkerPool)?

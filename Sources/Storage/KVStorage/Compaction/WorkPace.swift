@@ -3,7 +3,7 @@ import KVEnvironment
 /// Spreads one background job over time, because a burst of table writes would delay the log's syncs.
 final class WorkPace {
     static let stepBytes = OutputFile.pieceBytes
-    /// Bounds how long more urgent work waits for a rest to end.
+    /// The longest single pause, which limits how long more urgent work can be kept waiting.
     private static let restNanosecondsMax: UInt64 = 40_000_000
 
     private let timeShare: UInt64
@@ -13,12 +13,14 @@ final class WorkPace {
     private var restedNanoseconds: UInt64 = 0
     private var bytesSinceRest = 0
 
-    /// The job works for one part in `timeShare` of the time, unless `rest` returns early.
+    /// Creates a pace at which the job works for `1 / timeShare` of the time.
+    ///
+    /// The job pauses by calling `rest`. If `rest` returns early, the job gets a larger share.
     init(timeShare: UInt64, _ clock: any Clock, rest: @escaping (_ nanoseconds: UInt64) -> Void) {
         (self.timeShare, self.clock, self.rest, start) = (timeShare, clock, rest, clock.monotonicNanoseconds)
     }
 
-    /// The monotonic time that the job would have taken so far without rests.
+    /// The interval of monotonic time that the job would have covered so far if it had never paused.
     var work: Range<UInt64> { start..<max(start, clock.monotonicNanoseconds - restedNanoseconds) }
 
     func wrote(bytes: Int) {

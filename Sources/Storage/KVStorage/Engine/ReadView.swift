@@ -20,7 +20,7 @@ final class ReadView: Sendable {
 package final class Snapshot: Sendable {
     /// The highest sequence number that is visible to this snapshot.
     package let sequence: UInt64
-    /// The slots of the tablet's mark when the snapshot was taken; a later split hides nothing from the snapshot.
+    /// The tablet's range of slots when the snapshot was taken; a later split hides no rows from the snapshot.
     package let slots: Range<Int>?
     private let registry: SnapshotRegistry
 
@@ -38,9 +38,11 @@ final class SnapshotRegistry: Sendable {
     private struct State {
         var counts: [UInt64: Int] = [:]
         var slots: Range<Int>?
-        /// How many live snapshots are older than the last split, which takes no sequence number of its own.
+        /// The number of live snapshots that were taken before the last split.
+        ///
+        /// They are counted separately because a split has no sequence number to compare them with.
         var widerCount = 0
-        /// Includes the slots of all those snapshots.
+        /// A range that includes the slots of all snapshots counted in `widerCount`.
         var widerSlots: Range<Int>?
     }
 
@@ -78,7 +80,7 @@ final class SnapshotRegistry: Sendable {
     /// The slots that a new snapshot would see.
     var slots: Range<Int>? { state.withLock { $0.slots } }
 
-    /// Includes the slots that any live or future snapshot sees; nil for all.
+    /// A range that includes every slot that a live or future snapshot can see; nil for all slots.
     var widestSlots: Range<Int>? { state.withLock { $0.widerCount > 0 ? $0.widerSlots : $0.slots } }
 
     /// The sequence of the oldest live snapshot, if any.

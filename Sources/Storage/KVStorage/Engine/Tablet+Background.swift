@@ -182,7 +182,8 @@ extension Tablet {
     func removeObsoleteFiles() {
         let obsolete = environment.obsolete.takeAll()
         if obsolete.isEmpty { return }
-        // A table that another tablet still links holds no space for the reserve, and its blocks are still in use.
+        // Find the tables that no other tablet has a hard link to. A table that is still linked cannot hold space for
+        // the reserve, and its cached blocks are still in use.
         let unused = Set(obsolete.map(\.uid).filter { options.shared.tableCache.links.count(of: $0) == 0 })
         for file in obsolete {
             let path = environment.directory + "/" + SSTableFormat.name(file.number)

@@ -29,8 +29,8 @@ extension Tablet {
     /// once everything is durable.
     ///
     /// Call it in the same loop turn as `sealForCheckpoint`, or later flushes may be included. Pass `mark` if the new
-    /// tablet will follow a different log, or have fewer slots. A group waits for such a checkpoint, so it does not
-    /// queue behind compactions.
+    /// tablet will follow a different log, or have fewer slots. In that case a group is waiting for the checkpoint, so
+    /// the work runs on `urgentWorkers` instead of queuing behind compactions.
     package func checkpoint(
         _ ticket: CheckpointTicket,
         into directory: String,

@@ -2,8 +2,9 @@ import KVBase
 import KVEnvironment
 import Synchronization
 
-// A split only narrows the mark's range of slots. Iterators hide the foreign rows from then on, and compactions drop
-// them. *Cleaning* rewrites the tables that no compaction touches. See docs/design/core.md.
+// A split only narrows the range of slots in the tablet's mark. Rows outside that range are called *foreign*. Iterators
+// hide them from then on, and compactions drop them. *Cleaning* removes the remaining foreign rows, by rewriting the
+// tables that no compaction touches. See docs/design/core.md.
 
 /// The state of a tablet's splits; part of `BackgroundState`.
 struct CleaningState: Sendable {
@@ -11,15 +12,15 @@ struct CleaningState: Sendable {
         case notHeld
         /// The tablet may clean a table, after one ordinary compaction if any is due.
         case granted
-        /// That compaction has started, so cleaning is next.
+        /// The one ordinary compaction that `granted` allows has started, so cleaning is next.
         case next
         case running
     }
 
-    /// The fields of the newest mark, which may not be durable yet.
+    /// `slots` and `initialSlotCount` are copied from the newest mark, which may not be durable yet.
     var slots: Range<Int>?
     var initialSlotCount = 0
-    /// Rows after this sequence number were written for `slots`.
+    /// The sequence number at the last split; rows with a higher number belong to `slots`.
     var narrowedSequence: UInt64 = 0
     var turn = Turn.notHeld
 
@@ -31,14 +32,14 @@ struct CleaningState: Sendable {
 }
 
 extension Tablet {
-    /// The estimated size of the foreign rows that splits have left; 0 exactly if the tablet is clean.
+    /// The estimated size of the foreign rows left by splits; 0 if and only if the tablet is clean.
     ///
     /// Thread-safe.
     package var foreignBytes: UInt64 { background.withLock { foreignBytes($0) } }
 
-    /// An upper bound for the size of the rows under `RowSlots.lastPrefix`, which no split divides; thread-safe.
+    /// An upper bound on the size of the rows under `RowSlots.lastPrefix`, which share one slot and so cannot be split.
     ///
-    /// The active memtable counts in full, and so does a table that also has other rows.
+    /// The bound includes the whole active memtable, and the whole of each table that holds any such row. Thread-safe.
     package var indivisibleBytes: UInt64 {
         let tables = background.withLock { $0.version }.allFiles.lazy.map { $0.file.metadata }
         return tables.reduce(UInt64(activeBytes.load(ordering: .relaxed))) {
@@ -66,16 +67,16 @@ extension Tablet {
         background.withLock { $0.cleaning.follow(mark, after: sequence) }
     }
 
-    /// Whether only the active memtable records the last split, so that cleaning waits for its flush.
+    /// Whether the last split is recorded only in the active memtable, which must be flushed before cleaning can start.
     var hasUnsealedSplit: Bool {
         guard let slots = active.mark.slots else { return false }
         return background.withLock { ($0.sealed.last?.mark ?? $0.durableMark).slots != slots }
     }
 
-    /// The slots whose rows a new table must keep; nil for all.
+    /// The slots whose rows a new table must keep; nil for all slots.
     ///
-    /// `mark` must be durable no later than the table. After a crash, the log would otherwise be replayed on a tablet
-    /// that lacks some of its rows.
+    /// `mark` must become durable no later than the table. Otherwise, a crash could restore a mark from before the
+    /// split. The log would then be replayed on a tablet that has already dropped some of the rows.
     func slotsToKeep(under mark: TabletMark) -> Range<Int>? {
         guard let slots = mark.slots, options.slots != nil else { return nil }
         if options.plantedBugs.contains(.cleansUnderSnapshot) { return slots }
@@ -84,7 +85,7 @@ extension Tablet {
 
     // MARK: Choosing a table
 
-    /// Nil if the tablet is clean, or must still keep its foreign rows.
+    /// The tables that need cleaning; nil if the tablet is clean, or must still keep its foreign rows.
     private func tablesToClean(_ state: borrowing BackgroundState) -> ForeignTables? {
         guard let slots = slotsToKeep(under: state.durableMark), slots == state.cleaning.slots,
             let rule = options.slots, !state.isClosing, state.state.isPassing, !isDiscardable(state.durableMark)
@@ -96,7 +97,8 @@ extension Tablet {
     private func hasRoomToClean(_ file: SSTableFile) -> Bool {
         guard let rules = options.shared.reserve?.rules else { return true }
         let (bytes, isFull) = (file.metadata.size, options.shared.isRoomWanted)
-        // Rewriting a shared table takes space until the other half follows, so stay well clear of a full disk.
+        // Rewriting a shared table takes extra space until the split's other half has rewritten it too. Do this only if
+        // the disk has plenty of room.
         if file.isShared { return !isFull && bytes + rules.leastBytes <= rules.bytesForCompaction }
         return bytes <= (isFull ? rules.bytesForReclaiming : rules.bytesForCompaction)
     }
@@ -107,7 +109,7 @@ extension Tablet {
 
     // MARK: Taking turns
 
-    /// Asks for a turn if a table can be cleaned, and otherwise returns any unused turn.
+    /// Queues the tablet for a cleaning turn if a table can be cleaned; otherwise gives up any turn that it holds.
     func reviewCleaning() {
         let (isWanted, isReturned) = background.withLock { state in
             if options.compactsAutomatically, planCleaning(state) != nil { return (true, false) }
@@ -132,7 +134,7 @@ extension Tablet {
         }
     }
 
-    /// Uses the tablet's turn in place of a compaction; returns false if the compaction should run instead.
+    /// Cleans one table if it is this tablet's turn; returns false if an ordinary compaction should run instead.
     func cleanTable() -> Bool {
         let work = background.withLock { state -> (CompactionPlan?, Version, UInt64)? in
             guard state.cleaning.isDue else { return nil }
@@ -143,14 +145,15 @@ extension Tablet {
         }
         guard let (plan, version, job) = work else { return false }
         let pace = WorkPace(timeShare: CleaningQueue.timeShare, options.clock) { [self] nanoseconds in
-            // The tablet's next compaction has to wait for this job. Skipped rests are made up after the turn.
+            // Skip the pause if other work is waiting for this job, such as the tablet's next compaction.
+            // `CleaningQueue` makes up for skipped pauses after the turn.
             let isAwaited = background.withLock { $0.compactsAll || $0.isClosing || self.plan($0) != nil }
             if !isAwaited, !options.shared.isRoomWanted { options.workers.rest(nanoseconds: nanoseconds) }
         }
         if let plan {
             if options.shared.isRoomWanted { options.shared.reserve?.lend(plan.bytesWrittenMax) }
             carryOut(plan, version, job, pace: pace)
-            // The next turn may begin immediately, and must know how much space this one took.
+            // Measure the free space again, because the next turn may begin immediately and needs the current figure.
             lookAtDisk()
         }
         background.withLock { $0.cleaning.turn = .notHeld }

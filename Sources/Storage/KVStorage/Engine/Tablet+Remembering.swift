@@ -17,7 +17,7 @@ package struct RememberedKey: Hashable, Sendable {
 extension Tablet {
     /// Stores `value` in the block cache, which may evict it at any time; nil removes the stored value.
     package func remember(_ value: [UInt8]?, as key: RememberedKey) {
-        // A value that has shrunk is copied, because the cache counts only a little spare room.
+        // Copy a value that has much unused capacity, because the cache's accounting allows for only a little.
         let tight = value.map { $0.capacity > $0.count * 3 / 2 + 256 ? $0.withUnsafeBytes { Array($0) } : $0 }
         options.shared.blockCache.set(blockKey(key), to: tight.map(CachedValue.remembered))
     }

@@ -1,8 +1,9 @@
 import KVEnvironment
 import Synchronization
 
-// A failed manifest edit changes nothing in memory, and deletes no table. A new MANIFEST with the state in memory is
-// therefore correct whether or not that edit reached the disk. The failed flush or compaction then runs again.
+// A failed manifest edit changes nothing in memory, and deletes no table. A new MANIFEST that is written from the
+// in-memory state is therefore correct, whether or not the failed edit reached the disk. The failed flush or compaction
+// then runs again.
 
 extension Tablet {
     /// If the tablet is read-only, tries to write a new MANIFEST on a worker, and then accepts writes again.
@@ -38,7 +39,9 @@ extension Tablet {
         }
     }
 
-    /// Keeps failed attempts from filling the directory; the next open removes any file that remains.
+    /// Removes the MANIFEST of a failed attempt, unless CURRENT may point to it.
+    ///
+    /// This keeps repeated failures from filling the directory. The next open removes any file that remains.
     private func removeManifest(unlessCurrent number: UInt64) {
         guard let current = try? options.fileSystem.readAll(options.directory + "/" + ManifestStore.currentName),
             CurrentFile.decode(current) ?? number != number

@@ -230,7 +230,7 @@ extension Tablet {
         if let now { completion(now) }
     }
 
-    /// Nil if a worker has just resumed the tablet.
+    /// The reason why the tablet refuses writes; nil if a worker has just resumed the tablet.
     private func refusal() -> StorageError? {
         background.withLock { state in
             if state.isClosing { return .closed }

@@ -40,7 +40,7 @@ package struct TabletStatistics: Sendable, Equatable {
     package var sealedMemtables: Int
     /// Bytes in the active memtable.
     package var activeMemtableBytes: Int
-    /// The estimated size of the rows that splits have left, and that cleaning has yet to remove.
+    /// The estimated size of the other halves' rows that splits have left behind, and that are not removed yet.
     package var foreignBytes: UInt64
 
     /// The estimated size of the shard's own rows, in tables and in the active memtable.
@@ -56,7 +56,7 @@ extension Tablet {
     /// Any thread may read this property.
     package var statistics: TabletStatistics {
         let (version, sealed, foreign) = background.withLock { ($0.version, $0.sealed.count, foreignBytes($0)) }
-        // Key paths would be interpreted at run time here, for every tablet of an idle node.
+        // Avoid key paths here. They would be interpreted at run time, for every tablet, even on an idle node.
         return TabletStatistics(
             flushes: counters.flushes.load(ordering: .relaxed),
             flushedBytes: counters.flushedBytes.load(ordering: .relaxed),

@@ -11,7 +11,7 @@ package struct TabletOptions: Sendable {
     package var workers: any WorkerPool
     /// A separate pool for flushes, so that they do not queue behind long compactions; nil to use `workers`.
     package var flushWorkers: (any WorkerPool)?
-    /// A pool without long jobs, for the checkpoints that a group waits for; nil to use `workers`.
+    /// A pool that runs no long jobs, used for checkpoints that block a group; nil to use `workers`.
     package var urgentWorkers: (any WorkerPool)?
     /// An optional pool whose idle threads compress blocks during flushes, to shorten write stalls.
     package var flushHelpers: (any WorkerPool)?
@@ -38,7 +38,7 @@ package struct TabletOptions: Sendable {
     ///
     /// Tables store the index, so a tablet must never be opened with a different rule.
     package var expiry: RowExpiry?
-    /// The rule that tells which slot a row belongs to; without it, no row is foreign.
+    /// The rule that tells which slot a row belongs to; if it is nil, a split hides and drops no rows.
     package var slots: RowSlots?
     package var plantedBugs: PlantedBugs = []
     /// The number of sealed memtables at which `Tablet.pressure` reaches 1.

@@ -6,13 +6,13 @@ package struct InspectionReport: Equatable, Sendable {
     package var notes: [String] = []
     /// The mark in the manifest.
     package var mark = TabletMark()
-    /// Tables that were read.
+    /// The number of tables that were read.
     package var tableCount = 0
-    /// Data blocks that were read.
+    /// The number of data blocks that were read.
     package var blockCount = 0
-    /// Entries that were read.
+    /// The number of entries that were read.
     package var entryCount: UInt64 = 0
-    /// Bytes of the files that were read.
+    /// The total size of the files that were read.
     package var byteCount: UInt64 = 0
     /// The locations of incomplete writes at the ends of files; these writes were never acknowledged.
     package var tornTails: [String] = []

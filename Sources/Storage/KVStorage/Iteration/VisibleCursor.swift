@@ -167,11 +167,12 @@ final class VisibleCursor {
         isValid = false
     }
 
-    /// If the merge is at a foreign entry, moves it on in the current direction and returns true.
+    /// If the merge is at a foreign entry (see `RowSlots`), advances it in the current direction and returns true.
     @inline(never)
     private func skip(_ foreign: ForeignRows) throws(StorageError) -> Bool {
         guard foreign.contains(merge.key) else { return false }
-        // A run can hold gigabytes of pages, which one step of the caller must not read.
+        // If possible, seek past the whole run of foreign keys. A run can hold gigabytes of collection pages, which is
+        // too much to read in one step of the iterator.
         switch (foreign.run(around: merge.key), isForward) {
         case (nil, true): try merge.next()
         case (nil, false): try merge.previous()

@@ -5,9 +5,9 @@ import Synchronization
 /// A tree search can miss the CPU cache at every level, while a bucket is one cache line.
 ///
 /// 1. A slot holds an anchor and some bits of its key's hash. A bucket's slots are filled in order, and never change.
-/// 2. Every key was offered to its bucket, so a bucket with a free slot proves that a key is absent. A full bucket
+/// 2. Every key is added if it fits, so a bucket with a free slot proves that a key is absent. A full bucket
 ///    proves nothing, and the caller searches the tree.
-/// 3. The table grows by being built anew. Readers may still use an earlier table, so all are freed together.
+/// 3. Growing builds a new table. Readers may still use an older table, so tables are freed only with the index.
 ///
 /// One writer adds anchors, and any thread may probe.
 ///
@@ -15,7 +15,7 @@ import Synchronization
 struct AnchorIndex: ~Copyable {
     typealias Slot = UnsafeMutablePointer<Atomic<UInt32>>
 
-    /// The bucket of one key; valid as long as the index.
+    /// The bucket for one key; it stays valid as long as the index exists.
     struct Probe {
         let bucket: Slot
         fileprivate let fingerprint: UInt32
@@ -25,7 +25,7 @@ struct AnchorIndex: ~Copyable {
         @inline(__always)
         var guess: UInt32 { first { _ in true } ?? 0 }
 
-        /// The key's anchor; 0 if the key is absent, and nil if only the tree can tell.
+        /// The key's anchor; 0 if the key is absent, and nil if the bucket is full and the caller must search the tree.
         @inline(__always)
         func anchor(of key: ByteView, in list: KeyList) -> UInt32? { first { compareBytes(list.key($0), key) == 0 } }
 
@@ -58,13 +58,13 @@ struct AnchorIndex: ~Copyable {
 
     private static var bucketSlots: Int { 8 }
     private static var bucketBytes: Int { bucketSlots * MemoryLayout<UInt32>.size }
-    /// Anchors are multiples of four.
+    /// The low bits of an anchor that a slot omits; they are always zero, because anchors are multiples of four.
     private static var alignmentBits: UInt32 { 2 }
-    /// With fewer keys, the tree is shallow and stays in the CPU cache.
+    /// No table is built for fewer keys than this, because the tree is then shallow and stays in the CPU cache.
     private static var keysMin: Int { 256 }
-    /// At this average, one bucket in eight is full.
+    /// The average number of keys per bucket at which the table grows; one bucket in eight is then full.
     private static var bucketKeysMax: Int { 5 }
-    /// A table takes at most an eighth of the arena's size.
+    /// Limits a table to an eighth of the arena's size.
     private static var arenaBytesPerBucketMin: Int { 8 * bucketBytes }
 
     private let table = Atomic<UnsafeMutablePointer<Header>?>(nil)
@@ -87,7 +87,7 @@ struct AnchorIndex: ~Copyable {
 
     var byteCount: Int { table.load(ordering: .acquiring)?.pointee.byteCount ?? 0 }
 
-    /// Nil if there is no table yet.
+    /// Returns the bucket for a key's hash; nil if no table has been built yet.
     @inline(__always)
     func probe(hash: @autoclosure () -> UInt64) -> Probe? {
         guard let table = table.load(ordering: .acquiring) else { return nil }

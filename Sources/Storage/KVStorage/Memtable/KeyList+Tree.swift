@@ -1,7 +1,7 @@
 import CMemory
 import Synchronization
 
-// A B+ tree over the anchors, which compares adjacent numbers instead of scattered keys.
+// A B+ tree over a `KeyList`'s anchors. Searches compare numbers stored in the nodes, instead of scattered keys.
 //
 // A node has up to 14 entries. Each has eight key bytes as a number, and a child: an anchor in a leaf, or a lower node
 // in a branch. A search misses the cache about once for each lower node, while a skip list misses at nearly every key.
@@ -12,7 +12,7 @@ import Synchronization
 //   n             u64  order: bits 0 … 3 count; then 14 slots of four bits, the used ones in key order (atomic)
 //   n +   8       u64 × 14  by slot: the eight key bytes after `skip`, as a big-endian number (atomic)
 //   n + 120       u32 × 14  by slot: the anchor, or the node below (atomic)
-//   n + 176       u32  skip: how many bytes all keys share that can belong here
+//   n + 176       u32  skip: the length of a prefix shared by all keys in this node's range
 //   n + 180       u32  the first key's anchor; the head in the first node of each level
 //   n + 184       u32  the anchor of the first key that belongs to the next node; 0 if there is none (writer only)
 //   n + 188       u32  level, 0 for a leaf
@@ -20,8 +20,8 @@ import Synchronization
 //
 // Readers need no lock, because the list is authoritative and the tree only suggests where to start. An entry is
 // complete before `order` publishes it. After a split, the slots of the moved half are reused, so a slow reader may see
-// a mix of old and new entries, all with valid offsets. The reader therefore checks the anchor that it reaches. If the
-// anchor is too far, it searches again; otherwise it walks the list from there.
+// a mix of old and new entries, all with valid offsets. The reader therefore checks the anchor that it reaches. If that
+// anchor is past the key, the reader searches again; otherwise it walks the list from there.
 //
 // The first and last node of a level, including the root, have unbounded key ranges. They can skip only the prefix that
 // all keys of the memtable share (`user:0000…`), whose length is `commonCount`. A key without that prefix sorts first

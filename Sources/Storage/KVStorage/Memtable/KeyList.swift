@@ -26,9 +26,9 @@ import Synchronization
 /// ```
 ///
 /// 1. A node is filled completely, then linked with a releasing store; readers load links with acquiring loads. So
-///    whoever sees a node sees its bytes.
+///    a reader that sees a node also sees its bytes.
 /// 2. Nothing is ever removed or moved; the memory is freed with its memtable. A row changes only by `RowRewriting`.
-/// 3. Order of entries: key ascending, tag descending: the newest version of a key comes first.
+/// 3. Entries are ordered by ascending key, then descending tag, so the newest version of a key comes first.
 ///
 /// A reader at an old snapshot must step over each newer version of a key.
 ///

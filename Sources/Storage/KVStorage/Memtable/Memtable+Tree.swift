@@ -241,7 +241,7 @@ extension Memtable {
         list.commonCount.pointee.store(UInt32(truncatingIfNeeded: shared), ordering: .releasing)
     }
 
-    /// Reduces the skipped prefix to at most `skip` bytes, in `node` and in its descendants at the edges of the tree.
+    /// Reduces the skipped prefix to at most `skip` bytes, in `node` and in its leftmost and rightmost descendants.
     ///
     /// Returns `node`, or its copy if it had to change.
     private func widened(_ node: UInt32, to skip: Int) -> UInt32 {

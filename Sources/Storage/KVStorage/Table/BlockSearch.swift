@@ -65,10 +65,10 @@ enum BlockSearch {
         return .absent
     }
 
-    /// Prefetches the heads of the entries up to the next restart point, if there is one, or else to the block's end.
+    /// Prefetches the entry headers up to the next restart point or, if there is none, up to the block's end.
     ///
-    /// Each head tells where the next is, so their cache misses cannot overlap unless the positions are guessed.
-    /// Neighbouring rows tend to have the same size.
+    /// An entry's position is known only after the previous header is read, so the cache misses would happen one after
+    /// another. To overlap them, this guesses the positions by assuming that neighboring entries have the same size.
     @inline(__always)
     private static func prefetchEntries(ofSize size: Int, from start: Int, to restart: Int, in layout: BlockLayout) {
         let (step, end) = (max(size, 64), restart < 0 ? layout.limit : min(restart, layout.limit))

@@ -21,7 +21,7 @@ struct SSTableMetadata: Equatable, Sendable {
     var expirySteps: Range<UInt64>?
     /// The size of the table's longest value; 0 if the size is unknown or below `longValueBytesMin`.
     var longValueBytes = 0
-    /// For how many slots the table was written; nil for the range that its shard had before any split.
+    /// The number of slots whose rows the table keeps; nil for the shard's range before any split.
     var slotCount: Int?
 
     static let longValueBytesMin = 16 << 10
@@ -33,9 +33,13 @@ struct SSTableMetadata: Equatable, Sendable {
 
 /// Writes one table file.
 ///
-/// 1. Header. 2. Data blocks as entries come, each ended at a key boundary once it is full. 3. Filter, index, range
-///    deletions, properties. 4. Footer, then one sync. The name is not durable before the caller synchronizes the
-///    directory.
+/// The file has these parts, in order:
+/// 1. The header.
+/// 2. The data blocks, written as entries arrive. A full block ends at the next key boundary.
+/// 3. The filter, the index, the range deletions and the properties.
+/// 4. The footer.
+///
+/// The file is synced once, at the end. Its name is not durable until the caller syncs the directory.
 final class SSTableBuilder {
     struct Settings {
         var number: UInt64

@@ -3,8 +3,8 @@ import Synchronization
 
 /// Remembers when and how often keys were used, in a fixed amount of memory; thread-safe.
 ///
-/// The table is approximate. A key is known only by a part of its hash, a new key replaces an old one, and concurrent
-/// updates may be lost. The table takes no memory until it is first turned on. See docs/design/eviction.md.
+/// The table is approximate. It identifies a key by only part of its hash, a new key may evict an old key, and
+/// concurrent updates may be lost. The table takes no memory until it is first turned on. See docs/design/eviction.md.
 ///
 ///     slot    u16 fingerprint · u8 frequency · u40 time, from the highest bit down; 0 if the slot is free
 ///
@@ -12,30 +12,30 @@ import Synchronization
 /// SAFETY: `memory` is mapped once, stays mapped until `deinit`, and is accessed only through atomics.
 package final class AccessTable: @unchecked Sendable {
     package struct Use: Equatable, Sendable {
-        /// The time of the last use, on the clock of `now`.
+        /// The time of the last use, in the same time base as `AccessTable.now`.
         package var time: UInt64
         /// A logarithmic count of the uses, as in Redis.
         package var frequency: UInt64
 
-        /// A key that was written at `time`, and has not been used since.
+        /// Describes a key that was written at `time`, and has not been used since.
         package init(writtenAt time: UInt64) { (self.time, frequency) = (time, AccessTable.firstFrequency) }
 
         fileprivate init(slot: UInt64) {
             (time, frequency) = (slot & AccessTable.timeMask, slot >> AccessTable.timeBits & 0xff)
         }
 
-        /// The frequency falls by one for each minute without a use.
+        /// Returns the frequency at `now`, which is lower by one for each minute since the last use.
         package func frequency(at now: UInt64) -> UInt64 { frequency - min(frequency, (now - min(now, time)) / 60_000) }
     }
 
     package static let timeBits: UInt64 = 40
-    /// The clock starts here, so that earlier times remain for keys that were written before the node started.
+    /// The clock's initial value, which leaves room for earlier times for keys written before the node started.
     private static let firstTime: UInt64 = 1 << 38
     private static let timeMask: UInt64 = (1 << timeBits) - 1
     private static let fingerprintMask: UInt64 = 0xffff << 48
-    /// New keys start above 0, so that keys which have been idle for minutes rank below them.
+    /// The frequency of a new key; it is above 0, so that keys that have been idle for minutes rank below new keys.
     private static let firstFrequency: UInt64 = 5
-    /// The slots among which a key may be; they share one cache line.
+    /// The number of slots in a bucket; a key may be in any slot of its bucket, and the slots share one cache line.
     private static let bucketSlots = 8
     private static let bucketBytes = bucketSlots * MemoryLayout<UInt64>.size
 
@@ -48,7 +48,7 @@ package final class AccessTable: @unchecked Sendable {
 
     deinit { if let memory = memory.load(ordering: .acquiring) { kv_unmap(memory, bucketCount * Self.bucketBytes) } }
 
-    /// The hash by which the table knows a key.
+    /// The hash that identifies a key in this table.
     package static func hash(of key: UnsafeRawBufferPointer) -> UInt64 { hashKey(ByteView(key)) }
 
     /// The table's time, in milliseconds.
@@ -71,10 +71,10 @@ package final class AccessTable: @unchecked Sendable {
         if watchesReads.load(ordering: .relaxed) { note(Self.hash(of: key), isRead: true) }
     }
 
-    /// Counts a write as a use, unless it is the first thing that the table learns about the key.
+    /// Records a write; it raises the key's frequency only if the key is already in the table.
     package func noteWrite(of hash: UInt64) { note(hash, isRead: false) }
 
-    /// Nil if the key was not used, or has been forgotten.
+    /// Returns the last use of the key with this hash; nil if the key was never used or the table has dropped it.
     package func lastUse(of hash: UInt64) -> Use? {
         guard let bucket = bucket(of: hash) else { return nil }
         for index in 0..<Self.bucketSlots {
@@ -97,14 +97,17 @@ package final class AccessTable: @unchecked Sendable {
                 (place, frequency) = (index, Self.raising(use.frequency(at: now), chance: hash &+ now))
                 break
             }
-            // Keys that were only written make room first, so that a flood of writes cannot displace the hot keys.
+            // Prefer to replace keys that were written but not used since, so that a flood of writes cannot displace
+            // the hot keys.
             let worth = use.time | (use.frequency > Self.firstFrequency ? 1 << Self.timeBits : 0)
             if worth < lowestWorth { (place, lowestWorth) = (index, worth) }
         }
         bucket[place].store(hash & Self.fingerprintMask | frequency << Self.timeBits | now, ordering: .relaxed)
     }
 
-    /// Counts one more use; each step takes about ten more uses than the step before it.
+    /// Returns the frequency after one more use.
+    ///
+    /// The frequency rises at random, so that each increment takes about ten more uses than the previous increment.
     private static func raising(_ frequency: UInt64, chance: UInt64) -> UInt64 {
         guard frequency >= firstFrequency else { return firstFrequency + 1 }
         let odds = (frequency - firstFrequency) * 10 + 1

@@ -1,14 +1,17 @@
 import Synchronization
 
-/// Lets the tablets of a node take turns at cleaning, one table per turn, with pauses in between; thread-safe.
+/// Lets a node's tablets take turns at cleaning, one table per turn, with pauses in between; thread-safe.
 ///
-/// Both halves of a split thus advance together, and each file that they share is freed soon after its first rewrite.
+/// Cleaning rewrites a table to remove the other half's rows after a split. Taking turns makes both halves advance
+/// together. A file that they share is thus freed soon after the first half has rewritten it.
 final class CleaningQueue: Sendable {
-    /// Cleaning runs for one part in this many of the time.
+    /// Cleaning runs for `1 / timeShare` of the time.
     ///
-    /// A busy machine stretches each rewrite, and with it the pause that follows.
+    /// On a busy machine each rewrite takes longer, so the pause that follows is longer too.
     static let timeShare: UInt64 = 10
-    /// Unused time counts for this long, so that several small tables fit between two calls of `Tablet.maintain`.
+    /// How much unused time is carried over as credit toward later turns.
+    ///
+    /// The credit lets several small tables be cleaned between two calls of `Tablet.maintain`.
     private static let creditNanoseconds: UInt64 = 1_000_000_000
 
     private struct Member {
@@ -23,7 +26,7 @@ final class CleaningQueue: Sendable {
 
     private let state = Mutex(State())
 
-    /// Adds a tablet, unless it already waits or has the turn.
+    /// Adds a tablet to the queue, unless it is already queued or currently has the turn.
     func join(_ tablet: Tablet) {
         state.withLock { state in
             guard state.holder.tablet !== tablet, !state.waiting.contains(where: { $0.tablet === tablet }) else {
@@ -45,7 +48,7 @@ final class CleaningQueue: Sendable {
         }
     }
 
-    /// Ends the current turn, whose work took the given monotonic time.
+    /// Ends the current turn; `work` is the interval of monotonic time that the turn's work took, without pauses.
     func endTurn(work: Range<UInt64> = 0..<0) {
         state.withLock { state in
             state.holder = Member()

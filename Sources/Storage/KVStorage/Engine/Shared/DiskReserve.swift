@@ -49,7 +49,7 @@ package final class DiskReserve: Sendable {
             return (name, size)
         }
 
-        /// Takes out a file that the reserve can spare, if any.
+        /// Takes a placeholder that the reserve does not need to reach its target size, if there is one.
         mutating func takeExcess() -> (name: String, bytes: UInt64)? {
             guard rules.heldBytes > rules.wantedBytes else { return nil }
             let excess = rules.heldBytes - rules.wantedBytes

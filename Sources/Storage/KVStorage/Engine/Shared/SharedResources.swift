@@ -24,7 +24,10 @@ package final class SharedResources: Sendable {
     /// The minimum default budget for the indexes and filters of open tables.
     private static let tableBytesMin = 64 << 20
 
-    /// By default, `indexBytesMax` is half of the block cache, and at least 64 MiB; `accessBytesMax` is a quarter.
+    /// Creates the shared resources.
+    ///
+    /// `indexBytesMax` defaults to half of the block cache's size, but at least 64 MiB. `accessBytesMax` defaults to a
+    /// quarter of the block cache's size.
     package init(
         blockCacheBytes: Int = 256 << 20,
         tablesOpenMax: Int = 512,
@@ -70,13 +73,13 @@ package final class SharedResources: Sendable {
         set { isDiscarding.store(newValue, ordering: .relaxed) }
     }
 
-    /// Whether tablets compact more often to stay near the size of their live data, as those of a cache should.
+    /// Whether tablets compact more often to stay near the size of their live data; meant for use as a cache.
     package var savesSpace: Bool {
         get { isSavingSpace.load(ordering: .relaxed) }
         set { isSavingSpace.store(newValue, ordering: .relaxed) }
     }
 
-    /// The limits that replace those with which the tablets were opened.
+    /// If set, these limits override the level-0 limits with which the tablets were opened.
     package var levelZeroLimits: LevelZeroLimits? {
         get { LevelZeroLimits(packed: levelZero.load(ordering: .relaxed)) }
         set { levelZero.store(newValue?.packed ?? 0, ordering: .relaxed) }

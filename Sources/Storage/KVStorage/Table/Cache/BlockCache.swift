@@ -23,7 +23,8 @@ enum CachedValue {
     var charge: Int {
         switch self {
         case .block(let block): block.charge
-        // The spare room is estimated. `capacity` depends on the allocator, so a simulation would not repeat with it.
+        // Estimate the array's unused capacity. The real `capacity` depends on the allocator, so using it would make
+        // simulations nondeterministic.
         case .remembered(let bytes): bytes.count + bytes.count / 4 + Block.overhead
         }
     }

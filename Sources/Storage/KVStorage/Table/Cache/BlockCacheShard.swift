@@ -82,7 +82,7 @@ final class BlockCacheShard: @unchecked Sendable {
         return evicted
     }
 
-    /// The most used buckets in a row, which bounds the cost of a search.
+    /// The length of the longest run of occupied buckets, which bounds the cost of a search.
     var longestRun: Int { (0...mask).split { entries[$0].charge == 0 }.map(\.count).max() ?? 0 }
 
     func hasRoom(for bytes: Int) -> Bool { charge + bytes <= bytesMax }
@@ -137,8 +137,9 @@ final class BlockCacheShard: @unchecked Sendable {
     /// - Precondition: the shard is not empty.
     private func evictNext(_ evicted: inout [CachedValue]) {
         precondition(count > 0, "\(charge) bytes in a cache without blocks")
-        // A hand that went from neighbor to neighbor would leave the buckets behind it empty, and those ahead in one
-        // long run. Steps of about 0.62 tables spread the gaps, and an odd step reaches every bucket.
+        // If the hand moved one bucket at a time, it would leave the buckets behind it empty. The buckets ahead would
+        // fill up into one long run, which slows searches. A step of about 0.62 times the table size spreads the empty
+        // buckets evenly, and an odd step still reaches every bucket.
         let step = (mask + 1) / 256 * 158 | 1
         while entries[hand].charge == 0 || entries[hand].marks > 0 {
             if entries[hand].marks > 0 { entries[hand].marks &-= 1 }

@@ -2,7 +2,7 @@ import Synchronization
 
 /// Counts the tablets of a node that use each table; thread-safe.
 ///
-/// After a split or a move, two tablets have hard links to one file, under the same unique id. Removing one link frees
+/// After a split or a move, two tablets have hard links to one file, and so share its uid. Removing one link frees
 /// no space, and the other tablet still needs the cached blocks.
 final class TableLinks: Sendable {
     private let counts = Mutex<[UInt64: Int]>([:])

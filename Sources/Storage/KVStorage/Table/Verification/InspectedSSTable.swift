@@ -29,7 +29,7 @@ package struct InspectedSSTable: Equatable, Sendable {
         path = directory + "/" + SSTableFormat.name(metadata.number)
     }
 
-    /// Whether the table may hold foreign rows, in a tablet that has these slots.
+    /// Whether the table may hold rows outside `slots`, which a split has left behind.
     package func mayHoldRows(outside slots: Range<Int>, _ rule: RowSlots) -> Bool {
         metadata.mayHoldRows(outside: slots, rule)
     }

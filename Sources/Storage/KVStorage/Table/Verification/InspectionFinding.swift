@@ -27,7 +27,7 @@ package struct InspectionFinding: Error, Equatable, Sendable, CustomStringConver
     /// The last affected key.
     package var lastKey: [UInt8]?
     package var level: Int?
-    /// Whether the manifest names the file; nil if no manifest was looked at.
+    /// Whether the manifest lists the file; nil if no manifest was read.
     package var isLive: Bool?
     /// Set if a single flipped bit explains the damage.
     package var flip: FlippedBit?
