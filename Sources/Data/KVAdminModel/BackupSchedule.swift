@@ -8,7 +8,7 @@ public struct BackupSchedule: Sendable, Equatable, Codable {
     public var endpoint: String?
     /// The bucket's region.
     public var region: String?
-    /// Where requests name the bucket: `path` or `virtual`.
+    /// The S3 addressing style: `path` puts the bucket in the URL's path, and `virtual` puts it in the host name.
     public var addressing: String?
     /// The certificates that verify the S3 server; nil for the system's.
     public var caFile: String?

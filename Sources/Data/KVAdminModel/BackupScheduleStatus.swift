@@ -77,7 +77,7 @@ public struct BackupScheduleStatus: Sendable, Equatable, Codable {
     public var restorableFrom: String?
     /// The end of the newest span; nil if nothing can be restored.
     public var restorableUntil: String?
-    /// The age of `restorableUntil`, or of the schedule if that is younger.
+    /// The age of `restorableUntil`, or the time since the schedule was set if that is shorter.
     public var lagSeconds: UInt64 = 0
     /// The text of the alarm `backup_behind`, if it is raised.
     public var alarm: String?

@@ -1,6 +1,6 @@
 import KVBase
 
-/// The largest keys and the space by prefix, as far as a scan has found them.
+/// The largest keys and the space used by each key prefix, among the keys that a scan has read so far.
 ///
 /// Sizes count one replica, before compression. Writes continue during a scan, so it is not a snapshot.
 public struct BigKeys: Codable, Sendable, Equatable {
@@ -70,7 +70,7 @@ public struct BigKeys: Codable, Sendable, Equatable {
     public package(set) var keys: [Key] = []
     /// The largest prefixes, in descending order of size.
     public package(set) var prefixes: [Prefix] = []
-    /// Whether there were too many prefixes to keep, so that a prefix may be larger than shown, or be missing.
+    /// Whether small prefixes were dropped to save memory; if so, a prefix may be missing or larger than shown.
     public package(set) var prefixesAreLowerBounds = false
     /// The shards that no replica could read.
     public package(set) var missingShards: [MissingShard] = []

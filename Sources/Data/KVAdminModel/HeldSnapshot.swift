@@ -58,9 +58,9 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         public let chainedHash: String
         /// The shard's files.
         public let files: [File]
-        /// The shard's last round, or for shard 0 the newest closed round; nil if the shard has seen no round.
+        /// The last round that locked the shard, or for shard 0 the newest closed round; nil if there was none.
         public let lastRound: Round?
-        /// The shard's slots; nil if it still has those that it got when the cluster was created.
+        /// The shard's slots; nil if they have not changed since the cluster was created.
         public let slots: Slots?
         /// True if the shard has an etcd keyspace, and otherwise nil.
         public let hasEtcd: Bool?

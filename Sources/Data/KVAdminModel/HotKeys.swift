@@ -14,7 +14,7 @@ public struct HotKeys: Codable, Sendable, Equatable {
         public let writesPerSecond: UInt64
         /// The share of the cluster's operations, from 0 to 1.
         public let share: Double
-        /// The number of samples behind the estimate; its relative error is about one over the root of this number.
+        /// The number of samples behind the estimate, whose relative error is about 1 / √samples.
         public let samples: UInt64
 
         package init(readsPerSecond: UInt64, writesPerSecond: UInt64, share: Double, samples: UInt64) {
