@@ -1,8 +1,8 @@
 package import KVBase
 
-/// Reads a whole collection of any size, one page at a time, for a tool.
+/// Reads a whole collection of any size, one page at a time, for use by tools.
 ///
-/// No limit of a command applies. The rows must not change while they are read.
+/// The size and work limits of commands do not apply. The rows must not change while they are read.
 package struct CollectionContents {
     fileprivate let collection: StoredCollection
 

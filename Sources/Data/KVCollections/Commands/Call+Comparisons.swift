@@ -45,7 +45,7 @@ extension Call {
         guard let row else { return comparison.isNegated }
         let operand = arguments[2]
         guard comparison.usesDigest else { return row.bytes[...].equals(operand) != comparison.isNegated }
-        // As in Redis, only the length is checked. Other characters than digits simply never match.
+        // As in Redis, only the length is checked. An operand with invalid digits simply never matches.
         guard operand.count == ValueDigest.digitCount else {
             throw ServiceError.refused("must be exactly \(ValueDigest.digitCount) hexadecimal characters")
         }

@@ -4,13 +4,13 @@ import KVRequests
 /// One command while it runs: its arguments, the collections that it edits, and its reply so far.
 ///
 /// The commands themselves are in one file for each type. They check their arguments in the same order as Redis, so
-/// that a command with two faults gets the same error.
+/// that a command with two faults gets the same error as in Redis.
 final class Call {
     private(set) var command: CollectionCommand
     /// The arguments after the name; the command's arity has been checked.
     private(set) var arguments: [Bytes]
     let workspace: Workspace
-    /// How far log time is ahead of real time; this is added to Unix times in the arguments.
+    /// How far logged time is ahead of real time; this is added to Unix times in the arguments.
     private(set) var millisecondsAhead: UInt64 = 0
     var draws = Draws(seed: 0, 0)
     var result: [UInt8] = []

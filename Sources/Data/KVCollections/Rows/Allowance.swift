@@ -1,4 +1,4 @@
-/// Lets commands exceed their fixed limits, up to sizes that the leader chooses.
+/// Lets commands exceed their built-in limits, up to sizes that the leader chooses.
 ///
 /// All replicas must reach the same outcome. The leader therefore either logs the allowance with the commands, or logs
 /// the write in parts.
@@ -19,7 +19,7 @@ package struct Allowance: Sendable {
     package var isUnlimited: Bool { bytes == .max }
     package var isGranted: Bool { bytes > 0 }
 
-    /// Whether the allowance covers `count` bytes; call it only after the fixed limit has been exceeded.
+    /// Whether the allowance covers `count` bytes; call it only after the built-in limit has been exceeded.
     package mutating func admits(_ count: Int) -> Bool { note(fits: count <= bytes) }
 
     /// Returns whether rows with a total size of `rowBytes` are allowed.

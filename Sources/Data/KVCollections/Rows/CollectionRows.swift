@@ -68,9 +68,10 @@ package struct CommandContext: Sendable {
     ///
     /// The following revision numbers serve as ids for new collections.
     package var revision: UInt64 = 0
-    /// The revision from which random choices count.
+    /// The value that is subtracted from revisions and collection ids before they seed random choices.
     ///
-    /// Other writes advance the revision between the passes of a round, which must not change the round's choices.
+    /// Other writes advance the shard's revision between the passes of a coordinator's round. Counting from this origin
+    /// keeps the round's random choices the same in every pass.
     package var revisionOrigin: UInt64 = 0
     /// A number that is the same on all replicas and unknown to clients; it seeds hashing and random removals.
     package var secret: UInt64 = 0

@@ -31,7 +31,7 @@ extension Call {
             guard let pending = try stream.pending(id, in: group) else { return .unknownID }
             try stream.acknowledge(pending)
             guard try stream.release(id, from: groups, policy) else { return .stillReferenced }
-            // As in Redis, an entry that was deleted earlier also counts.
+            // As in Redis, the reply is `deleted` even if the entry had already been deleted.
             _ = try stream.delete(id)
             return .deleted
         }

@@ -140,7 +140,8 @@ extension Call {
             case .firstID(let id): try entries.count - stream.ranks(StreamEntry.prefix, from: id).count
             }
         guard count > 0 else { return 0 }
-        // An entry that a group still needs stays, so MAXLEN may remove later entries in its place.
+        // A policy can keep entries that a consumer group still needs. MAXLEN may then remove later entries instead, so
+        // all entries are candidates.
         let candidates = if case .length = bound { entries.count } else { count }
         if options.isApproximate { count = min(count, trimLimit(options)) }
         if let policy = options.policy, policy != .keepReferences {

@@ -7,7 +7,7 @@ extension StoredStream {
     /// How many entries trimming examines together.
     private static let batchCountMax = 1_024
 
-    /// Applies a policy to the groups' references to an id, and returns whether its entry may be removed.
+    /// Applies a policy to the consumer groups' references to an entry, and returns whether the entry may be removed.
     func release(_ id: StreamID, from groups: [ConsumerGroup], _ policy: ReferencePolicy) throws -> Bool {
         switch policy {
         case .keepReferences: return true
@@ -47,7 +47,8 @@ extension StoredStream {
             if policy == .deleteReferences { try references.forEach(acknowledge) }
             let needed = Set(policy == .onlyAcknowledged ? references.map(\.id) : [])
             let free = ids.indices.filter { !needed.contains(ids[$0]) }.prefix(countMax - removed)
-            // Pending entries precede all entries, so acknowledging them has changed the ranks.
+            // Recompute the start. Pending-entry records sort before all stream entries, so removing them by
+            // acknowledgement has shifted the ranks.
             let start = try entries().lowerBound + kept
             var runs: [Range<Int>] = []
             for index in free { runs.append(rank: start + index) }

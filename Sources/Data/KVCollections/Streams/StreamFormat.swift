@@ -13,7 +13,7 @@ import KVBase
 //   id         in keys two big-endian u64, in values two varints
 //   name       in keys its bytes with 0xff after each zero, then two zeros
 //
-// No key is the beginning of another key, so a key alone finds its record in one descent.
+// No key is a prefix of another key, so a key alone finds its record in one descent.
 
 /// Constants that determine the stored bytes of streams; changing one requires a new feature level.
 enum StreamFormat {
