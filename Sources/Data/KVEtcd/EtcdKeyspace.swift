@@ -25,10 +25,10 @@ package protocol EtcdKeyspace: AnyObject, Sendable {
     func status(completion: @escaping @Sendable (Result<EtcdStatus, EtcdFailure>) -> Void)
 }
 
-/// One of etcd's response messages, without the field `header`, which the listener puts in front.
+/// One of etcd's response messages, without the `header` field, which the listener prepends.
 package struct EtcdReply: Equatable, Sendable {
     package var revision: Int64
-    /// A Raft term that keeps growing when the keyspace changes groups.
+    /// The Raft term to report, adjusted so that it keeps growing when the keyspace moves to another group.
     package var term: UInt64
     package var message: [UInt8]
 
@@ -46,7 +46,7 @@ package enum EtcdFailure: Error, Equatable, Sendable {
 package protocol EtcdWatchStream: Sendable {
     func send(_ request: EtcdWatchRequest)
 
-    /// Reports that messages of this total length have left for the client; events pause while too many have not.
+    /// Reports that messages of this total size were sent to the client; events pause while too many are unsent.
     func clientRead(bytes: Int)
 
     func close()
@@ -56,7 +56,7 @@ package protocol EtcdWatchSink: AnyObject, Sendable {
     /// Delivers the next `WatchResponse` messages.
     func deliver(_ replies: [EtcdReply])
 
-    /// The node has not heard from the keyspace's leader for three seconds; this repeats while that lasts.
+    /// Called repeatedly once the node has not heard from the keyspace's leader for three seconds, until it does.
     func leaderIsMissing()
 
     /// The node has closed the stream.
@@ -72,7 +72,7 @@ package struct EtcdStatus: Sendable {
     /// The log positions of this node's replica; 0 if it has none.
     package var commitIndex: UInt64 = 0
     package var appliedIndex: UInt64 = 0
-    /// Whether this node's replica knows that full disks stop writes.
+    /// Whether writes are refused because of full disks, as far as this node's replica knows.
     package var isDiskFull = false
     /// The watches at this node, and how many of them are behind.
     package var watchCount = 0

@@ -74,7 +74,7 @@ extension ByteReader {
     }
 }
 
-/// A key for a dictionary; an array would hash each byte separately.
+/// Wraps bytes for use as a dictionary key; a plain array would be hashed slowly, one byte at a time.
 struct HashedBytes: Hashable {
     let bytes: ArraySlice<UInt8>
 

@@ -1,24 +1,24 @@
 /// A request to one etcd keyspace; see docs/design/etcd.md.
 package enum EtcdCommand: Equatable, Sendable {
     case step(EtcdStep)
-    /// With `isPhysical`, the answer waits until the old versions are deleted.
+    /// Compacts the history; with `isPhysical`, the reply waits until the old versions are deleted.
     case compact(revision: Int64, isPhysical: Bool)
-    /// The node chooses the id if `lease` is 0.
+    /// Grants a lease; if `lease` is 0, the node chooses the id.
     case grant(lease: Int64, seconds: Int64)
     case renew(lease: Int64)
     case revoke(lease: Int64)
     case timeToLive(lease: Int64, withKeys: Bool)
     case leases
-    /// A step of the import that has this id, which is random and not 0; every step may be repeated.
+    /// One step of an import; `id` is random and not 0, and every step is idempotent.
     case importing(id: Int64, EtcdImportStep)
 
-    // Only nodes make the following commands.
+    // The following commands are internal: nodes issue them, and clients cannot.
 
     /// Reads the `EtcdState`.
     case state
     /// Reads an `EtcdEventPage`.
     case events(from: Int64, EtcdKeyRange)
-    /// Revokes a lease, unless it was renewed again.
+    /// Revokes a lease, unless it was renewed after the renewal with this number.
     case expire(lease: Int64, renewal: Int64)
     case collect(EtcdGarbage)
 
@@ -40,7 +40,7 @@ package enum EtcdCommand: Equatable, Sendable {
         }
     }
 
-    /// Whether the client accepts the answer of a replica that is behind.
+    /// Whether the client accepts a stale read, which etcd calls serializable.
     package var isSerializable: Bool {
         guard case .step(let step) = self, !isWrite else { return false }
         return step.hasRange(isSerializable: true) && !step.hasRange(isSerializable: false)
@@ -49,9 +49,9 @@ package enum EtcdCommand: Equatable, Sendable {
 
 /// A step in copying another store into an unused keyspace, which refuses clients meanwhile.
 package enum EtcdImportStep: Equatable, Sendable {
-    /// Also discards an unfinished import with another id.
+    /// Starts the import, and discards any unfinished import with another id.
     case begin
-    /// A key's lease must come in the same step or an earlier one.
+    /// Adds leases and keys; a key's lease must be added in the same step or an earlier one.
     case add(leases: [Lease], keys: [Key])
     /// Opens the keyspace to clients, if it has `keyCount` keys.
     case finish(sourceRevision: Int64, keyCount: Int64)

@@ -1,7 +1,7 @@
 /// A key or a range of keys, in the form that etcd's API uses.
 package struct EtcdKeyRange: Hashable, Sendable {
     package var key: [UInt8]
-    /// The first key after the range; empty for `key` alone, and one zero byte for no end.
+    /// The exclusive upper bound; empty means `key` alone, and a single zero byte means no upper bound.
     package var end: [UInt8]
 
     package static let everything = EtcdKeyRange([0], end: [0])

@@ -7,22 +7,24 @@ package struct EtcdLimits: Sendable {
     package static let changesMax = 100_000
     /// How many bytes one transaction may read and write.
     package static let workBytesMax = 64 << 20
-    /// The total length of a lease's keys, which a revocation reads and writes several times.
+    /// The maximum total length of a lease's keys, limited because a revocation reads and writes them several times.
     package static let leaseKeyBytesMax = 16 << 20
     package static let leasesMax = 1_000_000
     package static let leaseSeconds: ClosedRange<Int64> = 2...9_000_000_000
     /// How deep transactions may be nested.
     package static let depthMax = 128
-    /// The size of an encoded command, which must fit into a log entry.
+    /// The maximum size of an encoded command, which must fit into a log entry.
     package static let commandBytesMax = 15 << 20
 
-    /// The number of comparisons or steps in a branch of a transaction, like etcd's `--max-txn-ops`.
+    /// The maximum number of comparisons or steps in a branch of a transaction, like etcd's `--max-txn-ops`.
     package var operationsMax = 128
     /// The size at which events are divided for a watch that accepts fragments.
     package var fragmentBytes = 2 << 20
-    /// The total size of the long answers to `Range` that a node assembles at one time.
+    /// The maximum total size of the long `Range` responses that a node assembles concurrently.
     package var responseBytesMax = 256 << 20
-    /// The unread bytes at which a watch stream's events pause; all streams together may have 64 times as many.
+    /// The number of unread bytes at which a watch stream's events pause.
+    ///
+    /// All streams together may have 64 times as many.
     package var unreadBytesMax = 4 << 20
 
     package init() {}

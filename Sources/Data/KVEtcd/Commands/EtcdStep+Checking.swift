@@ -1,9 +1,11 @@
-// The checks that need no data. They run in etcd's order, so that a request with two faults gets the same error.
+// The checks that need no data. They run in etcd's order, so that a request with two faults gets the same error as in
+// etcd.
 
 extension EtcdStep {
-    /// Keeps the place of an operation that no step can express, such as an empty one.
+    /// Stands in for an operation that no step can express, such as an empty one.
     ///
-    /// `check` refuses it with `keyNotFound`, so it is never stored or sent. Clients cannot set its count.
+    /// `check` refuses it with `keyNotFound`, so it is never stored or sent. Clients cannot set `knownCount`, so no
+    /// real request equals the placeholder.
     package static var placeholder: EtcdStep {
         var range = EtcdRange(EtcdKeyRange([]))
         range.knownCount = -1
@@ -38,10 +40,10 @@ extension [EtcdStep] {
     fileprivate var isTrivial: Bool { if case .transaction = first { false } else { count < 2 } }
 }
 
-/// The keys that a branch may write.
+/// The keys that a branch may write, collected to refuse a branch that writes a key twice.
 ///
-/// Like etcd's, this check overlooks deletions without an end, and those in a later nested transaction. A revision can
-/// therefore change a key twice.
+/// As in etcd, the check ignores deletions without an upper bound, and deletions in a later nested transaction. One
+/// revision can therefore still change a key twice.
 private struct WrittenKeys {
     /// Bounds the time of the check, which compares each put with each deleted range.
     private static let pairsMax = 1 << 22

@@ -2,7 +2,7 @@ package import KVBase
 
 /// Reads the keys and leases of a keyspace.
 package final class EtcdView {
-    /// The charge for each key, in addition to its bytes.
+    /// The work charged for each key in addition to its length, in bytes.
     static let keyOverheadBytes = 48
     private static let cursorBytes = 1 << 10
 
@@ -10,9 +10,10 @@ package final class EtcdView {
     let rows: any EtcdRowSource
     let format: EtcdRowFormat
     let plantedBugs: PlantedBugs
-    /// Whether a replica is applying the command, so that even the keys that it merely visits must be limited.
+    /// Whether a replica is applying the command; if so, even keys that are merely visited count towards the work
+    /// limit.
     var isApplying = false
-    /// The bytes that the current command has handled, which all replicas count alike.
+    /// The bytes that the current command has read and written; all replicas compute the same number.
     var workBytes = 0
 
     package init(_ rows: any EtcdRowSource, slot: Slot, plantedBugs: PlantedBugs = []) throws {
@@ -59,7 +60,9 @@ package final class EtcdView {
         if workBytes > EtcdLimits.workBytesMax { throw isApplying ? .transactionTooLarge : .responseTooLarge }
     }
 
-    /// Opens a cursor; while applying, that searches all staged rows, and so counts as work even for an empty range.
+    /// Opens a cursor.
+    ///
+    /// While an entry is being applied, this searches all staged rows, and so counts as work even for an empty range.
     func cursor(from start: [UInt8], below end: [UInt8]) throws -> any EtcdCursor {
         if let staged = rows as? StagedEtcdRows { try charge(Self.cursorBytes + staged.writes.count) }
         return try rows.cursor(from: start, below: end)

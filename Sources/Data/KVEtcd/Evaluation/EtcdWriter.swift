@@ -5,9 +5,9 @@ package import KVBase
 /// The outcome depends only on the commands and the rows. Every replica also runs the reads inside transactions, so
 /// that all reach a limit at the same step.
 package final class EtcdWriter {
-    /// The work after which an entry takes no further command.
+    /// The amount of work, in bytes, after which an entry accepts no further command.
     private static let entryBytesMax = 16 << 20
-    /// The distance between an imported store's revision and the keyspace's.
+    /// How far the keyspace's revision jumps past the source store's revision when an import finishes.
     private static let importJump: Int64 = 1_000_000_000
     private static let importedNumbers: Range<Int64> = 1..<1 << 56
 
@@ -46,7 +46,9 @@ package final class EtcdWriter {
         return result
     }
 
-    /// Returns the rows to write, after deleting all rows if `isCleared`; nil if nothing has changed.
+    /// Returns the rows to write, or nil if nothing has changed.
+    ///
+    /// If `isCleared` is true, the caller must first delete all of the keyspace's rows.
     package func finish() -> (isCleared: Bool, writes: [EtcdRowWrite], news: EtcdNews)? {
         guard view.state != initialState || !rows.writes.isEmpty || rows.isCleared else { return nil }
         rows.write(view.format.state, view.state.encoded)
@@ -89,7 +91,7 @@ package final class EtcdWriter {
         return renew(id, EtcdLease(seconds: max(seconds, EtcdLimits.leaseSeconds.lowerBound)))
     }
 
-    /// Starts a lease's time again; the response for an unknown lease has no TTL.
+    /// Restarts a lease's TTL; the response for an unknown lease has no TTL.
     @discardableResult
     private func renew(_ id: Int64, _ lease: EtcdLease?) -> [UInt8] {
         var message: [UInt8] = []
@@ -103,7 +105,7 @@ package final class EtcdWriter {
         return message
     }
 
-    /// Deletes a lease and its keys; the limits on leases keep this within the limits on transactions.
+    /// Deletes a lease and its keys; the size limits of a lease ensure that this fits the limits of a transaction.
     private func revoke(_ id: Int64) throws {
         guard let lease = try view.lease(id) else { throw EtcdRefusal.leaseNotFound }
         let editor = KeyEditor(view, rows)
@@ -121,7 +123,7 @@ package final class EtcdWriter {
     private func run(_ step: EtcdImportStep, ofImport id: Int64) throws {
         let state = view.state
         let isOwn = id != 0 && id == state.importID
-        // A restore or recovery does not change an unfinished import, so the jump is made here.
+        // A restore or recovery skips its revision jump while an import is unfinished, so make up for that here.
         let revisionMin = max(state.revision, rows.firstRevision)
         switch step {
         case .begin where isOwn, .finish where isOwn && !state.isImporting, .cancel where !state.isImporting: break
@@ -144,7 +146,7 @@ package final class EtcdWriter {
             else { throw EtcdRefusal.importInconsistent }
             view.state.jump(to: max(revision, revisionMin) + Self.importJump)
             (view.state.collected, view.state.isImporting) = (EtcdPlace(view.state.revision), false)
-            // No client could renew its lease during the import.
+            // Renew all leases, because clients could not renew them during the import.
             for (id, lease) in try view.leases() { renew(id, lease) }
         }
     }

@@ -1,4 +1,4 @@
-/// Stages the rows for the changes of one revision, which it takes at the first change.
+/// Stages the rows for the changes of one revision; the first change increments the keyspace's revision.
 final class KeyEditor {
     private let view: EtcdView
     private let rows: StagedEtcdRows
@@ -39,7 +39,8 @@ final class KeyEditor {
         if let previous = change.previous {
             view.state.keyCount -= 1
             view.state.liveBytes -= Int64(key.count + previous.valueBytes)
-            // No read can see a version that its own revision replaced.
+            // Keep the old version only if an earlier revision wrote it. No read can see a version that was written and
+            // replaced within one revision.
             if previous.place.revision < place.revision {
                 rows.write(format.old(key, end: place.revision), previous.encoded)
             }

@@ -1,7 +1,7 @@
 /// Visits the keys of a range as they were at one revision, in ascending order.
 ///
-/// A key's candidate is its first old version that ended after the revision, or else its live version. The key existed
-/// if the candidate was written by then.
+/// For each key, the *candidate* is the first old version that was replaced after that revision, or else the live
+/// version. The key existed at the revision if its candidate was written at or before the revision.
 struct KeyWalk {
     typealias Version = (key: [UInt8], head: EtcdHead)
 

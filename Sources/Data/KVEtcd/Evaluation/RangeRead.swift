@@ -69,7 +69,7 @@ struct RangeRead {
 
     private struct Candidate {
         let version: KeyWalk.Version
-        /// The sort key is the number, and then the bytes.
+        /// Keys are sorted by `number` first, and then by the bytes.
         var number: Int64 = 0
         var bytes: ArraySlice<UInt8> = []
 
@@ -80,7 +80,7 @@ struct RangeRead {
         }
     }
 
-    /// Holds about twice as many keys as the client wants, however long the range is.
+    /// Sorts the range's keys, holding only about twice the client's limit in memory, however long the range is.
     private func sort(_ next: () throws -> KeyWalk.Version?, into message: inout [UInt8]) throws {
         var (best, heldBytes, count): ([Candidate], Int, Int) = ([], 0, 0)
         func trim() {

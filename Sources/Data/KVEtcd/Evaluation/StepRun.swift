@@ -57,7 +57,7 @@ struct StepRun {
             guard try holds(comparison, for: version.head) else { return false }
             isEmpty = false
         }
-        // An absent key has the numbers 0, and no value.
+        // For an absent key, all numeric fields compare as 0, and a comparison of the value fails.
         return try !isEmpty || (comparison.target != .value && holds(comparison, for: EtcdHead()))
     }
 

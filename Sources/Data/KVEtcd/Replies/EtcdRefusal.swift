@@ -5,11 +5,11 @@ package enum EtcdRefusal: UInt8, Error, Sendable, CaseIterable {
     case emptyKey = 1
     case keyNotFound, valueProvided, leaseProvided, tooManyOperations, duplicateKey, compacted, futureRevision
     case requestTooLarge, leaseNotFound, leaseExists, leaseTooLong
-    // etcd has no errors like the following.
+    // The following errors have no counterpart in etcd.
     case keyTooLong, transactionTooLarge, responseTooLarge, leaseFull, tooManyLeases
     case importRunning, keyspaceInUse, importReplaced, importInconsistent
 
-    /// The text for clients, which compare etcd's texts as strings.
+    /// The error text, which must match etcd's exactly because clients compare it as a string.
     package var message: String {
         switch self {
         case .emptyKey: "etcdserver: key is not provided"

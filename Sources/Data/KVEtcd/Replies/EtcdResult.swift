@@ -8,10 +8,10 @@ package struct EtcdResult: Equatable, Sendable {
     package var refusal: EtcdRefusal?
     /// etcd's response message, without its header.
     package var message: [UInt8] = []
-    /// Facts for the node that asked, in a form that depends on the command.
+    /// Extra data for the requesting node, in a form that depends on the command.
     var details: [UInt8] = []
 
-    /// The message comes first, so that it need not be copied.
+    /// Encodes the result with `message` first, so that the message need not be copied.
     package consuming func encoded() -> [UInt8] {
         var bytes = exchange(&message, with: [])
         let messageBytes = UInt32(bytes.count)

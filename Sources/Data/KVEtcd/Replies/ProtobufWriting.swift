@@ -1,7 +1,7 @@
 import KVBase
 
-// Replicas write etcd's responses themselves, so that no node decodes and encodes a long list again. The field numbers
-// are those of Protos/etcd, and all are below 16.
+// Replicas write etcd's responses themselves, so that no node has to decode and re-encode a long list. The field
+// numbers are those of Protos/etcd, and all are below 16.
 
 extension [UInt8] {
     /// Appends an integer field, unless it has the default value.

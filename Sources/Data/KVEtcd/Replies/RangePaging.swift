@@ -38,7 +38,7 @@ package struct RangeAssembly: Sendable {
     package mutating func add(_ part: EtcdResult, _ counts: inout PageCounts) throws {
         guard var range = next.take() else { return }
         let isFirst = remainingCount == nil
-        // Joining two protobuf messages joins their lists.
+        // Concatenating two protobuf messages concatenates their repeated fields.
         if isFirst { result = part } else { result.message += part.message }
         guard !part.details.isEmpty else { return }
         let stop = try part.details.decoded(RangeStop.read)
@@ -49,11 +49,13 @@ package struct RangeAssembly: Sendable {
         guard stop.isCut else { return counts.note(remaining, for: range) }
         if range.limit > 0 { range.limit -= stop.returnedCount }
         if isFirst { reserveRoom(for: range.limit > 0 ? min(range.limit, remaining) : remaining, after: stop) }
-        // A count of 0 is not encoded, so that of the first part stands.
+        // Protobuf omits a count of 0, so later parts do not overwrite the first part's count.
         range.knownCount = 0
         next = range
     }
 
+    /// Reserves memory for the expected size of the whole message.
+    ///
     /// Growing the message step by step would touch over twice as much new memory, which costs more than the reads.
     private mutating func reserveRoom(for keyCount: Int64, after first: RangeStop) {
         let parts = min(keyCount / max(1, first.returnedCount) + 2, Self.reservedPartsMax)
@@ -74,7 +76,8 @@ package struct PageCounts: Sendable {
     }
 
     fileprivate mutating func note(_ count: Int64, for range: EtcdRange) {
-        // A count includes the keys that a filter leaves out.
+        // Skip ranges with a filter: the count includes the keys that the filter omits, so subtracting the returned
+        // keys does not give the remaining count.
         guard !range.hasFilter, range.keys.end.count <= EtcdLimits.keyBytesMax else { return }
         if pages.count == Self.countMax { pages.removeFirst() }
         pages.append((range.revision, range.keys, count))

@@ -102,7 +102,7 @@ package struct EtcdState: Equatable, Sendable {
     package var compacted: Int64 = -1
     /// The first change whose previous version has not been deleted yet.
     package var collected = EtcdPlace(1)
-    /// The revision that the last restore, recovery or import jumped to.
+    /// The revision to which the last restore, recovery or import jumped.
     package var origin: Int64 = 1
     package var keyCount: Int64 = 0
     /// The length of the live keys and their values.
@@ -145,6 +145,6 @@ package struct EtcdState: Equatable, Sendable {
     /// The first revision from which all events can still be read.
     var oldestEvents: Int64 { max(origin, collected.revision + (collected.position > 0 ? 1 : 0)) }
 
-    /// Continues at a much higher revision, so that clients with any earlier revision must list again.
+    /// Jumps to a much higher revision, so that clients with any earlier revision must list the keys again.
     package mutating func jump(to next: Int64) { (revision, compacted, origin) = (next, next, next) }
 }

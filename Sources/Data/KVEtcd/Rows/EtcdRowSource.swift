@@ -7,7 +7,7 @@ package protocol EtcdRowSource: AnyObject {
 
     func row(_ key: [UInt8]) throws -> [UInt8]?
 
-    /// Returns a cursor at the first row from `start` on, which ends before `end`.
+    /// Returns a cursor over the rows from `start` up to, but not including, `end`.
     func cursor(from start: [UInt8], below end: [UInt8]) throws -> any EtcdCursor
 }
 

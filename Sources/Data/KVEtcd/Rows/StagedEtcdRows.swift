@@ -15,7 +15,7 @@ final class StagedEtcdRows: EtcdRowSource {
     private(set) var isCleared = false
     /// The position of each key's last write.
     private var positions: [HashedBytes: Int] = [:]
-    /// For each write, the position of the same key's write before it.
+    /// For each write, the position of the previous write to the same key.
     private var predecessors: [Int?] = []
 
     init(over stored: any EtcdRowSource, plantedBugs: PlantedBugs) {

@@ -5,7 +5,7 @@ package struct EtcdGarbage: Equatable, Sendable {
     private struct Version: Equatable {
         let key: [UInt8]
         let place: EtcdPlace
-        /// The change that replaced the version, which goes too if it is a deletion.
+        /// The change that replaced this version; if it is a deletion, its row is removed too.
         let end: EtcdPlace
         let isDeleted: Bool
     }
@@ -18,14 +18,15 @@ package struct EtcdGarbage: Equatable, Sendable {
     private var freedBytes: Int64 = 0
     private var versions: [Version] = []
 
-    /// Finds up to `count` versions that the next changes below a compacted revision have replaced.
+    /// Finds up to `count` old versions, by reading the uncollected changes below a compacted revision.
     ///
-    /// The changes at that revision stay whole, because a watch may start there.
+    /// Each such change makes the version that it replaced garbage. The changes at the compacted revision itself are
+    /// not collected, because a watch may start there.
     package init(in view: EtcdView, below revision: Int64, count: Int) throws {
         let excess: Int64 = view.plantedBugs.contains(.collectsCompactedRevision) ? 1 : 0
         start = view.state.collected
         end = max(start, EtcdPlace(min(revision, view.state.compacted) + excess))
-        // Equal sizes show that no old version is stored.
+        // If `storedBytes` equals `liveBytes`, no old version is stored.
         guard start < end, view.state.storedBytes > view.state.liveBytes else { return }
         let cursor = try view.rows.cursor(from: view.format.change(start), below: view.format.change(end))
         var (keyBytes, readBytes) = (0, 0)
@@ -45,7 +46,7 @@ package struct EtcdGarbage: Equatable, Sendable {
         }
     }
 
-    /// Deletes the versions, unless another leader's command has come first.
+    /// Deletes the versions, unless a command from another leader has advanced the collection in the meantime.
     func remove(from rows: StagedEtcdRows, _ view: EtcdView) {
         guard view.state.collected == start, freedBytes <= view.state.storedBytes else { return }
         for version in versions {

@@ -16,8 +16,8 @@ package struct EtcdNews: Sendable {
 
 /// Decides when leases end, by one replica's monotonic clock.
 ///
-/// A timer starts after the replica has applied a renewal, so it never ends early. Logged time can jump ahead, which
-/// could give a lock two holders.
+/// A timer starts after the replica has applied a renewal, so it never ends early. Logged time is not used because it
+/// can jump ahead. A lease would then end early, and two clients could both believe that they hold a lock.
 package struct LeaseTimers: Sendable {
     private struct Timer {
         let renewal: Int64
@@ -26,7 +26,7 @@ package struct LeaseTimers: Sendable {
     }
 
     private static let second: UInt64 = 1_000_000_000
-    /// After an outage, clients get this long to renew, or the lease's time if that is shorter.
+    /// After an outage, clients get this long to renew a lease, or the lease's TTL if that is shorter.
     private static let graceNanoseconds = 10 * second
 
     private var timers: [Int64: Timer] = [:]
@@ -52,7 +52,9 @@ package struct LeaseTimers: Sendable {
         return timer.deadline > now ? Int64((timer.deadline - now - 1) / Self.second) : 0
     }
 
-    /// Returns the commands that end the most overdue leases; the leader has accepted renewals since `servingSince`.
+    /// Returns the commands that end the most overdue leases.
+    ///
+    /// `servingSince` is when the leader began to accept renewals, and starts the grace period.
     package mutating func expiries(at now: UInt64, servingSince: UInt64, countMax: Int) -> [EtcdCommand] {
         guard earliest <= now else { return [] }
         var due: [(end: UInt64, renewal: Int64, id: Int64)] = []

@@ -1,4 +1,4 @@
-/// Finds the revision to compact to, so that the versions of a period stay readable.
+/// Finds the revision to compact to, so that all versions within the retention period stay readable.
 package struct RevisionAges: Sendable {
     private static let samplesPerPeriod: UInt64 = 10
 

@@ -7,7 +7,7 @@ struct EtcdEvent: Sendable {
     var isDeletion: Bool
     /// Whether the previous value is left out, because the revision's events are too large.
     var lacksPrevious = false
-    /// etcd's `Event`, which ends with `previousBytes` for the previous version.
+    /// etcd's encoded `Event`; its last `previousBytes` bytes hold the previous version.
     var message: [UInt8] = []
     var previousBytes = 0
 }
@@ -15,7 +15,7 @@ struct EtcdEvent: Sendable {
 /// The events of consecutive, whole revisions.
 package struct EtcdEventPage: Sendable {
     private static let bytesMax = 1 << 20
-    /// The limit on rows that are read, including those of other keys.
+    /// The limit on the bytes read for one page, including the changes to keys outside the range.
     private static let readBytesMax = 8 << 20
 
     /// The last revision that the page covers; 0 if it covers none.
@@ -24,13 +24,16 @@ package struct EtcdEventPage: Sendable {
     let oldest: Int64
     private(set) var events: [EtcdEvent] = []
 
-    /// Uses only point lookups, which an event loop can do for recent revisions.
+    /// Reads the events from revision `first` onwards.
+    ///
+    /// It uses only point lookups, so that an event loop can serve recent revisions from memory.
     init(from first: Int64, _ keys: EtcdKeyRange, _ view: EtcdView) throws {
         oldest = view.state.oldestEvents
         guard first >= oldest else { return }
         var (place, bytes, readBytes) = (EtcdPlace(first), 0, 0)
         while place.revision <= view.state.revision, bytes < Self.bytesMax, readBytes < Self.readBytesMax {
-            // As in etcd, an event has the version from before its revision, unless it creates the key.
+            // As in etcd, an event's previous version is the one from before the whole revision, even if the revision
+            // changes the key twice. A key that the revision creates has none.
             var firstChanges: [HashedBytes: EtcdChange] = [:]
             while let row = try view.rows.row(view.format.change(place)) {
                 place.position += 1

@@ -1,7 +1,7 @@
 /// etcd's `WatchCreateRequest`.
 package struct EtcdWatch: Equatable, Sendable {
     package var keys: EtcdKeyRange
-    /// The first revision to report; 0 for the one after the present.
+    /// The first revision to report; 0 means the revision after the current one.
     package var startRevision: Int64
     /// The client's choice of an id; 0 for the next free one.
     package var id: Int64 = 0
@@ -20,7 +20,9 @@ package struct EtcdWatch: Equatable, Sendable {
 /// A client's message on a watch stream.
 package enum EtcdWatchRequest: Equatable, Sendable {
     case create(EtcdWatch)
-    /// A creation that the listener has refused; clients match the answers by their order.
+    /// A create request that the listener has refused.
+    ///
+    /// It is answered in turn with the other requests, because clients match responses to requests by their order.
     case refused(reason: String)
     case cancel(id: Int64)
     case progress

@@ -1,22 +1,26 @@
 /// Plans the reads of a `WatchHub`'s feed, and puts their pages in order.
 ///
-/// Each previous value may need the disk, so one reader cannot keep up with many writers. A feed that is several pages
-/// behind therefore reads them side by side. It guesses where they start: the hub ignores an overlap, and a gap gets
-/// a read of its own.
+/// Each event's previous value may need a disk read, so one reader cannot keep up with many writers. A feed that is
+/// several pages behind therefore reads those pages in parallel, and guesses the revision at which each starts. If
+/// pages overlap, the hub ignores the repeated events. If they leave a gap, another read fills it.
 package struct FeedReads<Page> {
-    /// One of the four default read threads stays free for other work.
+    /// The maximum number of parallel reads, which leaves one of the four default read threads free for other work.
     private static var countMax: Int { 3 }
-    /// Pages with fewer revisions have large events, and would take too much memory together.
+    /// The smallest `stride` for parallel reads.
+    ///
+    /// Pages with fewer revisions have large events, and several such pages would take too much memory.
     private static var strideMin: Int64 { 16 }
 
     /// Ordered by `first`; the page is nil until the read ends.
     private var reads: [(first: Int64, page: Page?)] = []
-    /// The expected distance between pages.
+    /// The expected number of revisions from the start of one page to the start of the next.
     private var stride: Int64 = 0
 
     package init() {}
 
-    /// Returns the first revision of a read to start, for a feed that has passed `revision` and should reach `known`.
+    /// Plans another read and returns its first revision; nil if no read should start now.
+    ///
+    /// The feed has passed `revision`, and should reach `known`.
     package mutating func start(after revision: Int64, through known: Int64) -> Int64? {
         guard revision < known else { return nil }
         guard let last = reads.last, reads[0].first <= revision + 1 else {

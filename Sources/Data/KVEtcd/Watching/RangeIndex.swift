@@ -2,7 +2,7 @@ import KVBase
 
 /// Finds the watches whose ranges contain the keys of events.
 ///
-/// Ranges are filed under their common prefix, so a key needs one lookup for each length of prefix.
+/// Each range is indexed by the common prefix of its keys, so a key needs one lookup for each prefix length in use.
 struct RangeIndex {
     /// The watches of one range.
     private final class Group {

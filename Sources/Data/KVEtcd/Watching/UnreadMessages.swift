@@ -4,12 +4,12 @@ import KVBase
 struct UnreadMessages {
     private struct Stream {
         var bytes = 0
-        /// The messages and the ticks since the client last read.
+        /// The numbers of messages sent and of ticks elapsed since the client last read.
         var messageCount = 0
         var tickCount = 0
     }
 
-    /// Answers to requests cannot pause like events, so their number has a limit of its own.
+    /// The limit on `messageCount`, which is needed because replies to requests cannot be paused like events.
     private static let messagesMax = 2 * WatchHub.watchesMax
     private static let ticksMax = 3
 
@@ -20,7 +20,9 @@ struct UnreadMessages {
 
     init(streamBytesMax: Int) { (self.streamBytesMax, totalBytesMax) = (streamBytesMax, 64 * streamBytesMax) }
 
-    /// Whether a stream may get events; the last half of the memory is kept for streams that have read nearly all.
+    /// Whether a stream may be sent more events.
+    ///
+    /// Once half of the total limit is in use, only streams with almost no unread bytes qualify.
     func hasRoom(_ stream: Int) -> Bool {
         let bytesMax = totalBytes < totalBytesMax / 2 ? streamBytesMax : streamBytesMax / 256
         return totalBytes < totalBytesMax && streams[stream]?.bytes ?? 0 <= bytesMax

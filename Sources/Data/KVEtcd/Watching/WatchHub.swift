@@ -21,20 +21,22 @@ package struct WatchHub {
     private struct Watch {
         let stream: Int
         let options: EtcdWatch
-        /// No earlier event is owed; unless the watch is a laggard, neither is any that the feed has passed.
+        /// The first revision whose events this watch may still need.
+        ///
+        /// Unless the watch is a laggard, it has also received all its events up to the feed's revision.
         var next: Int64
         var isQuiet = true
     }
 
     private struct Stream {
-        /// The hub's number for each of the client's ids.
+        /// Maps the watch ids that the client uses to the hub's own watch numbers.
         var watches: [Int64: Int] = [:]
         var nextID: Int64 = 0
     }
 
     package static let watchesMax = 200_000
     private static let keyBytesMax = 64 << 20
-    /// The limit on the messages for one page, which thousands of watches may want.
+    /// The limit on the bytes of the messages generated from one page, which thousands of watches may match.
     private static let burstBytesMax = 16 << 20
     private static let progressRequestsMax = 1_024
 
@@ -45,7 +47,7 @@ package struct WatchHub {
     private var index = RangeIndex()
     /// The laggards of each stream that has any.
     private var laggards: [Int: Set<Int>] = [:]
-    /// The revisions that each stream's requests for progress wait for.
+    /// For each stream, the revisions that the feed must reach before the stream's progress requests are answered.
     private var awaitedProgress: [Int: [Int64]] = [:]
     private var messages: [Message] = []
     private var unread: UnreadMessages
@@ -154,7 +156,7 @@ package struct WatchHub {
 
     // MARK: Events
 
-    /// Takes a page of all keys that was read from at most `revision + 1`.
+    /// Delivers the feed's next page, which must cover all keys and start at or before `revision + 1`.
     package mutating func feed(_ page: EtcdEventPage, compacted: Int64) {
         if revision + 1 < page.oldest {
             let lost = watches.filter { $0.value.next < page.oldest }.keys
@@ -171,7 +173,9 @@ package struct WatchHub {
         }
     }
 
-    /// Plans a read for the next stream that has laggards and room; other streams share the read if they can.
+    /// Plans a catch-up read for the next stream that has laggards and room for more events.
+    ///
+    /// Laggards of other streams share the read, unless they are further behind than its start.
     package mutating func nextCatchUp() -> CatchUp? {
         let ready = laggards.filter { unread.hasRoom($0.key) }
         guard let stream = ready.keys.filter({ $0 > lastHelpedStream }).min() ?? ready.keys.min(),
@@ -195,9 +199,10 @@ package struct WatchHub {
         }
     }
 
-    /// Sends a watch its events of a page; returns false if they must wait.
+    /// Sends a watch its events from a page; returns false if there is no room for them yet.
     ///
-    /// No watch gets ahead of the feed, so a report of progress never takes a client back.
+    /// No watch is sent events beyond the feed's revision. A progress report, which carries that revision, therefore
+    /// never moves a client backwards.
     private mutating func deliver(_ positions: [Int], of page: EtcdEventPage, to number: Int) -> Bool {
         guard let watch = watches[number] else { return true }
         guard positions.isEmpty || (unread.hasRoom(watch.stream) && burstBytes < Self.burstBytesMax) else {
