@@ -19,7 +19,7 @@ package struct CollectionRequest {
     package let command: CollectionCommand
     /// A collection is spread over rows once it has more elements than this.
     package let packedElementsMax: Int
-    /// How far log time is ahead of real time; this is added to Unix times in the arguments.
+    /// How far logged time is ahead of real time; this is added to Unix times in the arguments.
     package let millisecondsAhead: UInt64
     package let seed: UInt64
     /// The arguments after the command's name, each with its length before it.

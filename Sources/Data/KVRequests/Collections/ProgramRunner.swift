@@ -10,7 +10,7 @@ package protocol ProgramKeys: AnyObject {
     ///
     /// The coordinator runs a program in several passes, and each pass must choose the same keys.
     var seed: UInt64? { get }
-    /// Runs `action` unless this run is a pass that the coordinator discards; for statistics and the like.
+    /// Runs `action`, such as an update of statistics, unless the coordinator discards the current pass.
     func unlessDiscarded(_ action: @escaping @Sendable () -> Void)
 
     /// Runs an encoded request and passes the reply to `body` synchronously.

@@ -40,7 +40,7 @@ package enum ResultToken {
     case table(Int)
     /// A key and its value follow, as one row of a table.
     case row
-    /// A time since 1970, which is shifted if the log's time is ahead of real time.
+    /// A time since 1970, which is shifted if the logged time is ahead of real time.
     case moment(milliseconds: UInt64)
     /// A number as text, which RESP3 marks as a double.
     case decimal(UnsafeRawBufferPointer)

@@ -66,7 +66,8 @@ package struct ChangePosition: Sendable, Hashable {
 
     /// Adds the shards that splits have created since the position was made, each at its parent's revision.
     ///
-    /// This skips nothing, because a position that lacks an upper half never passes the revision of that split.
+    /// No change is skipped: while a position lacks a split's upper half, its revision for the parent never advances
+    /// past that split.
     package mutating func widen(to ranges: ShardRanges) {
         while let split = ranges.origin(of: ShardID(UInt32(revisions.count))) { revisions.append(self[split.shard]) }
     }

@@ -9,7 +9,9 @@ package struct ShardLayout: Sendable {
     package var isDivided = false
     /// Whether every connected node runs a release that has the leader executor.
     package var hasLeaderExecutor = true
-    /// Whether requests may span groups: the cluster has that feature level, or no connected node is too old for it.
+    /// Whether requests may span groups.
+    ///
+    /// They may if the cluster has the feature level for transactions, or if every connected node supports that level.
     package var hasCoordinator = false
     package var plantedBugs: PlantedBugs = []
 

@@ -5,14 +5,14 @@ package struct SpaceQuery: Sendable, Equatable {
     package static let topCounts = 1...100
     package static let depths = 1...16
     package static let delimiterLengths = 1...16
-    /// Delimiters are searched for in this many bytes after `prefix`, which bounds the length of a group's name.
+    /// Delimiters are searched for in this many bytes after `prefix`, which bounds the length of a prefix group's name.
     package static let searchedBytesMax = 256
 
-    /// The start of the names, without a database's prefix.
+    /// The prefix that the keys' names must have, without a database prefix.
     package var prefix: [UInt8] = []
     package var databases = DatabaseSet.all
     package var delimiter = [UInt8(ascii: ":")]
-    /// The number of delimiters after `prefix` that a group's name includes, at most.
+    /// The maximum number of delimiters after `prefix` that a prefix group's name includes.
     package var depth = 1
     /// How many keys and prefixes to list.
     package var topCount = 10
@@ -25,7 +25,7 @@ package struct SpaceQuery: Sendable, Equatable {
             .ordered { $0.start.lexicographicallyPrecedes($1.start) }
     }
 
-    /// The start of a stored key that names its group; the key must be in one of the `ranges`.
+    /// The leading part of a stored key, which names the key's prefix group; the key must be in one of the `ranges`.
     package func group(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         var end = Database.name(of: key).startIndex + prefix.count
         let limit = min(key.count, end + Self.searchedBytesMax)

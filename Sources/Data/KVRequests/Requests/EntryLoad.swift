@@ -66,7 +66,8 @@ extension RequestBatch {
     package func mayChain(from first: Int, in layout: ShardLayout) -> Bool {
         let parts = items[first...]
         if layout.isDivided {
-            // A split could put the slots into two shards, which the leader would refuse.
+            // The leader refuses a chain that spans shards. Even slots that share a shard now could be separated by a
+            // split, so use the leader executor if there is one.
             if layout.hasLeaderExecutor { return false }
             let shard = layout.locate(items[first].slot).shard
             guard parts.allSatisfy({ layout.locate($0.slot).shard == shard }) else { return false }

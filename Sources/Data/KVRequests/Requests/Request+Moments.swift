@@ -1,6 +1,6 @@
 import KVBase
 
-// Requests and replies give expiry times ("moments") in real time. A group's log has its own time, which may be ahead
+// Requests and replies give expiry times ("moments") in real time. A group's logged time may be ahead of real time
 // (docs/design/core.md, "Reads, time and leases"). Moments are shifted when a request enters the log, and shifted back
 // in its reply.
 

@@ -45,7 +45,7 @@ extension RequestBatch {
         return view
     }
 
-    /// Takes the last request out, as a batch of its own.
+    /// Removes the last request, and returns it as a batch of its own.
     package mutating func takeLast() -> RequestBatch {
         var last = RequestBatch()
         append(items.count - 1..<items.count, to: &last)

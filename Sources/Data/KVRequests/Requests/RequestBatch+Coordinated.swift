@@ -10,7 +10,8 @@ extension Slot {
 extension RequestBatch {
     /// Sends the batch's last request straight to the coordinator.
     ///
-    /// A leader passes a request on by itself when it meets another group's key, so this only saves that attempt.
+    /// This is only an optimization. A group's leader forwards a request to the coordinator anyway when it finds a key
+    /// of another group.
     ///
     /// - Precondition: `Request.isForExecutor` holds for the request.
     package mutating func coordinateLast() {
@@ -18,7 +19,7 @@ extension RequestBatch {
         last.bytes.withUnsafeBytes { coordinate($0, like: last.items[0], tag: last.items[0].tag) }
     }
 
-    /// Adds a request that has the coordinator run an encoded request.
+    /// Adds a request that asks the coordinator to run an encoded request.
     package mutating func coordinate(_ request: UnsafeRawBufferPointer, like item: Item, tag: UInt64) {
         add(.coordinated, [], .empty, .ofCoordinator, tag: tag) { $0 += request }
         items[items.count - 1].usesCollections = item.usesCollections

@@ -233,9 +233,11 @@ package enum ShardOrder: Equatable, Sendable {
     case adopt(from: GroupID, revision: UInt64, chainedHash: UInt64)
     /// The shard keeps its lower half, and the upper half becomes a new shard of the same group.
     ///
-    /// A group that has lost a split in a recovery repeats it. A repeat also ends the shard's freeze or locks.
+    /// If a group's recovery loses a split, the group repeats the split. A repeat also unfreezes and unlocks the shard.
     case split(ShardSplit, isRepeat: Bool)
-    /// Raises the revisions of a shard that was moving while its group was recovered at this time, in microseconds.
+    /// Raises the revision of a shard that its group's recovery may have skipped, because the shard was moving.
+    ///
+    /// The associated value is the time of the recovery, in microseconds.
     case continueRevisions(from: UInt64)
 
     /// Whether the order has no effect on a locked shard.

@@ -3,7 +3,7 @@ import Synchronization
 
 /// A request that concerns shards, not keys.
 ///
-/// If the shard has been split, the reply's integer is the number of the slot after its last.
+/// If the shard has been split, the reply's integer is the exclusive upper bound of the shard's slots.
 package enum ShardRequest: Sendable, Equatable {
     /// Opens a session, whose id the caller chooses at random.
     case openSession(UInt64, lifeMilliseconds: UInt64)
@@ -59,7 +59,7 @@ package final class ShardReplies: ReplySink {
         self.completion = completion
     }
 
-    /// Waits for one more reply; call it while a reply is still missing.
+    /// Increases the number of expected replies by one; call it only while a reply is still outstanding.
     package func expectAnother() { state.withLock { $0.missing += 1 } }
 
     package func complete(_ tag: UInt64, _ reply: borrowing Reply) {
