@@ -1,12 +1,12 @@
 package import KVBase
 package import KVRequests
 
-/// The interface through which the parts of a server share state with the other nodes, and call each other there.
+/// Lets a server's components share state across the cluster, and call their counterparts on other nodes.
 ///
 /// Thread-safe. Completions and handlers run on the node's home scheduler, so they must not block.
 package protocol ClusterService: AnyObject, Sendable {
     typealias Completion = @Sendable (Result<[UInt8], ServiceError>) -> Void
-    /// Answers a question from a node by calling the completion once, from any thread.
+    /// Handles a request from a node; it must call the completion once, from any thread.
     typealias Handler = @Sendable ([UInt8], NodeID, @escaping Completion) -> Void
 
     /// Calls `observer` with a record's bytes now, and after every change; a record that was never set is empty.
@@ -14,23 +14,24 @@ package protocol ClusterService: AnyObject, Sendable {
 
     /// Changes a record of group 0, which may hold up to 64 KiB.
     ///
-    /// `edit` runs again if another change comes first, or if an answer is lost. The first change raises the feature
-    /// level. After a success, this node's observers have seen the change, unless the node has lost contact with group 0.
+    /// `edit` runs again if a concurrent change commits first, or if a reply is lost. The first change raises the
+    /// feature level. After a success, this node's observers have seen the change, unless the node has lost contact
+    /// with group 0.
     func change(
         record name: String,
         _ edit: @escaping @Sendable ([UInt8]) throws -> [UInt8],
         completion: @escaping @Sendable (ServiceError?) -> Void
     )
 
-    /// Starts to answer the questions that other nodes send to `service`.
+    /// Registers the handler for the requests that other nodes send to `service`.
     func serve(_ service: String, with handler: @escaping Handler)
 
-    /// Sends a question once to a service of a node, which may be this one.
+    /// Sends a request, without retries, to a service on another node or on this node.
     ///
     /// The call times out only if the node stops responding, so the handler must bound its own work.
     func call(_ service: String, on node: NodeID, _ question: [UInt8], completion: @escaping Completion)
 
-    /// Sends a question to a service of every member, including this node.
+    /// Sends a request to a service of every member, including this node.
     func callAll(
         _ service: String,
         _ question: [UInt8],

@@ -6,7 +6,7 @@ package struct EvictionStatus: Equatable, Sendable {
     package var rules = EvictionRules()
     /// The estimated size of each measured scope; empty while this node has no contact with group 0.
     package var bytes: [EvictionScope: UInt64] = [:]
-    /// The databases that exceed their limit with keys that their policy cannot evict.
+    /// The databases that would exceed their limit even after their policy had evicted every key that it may.
     package var full = DatabaseSet.none
 
     package init() {}
@@ -21,8 +21,8 @@ package protocol EvictionService: AnyObject, Sendable {
 
     /// Changes the rules of the whole cluster.
     ///
-    /// `edit` runs again if another change comes first. Once `completion` reports success, no leader chooses keys by the
-    /// former rules, and this node's observers have seen the new ones.
+    /// `edit` runs again if a concurrent change commits first. Once `completion` reports success, no leader chooses
+    /// keys by the former rules, and this node's observers have seen the new ones.
     func changeRules(
         _ edit: @escaping @Sendable (inout EvictionRules) -> Void,
         completion: @escaping @Sendable (ServiceError?) -> Void

@@ -12,7 +12,7 @@ package struct SentinelView: Equatable, Sendable {
         package var sentinelAddress: String
         /// Whether clients may be sent to the node.
         package var isUsable: Bool
-        /// Whether the node's sentinel was heard recently.
+        /// Whether a message from the node's sentinel has arrived recently.
         package var isHeard: Bool
 
         package init(id: NodeID, address: String, sentinelAddress: String, isUsable: Bool, isHeard: Bool) {
@@ -31,7 +31,7 @@ package struct SentinelView: Equatable, Sendable {
     package var masterID: NodeID?
     /// How often this sentinel has replaced the master since its process started.
     package var switchCount: UInt64 = 0
-    /// How long a node may be silent or not ready before it is replaced.
+    /// How long the master may be silent or not ready before it is replaced.
     package var patienceMilliseconds: UInt64 = 0
 
     package init(cluster: ClusterID) { self.cluster = cluster }
@@ -58,13 +58,13 @@ package protocol SentinelObserver: Sendable {
     func dismissClients(_ dismissal: ClientDismissal)
 }
 
-/// The interface through which the listener `resp_sentinel` asks its node.
+/// The interface through which the listener `resp_sentinel` queries its node's sentinel.
 ///
 /// Thread-safe.
 package protocol SentinelService: Sendable {
     /// Reports the current view; during a failover, it first waits briefly for the next master.
     ///
-    /// Set `isForClient` if the answer tells a client where to connect. Nodes dismiss no clients until that has happened
-    /// on some node. `completion` is called once, on any thread.
+    /// Set `isForClient` if the answer tells a client where to connect. Until some node has received such a call, no
+    /// node disconnects its clients with a `ClientDismissal`. `completion` is called once, on any thread.
     func view(isForClient: Bool, completion: @escaping @Sendable (SentinelView) -> Void)
 }

@@ -52,7 +52,8 @@ package final class AccessControl: Sendable {
             for id in user.tokens.keys { tokens[id] = name }
         }
         let byToken = tokens
-        // Start checking first, so that the first user with rules cannot log in before they are enforced.
+        // Turn checking on before publishing the state, so that no user with ACL rules can log in before the rules are
+        // enforced.
         if access.hasRules { hasSeenRules.store(true, ordering: .relaxed) }
         let isRequired = isDemanded || access.requiresLogin
         isCheckingClients.store(isRequired || hasSeenRules.load(ordering: .relaxed), ordering: .releasing)
@@ -130,7 +131,7 @@ package final class AccessControl: Sendable {
     }
 }
 
-/// Has the leader of group 0 apply a command, and reports by how many the number of users fell.
+/// Asks the leader of group 0 to apply a command, and reports the decrease in the number of users.
 ///
 /// The completion is called once, on any thread.
 package typealias UserChanging =

@@ -183,7 +183,8 @@ package struct AccessState: Sendable, Equatable {
     }
 
     private mutating func remove(_ name: String) throws(ServiceError) {
-        // Removing this user's rules could open the cluster to everyone.
+        // The rules of `default` restrict clients that have not logged in, so removing them could open the cluster to
+        // everyone.
         guard name != AccessUser.defaultName || defaultRules == nil else {
             throw ServiceError(.accessConflict, "The 'default' user cannot be removed; use the rule 'off' instead")
         }
@@ -193,7 +194,7 @@ package struct AccessState: Sendable, Equatable {
     private mutating func store(_ user: AccessUser, as name: String) throws(ServiceError) {
         if let fault = user.faultOfRules { throw ServiceError(.badRequest, fault) }
         users[name] = user
-        // Rules that say nothing are dropped. Those of `default` still say that clients must log in.
+        // Drop empty rules, except for the user `default`, whose empty rules still mean that clients must log in.
         if user.rules == ACLRules(), name != AccessUser.defaultName { users[name]?.rules = nil }
     }
 
@@ -237,7 +238,7 @@ package enum AccessCommand: Sendable, Equatable {
     case addUser(String, isAdministrator: Bool, passwordHash: String, grants: [AccessGrant])
     case setPassword(String, hash: String)
     case setAdministrator(String, Bool)
-    /// Gives or takes the right to back up.
+    /// Grants or revokes the right to take backups.
     case allowBackups(String, Bool)
     /// Adds grants to a user, replacing any existing grants for the same prefixes.
     case grant(String, [AccessGrant])
@@ -256,7 +257,7 @@ package enum AccessCommand: Sendable, Equatable {
     ///
     /// `isLoginDemanded` says whether the configuration of the client's node requires logins.
     case setUsers([UserEdit], isLoginDemanded: Bool)
-    /// Removes those of the users that exist, all or nothing.
+    /// Atomically removes the named users, and ignores names that do not exist.
     case removeUsers([String])
 
     /// The feature that nodes need to decode the command; nil if all nodes can.

@@ -53,7 +53,7 @@ package struct AccessUser: Sendable, Equatable {
     package var grants: [AccessGrant]
     /// SHA-256 of each token's secret, by the token's id.
     package var tokens: [UInt64: [UInt8]]
-    /// Nil unless ACL rules have given the user something that the other fields cannot express.
+    /// The user's ACL rules; nil if the other fields are enough to describe the user.
     package var rules: ACLRules?
     /// Whether the user may take backups without being an administrator.
     package var mayBackUp = false
@@ -87,11 +87,11 @@ package enum AccessLimits {
     static let selectorsMax = 64
     /// How many rules a selector may have.
     static let rulesMax = 1_024
-    /// The longest rule about a command.
+    /// The maximum length of a command rule, in bytes.
     static let commandBytesMax = 64
-    /// The total size of the rules in a user's selectors.
+    /// The maximum total size of the rules in a user's selectors.
     static let ruleBytesMax = 64 << 10
-    /// The size of the rules in one change, and so of an imported file.
+    /// The maximum size of the rules in one change, which also limits an imported file.
     package static let editBytesMax = 1 << 20
     /// ACL rules may not grow the stored users beyond this size, because every change rewrites all of them.
     static let stateBytesMax = 4 << 20

@@ -52,10 +52,11 @@ package struct Principal: Sendable, Equatable {
         return limited(to: part)
     }
 
-    /// This user with both permissions for every key for which its selectors give either.
+    /// This user with read and write permission for every key that its selectors allow reading or writing.
     ///
-    /// The requests of a Redis command are checked against this, after the command itself has passed the exact rules.
-    /// A command can need less than its requests: APPEND, for example, needs only `%W`.
+    /// A Redis command is first checked against the exact rules. The requests that it produces are then checked against
+    /// this wider principal, because they can need more permissions than the command. APPEND, for example, needs only
+    /// `%W`, but its request also needs read permission.
     package var widened: Principal { permit?.widened.map(limited(to:)) ?? self }
 
     /// Whether the user may read and write every key outside `Database.system`.

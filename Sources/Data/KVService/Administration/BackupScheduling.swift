@@ -1,7 +1,7 @@
 package import KVAdminModel
 package import KVRequests
 
-/// Controls the backups that the cluster makes by itself.
+/// Controls the cluster's scheduled backups.
 ///
 /// Any node serves these calls. Each returns the status after the call.
 package protocol BackupScheduling: Sendable {

@@ -31,7 +31,7 @@ package protocol BackupService: AnyObject, Sendable {
         bytesMax: Int,
         completion: @escaping @Sendable (Result<LogPiece, ServiceError>) -> Void
     )
-    /// Reads the users, lasting settings and eviction rules, as the bytes of a `SavedClusterState`.
+    /// Reads the users, persisted settings and eviction rules, as the bytes of a `SavedClusterState`.
     ///
     /// Unless `isStale` is set, they include every acknowledged change, which needs a majority of group 0.
     func readClusterState(isStale: Bool, completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void)

@@ -14,7 +14,7 @@ package protocol OperationsService: AnyObject, Sendable {
     func changeSetting(_ name: String, to value: String?) throws(ServiceError) -> NodeSetting
 
     /// Stores a setting for the whole cluster; a nil value removes the stored one.
-    /// - Throws: as `changeSetting` does, or if group 0 does not take the change.
+    /// - Throws: as `changeSetting` does, or if group 0 does not accept the change.
     func storeSetting(_ name: String, as value: String?) async throws(ServiceError) -> NodeSetting
 
     /// Compacts one shard or all shards on this node, dropping deleted and overwritten values.

@@ -91,7 +91,7 @@ package struct PlacementStep: Sendable, Equatable {
     package var goal: PlacementGoal?
     /// The group that this step affects.
     package var group: GroupID
-    /// The shard that a `split` step cuts; operators see it in the text.
+    /// The shard that a `split` step splits; reports show it only as part of `text`.
     package var shard: ShardID?
     /// The node that loses a replica, a vote or the leadership.
     package var source: NodeID?

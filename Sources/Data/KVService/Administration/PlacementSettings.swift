@@ -40,11 +40,11 @@ package struct PlacementSettings: Sendable, Equatable {
     package var divide = Divide.ask
     /// The maximum number of shards per group; with 0, the driver creates only as many groups as balancing needs.
     package var shardsPerGroup = 0
-    /// The size above which the driver splits a shard; with 0, the driver splits no shard for any reason.
+    /// The size above which the driver splits a shard; 0 turns off all automatic splits, whatever their reason.
     package var splitBytes: UInt64 = 8 << 30
     /// How long the balancer waits before it moves the same group again.
     package var restAfterMoveNanoseconds: UInt64 = 600_000_000_000
-    /// How many bytes of data this node offers to hold; 0 stands for its whole disk.
+    /// How many bytes of data this node may hold; 0 means its whole disk.
     package var capacityBytes: UInt64 = 0
 
     /// The defaults, with placement off.

@@ -1,6 +1,6 @@
 package import KVBase
 
-/// The part of group 0 that backups hold: users, lasting settings and eviction rules.
+/// The part of group 0 that backups hold: users, persisted settings and eviction rules.
 ///
 /// The schedule of backups is left out, so that a restored cluster does not write to the old cluster's destination. See
 /// docs/formats/cluster-state.md.

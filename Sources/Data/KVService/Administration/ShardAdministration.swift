@@ -27,8 +27,8 @@ package protocol ShardAdministration: AnyObject, Sendable {
 
     /// Plans to split a shard at its middle slot, and returns the plan once it is committed, before it is carried out.
     ///
-    /// A dry run only checks the plan. While the shard is being split, the answer is that split. The split has finished
-    /// once `shards` lists its upper half.
+    /// A dry run only checks the plan. If the shard is already being split, that split is returned. The split has
+    /// finished once `shards` lists its upper half.
     ///
     /// To make retries safe, pass the `cut` of a dry run. If the shard was already split there, that split is returned.
     func split(

@@ -2,7 +2,7 @@ package import KVBase
 
 /// The settings that `kvctl config set --persist` stores for the whole cluster, in a record of group 0.
 ///
-/// Names and values are text, so that a node can carry the settings of a newer release. See
+/// Names and values are text, so that a node can preserve settings that only a newer release knows. See
 /// docs/formats/cluster-state.md.
 package struct StoredSettings: Sendable, Equatable {
     private struct Entry: Sendable, Equatable {

@@ -8,7 +8,7 @@ package protocol TimelineService: AnyObject, Sendable {
     func traffic(since: UInt64, completion: @escaping @Sendable ([TrafficSample]) -> Void)
     /// The recent events, newest first.
     func events(completion: @escaping @Sendable ([TimelineEvent]) -> Void)
-    /// The last note of each member, even if that member is down.
+    /// The latest `NodeNote` of each member, even if that member is down.
     func notes(completion: @escaping @Sendable ([NodeID: NodeNote]) -> Void)
 }
 
@@ -35,7 +35,7 @@ package struct TrafficSample: Sendable, Equatable {
 package struct TimelineEvent: Sendable, Equatable {
     /// The topic of an event.
     ///
-    /// Each kind has its own limit, so that a storm of one kind does not evict the others.
+    /// Each kind has its own limit, so that a burst of events of one kind does not evict those of other kinds.
     package enum Kind: String, Sendable, CaseIterable {
         case election
         /// A group or a shard moves.
@@ -65,7 +65,7 @@ package struct TimelineEvent: Sendable, Equatable {
 
 /// The facts about a node that the other nodes remember after it has failed.
 package struct NodeNote: Sendable, Equatable {
-    /// The placement driver's intentions for the replicas of unreachable nodes.
+    /// The placement driver's plan for replacing the replicas of unreachable nodes.
     package struct Repair: Sendable, Equatable {
         package var isEnabled = false
         package var isPaused = false

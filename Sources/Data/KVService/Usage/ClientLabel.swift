@@ -24,6 +24,6 @@ package struct ClientLabel: Hashable, Sendable {
 
 /// A client's connection, which is asked for its label only if one of its requests is sampled.
 package protocol ClientConnection: Sendable {
-    /// The label without the user, whom only the client's session knows.
+    /// The label without the user's name, which only the client's session knows.
     var label: ClientLabel { get }
 }

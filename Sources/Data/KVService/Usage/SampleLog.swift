@@ -2,8 +2,9 @@ package import KVBase
 
 /// The most recent samples of a node's operations.
 ///
-/// Samples are stored as they come, and are counted only if someone asks. A busier node therefore covers a shorter
-/// time, with the same precision and the same memory. Copies share all chunks except the one being written.
+/// The log keeps a bounded number of raw samples, and aggregates them only on demand. On a busier node it therefore
+/// covers a shorter time, with the same precision and the same memory. Copies share all chunks except the one being
+/// written.
 package struct SampleLog: Sendable {
     /// A stored key, of which only the start is kept.
     package struct Key: Hashable, Sendable {
@@ -22,7 +23,7 @@ package struct SampleLog: Sendable {
         package var nanoseconds: UInt64
         package var client: ClientLabel
         package var isWrite = false
-        /// How many operations of its request the sample stands for.
+        /// How many of its request's operations this sample represents.
         package var weight = 1
 
         package init(at nanoseconds: UInt64, from client: ClientLabel) {
@@ -53,7 +54,7 @@ package struct SampleLog: Sendable {
     package static let samplesMax = 16_384
     private static let samplesPerChunk = 256
 
-    /// The time since which no sample was dropped.
+    /// The time since which the log is complete, because no later sample was dropped.
     package private(set) var completeSince: UInt64
     private var chunks: [Chunk] = []
     private var newest = 0

@@ -5,7 +5,8 @@ import Synchronization
 /// Samples the requests that clients send to this node, to find hot keys.
 ///
 /// Each request is chosen independently of all others, so no pattern in a pipeline can hide or inflate a key. A batch
-/// without a sample costs one subtraction and one branch. Forwarded requests never pass here, so they count once.
+/// without a sample costs one subtraction and one branch. A forwarded request counts only once, at the node that
+/// received it from the client.
 ///
 /// Thread-safe.
 package final class TrafficSampler: Sendable {
@@ -17,7 +18,7 @@ package final class TrafficSampler: Sendable {
 
     /// One request in this many is sampled, on average.
     package static let interval = 1 << Dice.intervalBits
-    /// Of a request with more keys, only some are kept, so that one transaction cannot displace all other samples.
+    /// The most keys sampled from one request, so that one transaction cannot displace all other samples.
     private static let keysPerRequestMax = 16
     private static let clientNameBytesMax = 64
 
@@ -75,7 +76,8 @@ package final class TrafficSampler: Sendable {
 
     /// Calls `record` with the index of each chosen request, and restarts the countdown.
     ///
-    /// `position` is below 1 if another thread is taking a sample. The gaps have no memory, so a new one is as good.
+    /// `position` is below 1 if another thread is taking a sample. In that case a new gap is drawn, which causes no
+    /// bias because the distribution of gaps is memoryless.
     private func sample(
         among count: Int,
         at position: Int,
@@ -99,7 +101,7 @@ package final class TrafficSampler: Sendable {
     private static func record(_ request: UnsafeRawBufferPointer, _ sample: SampleLog.Sample, in state: inout State) {
         var (sample, count, programs) = (sample, 0, state.programs)
         Request.forEachAccess(in: request, programs) { _, _ in count += 1 }
-        // Every nth key from a random start gives each key the same chance.
+        // Sample every nth key from a random start, which gives each key the same chance.
         sample.weight = max(1, (count + keysPerRequestMax - 1) / keysPerRequestMax)
         var skips = sample.weight > 1 ? Int(state.dice.next() % UInt64(sample.weight)) : 0
         Request.forEachAccess(in: request, programs) { key, isWrite in
@@ -113,7 +115,9 @@ package final class TrafficSampler: Sendable {
     }
 }
 
-/// The sampler's own random numbers (SplitMix64), which leave the node's source and its simulation seeds alone.
+/// The sampler's own random number generator (SplitMix64).
+///
+/// Drawing from the node's generator instead would change the run that each simulation seed produces.
 private struct Dice {
     static let intervalBits = 6
 
@@ -130,7 +134,7 @@ private struct Dice {
     mutating func gap() -> Int {
         var gap = 1
         while true {
-            // Each bit stands for one request, and survives with the probability of being sampled.
+            // Each bit represents one request. After the ANDs, it is still set with the sampling probability.
             var chosen = UInt64.max
             for _ in 0..<Self.intervalBits { chosen &= next() }
             gap += chosen.trailingZeroBitCount

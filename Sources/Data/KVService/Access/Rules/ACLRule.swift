@@ -95,7 +95,7 @@ package enum PermissionRule: Sendable, Equatable {
     case resetKeys
     case channels([UInt8])
     case resetChannels
-    /// Valkey's `alldbs`, which is true of every user.
+    /// Valkey's `alldbs`, which has no effect because every user may use all databases.
     case allDatabases
 
     private static let keywords: [String: PermissionRule] = [

@@ -32,7 +32,7 @@ package struct UserEdit: Sendable, Equatable {
 }
 
 extension AccessUser {
-    /// The user that clients are before they log in, and that `AUTH password` names.
+    /// The user that applies to clients before they log in, and that `AUTH password` logs in as.
     package static let defaultName = "default"
 
     /// A user as ACL SETUSER creates it: off, and without any permission.
@@ -59,7 +59,8 @@ extension AccessUser {
 
     /// Applies rules in order; `revision` becomes the credential version if existing logins must end.
     ///
-    /// As in Redis, changing SHA-256 passwords ends no login, so that passwords can be rotated under load.
+    /// As in Redis, changing SHA-256 passwords keeps existing logins valid, so that passwords can be rotated under
+    /// load.
     mutating func apply(_ edits: [ACLRule], revision: UInt64) throws(ServiceError) {
         let before = self
         for rule in edits {
@@ -137,7 +138,7 @@ extension AccessUser {
         rules?.acceptsAnyPassword = false
     }
 
-    /// Gives or takes the administrator role; if that is a change, the role replaces any selectors.
+    /// Grants or revokes the administrator role; if the role changes, it replaces any selectors.
     mutating func setAdministrator(_ isOn: Bool) {
         if isOn != isAdministrator { rules?.selectors = [] }
         isAdministrator = isOn

@@ -6,7 +6,7 @@ import KVRequests
 package struct ACLSelector: Sendable, Equatable {
     /// Whether the command rules start from `+@all` rather than `-@all`.
     var startsWithAllCommands = false
-    /// The last rule that covers a command decides.
+    /// The command rules in order; the last rule that covers a command decides whether it is allowed.
     var commands: [CommandRule] = []
     var keys: [KeyRule] = []
     var channels: [[UInt8]] = []
@@ -61,7 +61,8 @@ package struct ACLSelector: Sendable, Equatable {
         }
     }
 
-    // Patterns next to `*` are left out, because they add nothing and `apply` would refuse to read them back.
+    // If a selector has the pattern `*`, its other patterns are omitted. They add nothing, and `apply` would refuse to
+    // read them back.
 
     package var keyWords: [[UInt8]] {
         (keys.contains(.all) ? [KeyRule.all] : keys).map { PermissionRule.keys($0).word }
@@ -86,7 +87,8 @@ extension ACLSelector {
 
     /// The selector that comes closest to a user's grants.
     ///
-    /// It allows no further key, channel or administrative command. However, `%W` reveals more about a key than `w`.
+    /// It allows no key, channel or administrative command that the grants forbid. However, the rule `%W` reveals more
+    /// about a key than the grant `w`.
     init(_ grants: [AccessGrant]) {
         let readsAll = grants.contains { $0.prefix.isEmpty && $0.permissions.contains(.read) }
         let forbidden = Self.forbiddenWithGrants + (readsAll ? [] : ["dbsize"])

@@ -43,7 +43,7 @@ package final class Permit: Sendable {
 
     package let selectors: [Selector]
     private let catalog: CommandCatalog
-    /// A permit that gives both permissions wherever this one gives either; nil if this is such a permit.
+    /// This permit with read and write permission for all its key patterns; nil if this permit is itself widened.
     let widened: Permit?
 
     convenience init(_ sources: [ACLSelector], _ catalog: CommandCatalog) {

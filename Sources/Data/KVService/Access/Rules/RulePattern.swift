@@ -33,6 +33,6 @@ struct RulePattern: Sendable {
     /// Whether a byte cannot be part of a rule, because it is white space or NUL.
     static func isSeparator(_ byte: UInt8) -> Bool { byte == 0 || byte == 0x20 || (0x09...0x0d).contains(byte) }
 
-    /// A pattern as part of a rule; a separator, which only a grant's prefix can contain, becomes `?`.
+    /// Formats a pattern for use in a rule, replacing separators with `?`; only a grant's prefix can contain them.
     static func shown(_ text: [UInt8]) -> [UInt8] { text.map { isSeparator($0) ? UInt8(ascii: "?") : $0 } }
 }
