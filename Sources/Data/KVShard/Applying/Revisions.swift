@@ -21,8 +21,8 @@ package enum Revisions {
 extension ShardStateMachine {
     /// Applies an entry that has no commands, and advances the revision to at least the timestamp `moment`.
     ///
-    /// A frozen shard is skipped, because the group that will adopt the shard expects it to be unchanged. The
-    /// order `continueRevisions` makes up for that.
+    /// A frozen shard is skipped, because the group that will adopt the shard expects it to be unchanged. A later
+    /// `ShardOrder.continueRevisions` advances that shard's revision instead.
     package func continueRevisions(from moment: UInt64, at entry: Entry) throws {
         guard entry.index > mark.appliedIndex, !mark.flags.contains(.frozen) else { return }
         var next = mark

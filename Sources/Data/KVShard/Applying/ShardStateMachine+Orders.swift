@@ -39,7 +39,7 @@ extension ShardStateMachine {
             // current.
             throw .arrival(shard, from: source)
         case .split(let split, let isRepeat) where mark.admitsSplit(under: command.epoch, isRepeat: isRepeat):
-            // The caller has already made the upper half's tablet; see `ShardOrderEntry.upperHalf`.
+            // The caller has already created the tablet of the upper half; see `ShardOrderEntry.upperHalf`.
             staged.narrow(to: split.lowerSlots, of: split, under: command.epoch)
             cachedLock = nil
         case .continueRevisions(let moment) where serves(command.epoch) && mark.revision < moment:
@@ -83,8 +83,8 @@ package struct ShardOrderEntry: Sendable, Equatable {
 
     /// The shard that this order splits off, and its first mark; nil if the order splits nothing.
     ///
-    /// `mark` is that of the shard before `entry`. The caller must make a checkpoint of the shard's tablet with the new
-    /// mark, and only then apply the entry.
+    /// `mark` is the original shard's mark before `entry` is applied. The caller must make a checkpoint of the shard's
+    /// tablet with the new mark, and only then apply the entry.
     package func upperHalf(of mark: TabletMark, at entry: Entry) -> (shard: ShardID, mark: TabletMark)? {
         guard case .split(let split, let isRepeat) = order, entry.index > mark.appliedIndex,
             mark.admitsSplit(under: epoch, isRepeat: isRepeat)
@@ -93,7 +93,7 @@ package struct ShardOrderEntry: Sendable, Equatable {
         (upper.appliedIndex, upper.appliedTerm) = (entry.index, entry.term)
         upper.loggedTime = max(mark.loggedTime, entry.time)
         upper.narrow(to: split.upperSlots, of: split, under: epoch)
-        // A keyspace belongs to its shard's first slot.
+        // An etcd keyspace is stored under its shard's first slot, so it stays with the lower half.
         upper.flags.remove(.holdsEtcd)
         return (split.upper, upper)
     }

@@ -66,7 +66,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     package var longPages = LongPages()
     /// The raised size limits for the commands that are currently running.
     var allowance = Allowance()
-    /// The inputs with which the running commands were first tried, if they differ from the shard's present ones.
+    /// The inputs that the running commands had on an overlay, if those inputs differ from the shard's current state.
     var trialInputs = TrialInputs()
     /// The lock row as of the last applied entry; nil until it is first needed.
     var cachedLock: ShardLock?
@@ -343,7 +343,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
 
     /// Whether a request could remove rows that a split gave to another shard.
     ///
-    /// Its effect would depend on how far each replica has cleaned. Expired fields go with a `collectionWrite`.
+    /// Each replica drops those rows at its own pace, so the request's effect would differ between replicas.
+    /// `collectionWrite` is included because it is the operation that purges a hash's expired fields.
     @inline(__always)
     func removesForeignRow(_ request: Request) -> Bool {
         guard let slots = mark.slots, !slots.contains(Int(request.slot.rawValue)) else { return false }

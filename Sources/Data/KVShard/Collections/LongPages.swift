@@ -47,8 +47,8 @@ package struct LongPages {
     private func lastingBytes(of id: UInt64) -> Int { max(longest[id] ?? 0, id <= older.id ? older.bytes : 0) }
 
     private mutating func addHuge(_ page: PageKey, bytes: Int) {
-        // Stale entries accumulate, because nobody reports the removal of a deleted collection's pages. When too many
-        // huge pages are tracked, replace them all with one shared estimate.
+        // Stale entries accumulate, because the removal of a deleted collection's pages is not reported here. When too
+        // many huge pages are tracked, replace them all with one shared estimate.
         if hugeCount == Self.hugeCountMax {
             older = (huge.keys.reduce(older.id, max), Self.lastingBytesMax)
             (huge, hugeCount) = ([:], 0)

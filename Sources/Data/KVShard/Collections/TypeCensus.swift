@@ -87,7 +87,7 @@ package struct TypeCensus: Sendable {
             }
             finished[shard.shard] = count
         }
-        // A count from before a split includes the other half.
+        // Discard a count that predates a split, because it includes the keys of the other half.
         for shard in shards where finished[shard.shard]?.slots != shard.mark.slots { finished[shard.shard] = nil }
         let own = Set(shards.map(\.shard))
         finished = finished.filter { own.contains($0.key) }

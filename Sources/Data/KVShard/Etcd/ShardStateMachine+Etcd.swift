@@ -2,13 +2,13 @@ import KVBase
 package import KVEtcd
 package import KVStorage
 
-/// The part of a shard's state machine that belongs to its etcd keyspace; a shard gets one when it first needs it.
+/// The state of a shard's etcd keyspace, which the shard's state machine creates on first use.
 ///
 /// SENDABLE: confined like its state machine.
 package final class ShardEtcd: @unchecked Sendable {
-    /// The applied state; nil until an entry changes it.
+    /// The keyspace's state as of the last applied entry; nil until an entry changes it.
     package fileprivate(set) var state: EtcdState?
-    /// The applied changes that the node has not taken yet; nil if nobody keeps timers.
+    /// The applied lease changes that the node has not collected yet; nil if no lease timers are running.
     package var leaseChanges: [LeaseChange]?
     fileprivate var writer: EtcdWriter?
     /// The effects of the entry that is being applied.
@@ -67,9 +67,10 @@ extension ShardStateMachine {
         etcd?.staged = news
     }
 
-    /// Stages the state that a recovery writes.
+    /// Stages the keyspace's state after a recovery has made its revision jump.
     ///
-    /// The new part restarts the lease timers, because acknowledged renewals may be lost.
+    /// Replacing the `ShardEtcd` restarts the lease timers. That is necessary because the recovery may have lost
+    /// acknowledged renewals.
     func stageEtcdJump(to state: EtcdState) {
         etcd = nil
         etcdPart().staged = EtcdNews(state: state, leases: [])
@@ -77,7 +78,9 @@ extension ShardStateMachine {
 }
 
 extension ShardReader {
-    /// Counts units of 10 µs since 2026, because clients in Lua keep only 14 digits.
+    /// Converts a time in microseconds since 1970 to an etcd revision, which counts units of 10 µs since 2026.
+    ///
+    /// This keeps revisions short, because clients written in Lua preserve only 14 digits.
     private static func etcdRevision(atMicroseconds moment: UInt64) -> UInt64 {
         let start: UInt64 = 1_767_225_600_000_000
         return min((max(moment, start) - start) / 10, 1 << 56)
@@ -85,8 +88,9 @@ extension ShardReader {
 
     /// The revision of a keyspace that has no rows.
     ///
-    /// After a restore or recovery, the keyspace may have lost all its rows. The shard's own revision then shows the
-    /// time of that event. It is rounded down to about a second, so that other writes to the shard seldom change it.
+    /// After a restore or recovery, the keyspace may have lost all its rows. The shard's own revision is then the
+    /// timestamp of that event, so the result is derived from it. The timestamp is rounded down to about a second, so
+    /// that other writes to the shard seldom change the result.
     var firstEtcdRevision: Int64 { max(1, Int64(Self.etcdRevision(atMicroseconds: revision & ~0xf_ffff))) }
 
     /// Adds a jump of the keyspace's revision to `batch`, after a restore or recovery; see `Revisions.next`.

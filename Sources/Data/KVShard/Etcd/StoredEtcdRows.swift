@@ -10,10 +10,12 @@ final class StoredEtcdRows<Store: RowStore>: EtcdRowSource {
     private static var lookupBytes: Int { 512 }
 
     private let reader: ShardReader<Store>
-    /// How much more the home scheduler may read; nil on a worker.
+    /// How many more bytes the home scheduler may read; nil on a worker.
     private var homeBytesLeft: Int?
 
-    /// With `homeBytesMax`, a command is interrupted if it needs more bytes, the disk or a cursor.
+    /// Creates a row source that reads through `reader`.
+    ///
+    /// If `homeBytesMax` is set, a command is interrupted when it exceeds that limit, or needs the disk or a cursor.
     init(_ reader: ShardReader<Store>, homeBytesMax: Int?) { (self.reader, homeBytesLeft) = (reader, homeBytesMax) }
 
     var firstRevision: Int64 { reader.firstEtcdRevision }
@@ -53,7 +55,7 @@ final class StoredEtcdRows<Store: RowStore>: EtcdRowSource {
 }
 
 extension ShardReader {
-    /// How much one read may take from memory before it moves to a worker.
+    /// How many bytes one read may load from memory on the home scheduler; a larger read moves to a worker.
     private static var etcdHomeBytesMax: Int { 2 << 20 }
 
     /// The keyspace of `slot`, for a thread that may read the disk.
@@ -89,7 +91,9 @@ extension ShardReader {
 }
 
 extension Request {
-    /// Whether an encoded `etcdRead` may take long; events and single keys must not wait behind such reads.
+    /// Whether an encoded `etcdRead` may take long.
+    ///
+    /// Reads of events and of single keys must not queue behind such a read.
     package static func walksEtcdRange(_ bytes: UnsafeRawBufferPointer) -> Bool {
         guard case .etcd(_, let command) = try? Request(bytes, from: .logged).body else { return false }
         return switch try? EtcdCommand(decoding: command) {

@@ -2,12 +2,13 @@ import KVBase
 import KVRequests
 import KVStorage
 
-/// Chooses the keys to evict from one scope, by going round all its keys like the hand of a clock.
+/// Chooses the keys to evict from one scope, by cycling through all its keys like the hand of the CLOCK algorithm.
 ///
-/// The samples tell the rank below which the least valuable keys lie. The hand takes the keys below that threshold as it
-/// passes them, and stops when it has enough. It thus needs neither an index nor a list of all keys in memory.
+/// The key samples give a threshold: the rank below which the least valuable keys lie. The hand evicts such keys as it
+/// passes them, and stops when it has freed enough bytes. It thus needs neither an index nor a list of all keys in
+/// memory.
 struct EvictionHand {
-    /// One shard as the hand sees it.
+    /// A shard's snapshot, with the data that is needed to rank its keys.
     struct Shard {
         let pinned: PinnedShard<Tablet>
         let meter: ShardMeter
@@ -31,13 +32,16 @@ struct EvictionHand {
         var evictedBytes: UInt64 = 0
     }
 
-    /// The share of the keys that the threshold admits in addition to the excess.
+    /// The minimum *slack*: the fraction of evictable bytes that the threshold admits beyond the bytes over the limit.
     ///
-    /// A smaller share follows the policy more exactly, but the hand must then pass more keys for each eviction.
+    /// Less slack follows the policy more exactly, but the hand must then pass more keys for each eviction.
     private static let slackMin = 0.1
-    /// The slack grows by this factor times the share by which writers have outrun the hand.
+    /// The extra slack per unit of *lag*.
+    ///
+    /// The lag measures how far writers outpace eviction. It is the growth of the excess since `excessBytesMin`, as a
+    /// fraction of the evictable bytes.
     private static let slackPerLag = 12.0
-    /// A lag is measured against at least this size, because a single burst of writes can fill a small cache.
+    /// The smallest divisor for computing the lag, because a single burst of writes can fill a small cache.
     private static let lagScaleBytesMin: UInt64 = 256 << 20
     private static let thresholdMillisecondsMax: UInt64 = 1_000
 
@@ -45,9 +49,9 @@ struct EvictionHand {
     private var shard = ShardID(0)
     private var walk: ScopeWalk
     private var threshold: Threshold?
-    /// The lowest excess since the hand last found all that it needed.
+    /// The fewest bytes over the limit since the hand last found enough keys to evict.
     private var excessBytesMin = UInt64.max
-    /// How many shards the hand has finished since it last took a key.
+    /// How many shards the hand has finished since it last found a key to evict.
     private var fruitlessShards = 0
 
     init(_ databases: DatabaseSet) { (self.databases, walk) = (databases, ScopeWalk(databases)) }
@@ -70,7 +74,7 @@ struct EvictionHand {
         guard var threshold = currentThreshold(shards, need, ranking) else { return false }
         let ranks = ranking(threshold.salt)
         var taken: UInt64 = 0
-        // At most one lap, so that no key is taken twice.
+        // Visit each shard at most once, so that no key is chosen twice.
         for _ in shards.indices where taken < need.bytes && !budget.isSpent {
             let next = shards.first { $0.pinned.shard >= shard } ?? shards[0]
             if next.pinned.shard != shard { (shard, walk) = (next.pinned.shard, ScopeWalk(databases)) }
@@ -81,7 +85,8 @@ struct EvictionHand {
                 guard let rank = ranks.rank(of: facts, pageBytes: pageBytes, next.writes), rank <= threshold.rank,
                     !row.isExpired(at: next.pinned.loggedTime)
                 else { return true }
-                // A key becomes oversized by being written all the time, so its version would never match.
+                // Evict an oversized key at any version. Such a key has grown through constant writes, so its version
+                // would change before the eviction is applied.
                 let version = rank == KeyRanking.oversized ? 0 : row.version
                 let needsExpiry = ranks.rule.policy.isVolatile && row.expiresAt != 0
                 removals.add(freeing: facts.rowBytes + pageBytes) {
@@ -91,7 +96,7 @@ struct EvictionHand {
                 return taken < need.bytes
             }
             if taken > before { fruitlessShards = 0 }
-            // The hand leaves an unreadable shard, whose tablet reports the damage.
+            // After a read error, move on to the next shard. The tablet reports the damage itself.
             guard isAtEnd != false else { continue }
             (shard, walk) = (ShardID(shard.rawValue + 1), ScopeWalk(databases))
             fruitlessShards += 1

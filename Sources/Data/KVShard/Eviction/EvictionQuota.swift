@@ -18,7 +18,7 @@ package struct ScopeSize: Equatable, Sendable {
         ScopeSize(bytes: a.bytes + b.bytes, evictableBytes: a.evictableBytes + b.evictableBytes)
     }
 
-    /// The size after evicting as much of `amount` as possible, which is deducted from `amount`.
+    /// Returns the size after evicting up to `amount` bytes, and subtracts the evicted bytes from `amount`.
     func evicting(_ amount: inout UInt64) -> ScopeSize {
         let evicted = min(amount, evictableBytes)
         amount -= evicted
@@ -42,12 +42,12 @@ package struct ShardSize: Equatable, Sendable {
     }
 }
 
-/// A group's part in keeping one scope within its limit.
+/// How much one group must evict to keep a scope within its limit.
 ///
 /// If other groups have keys to evict too, each evicts in proportion to its size. A group that receives more writes then
 /// settles at a larger size, so that keys reach about the same age everywhere.
 package struct EvictionQuota: Equatable, Sendable {
-    /// Each exchange of sizes hands out only this fraction of the excess.
+    /// The fraction of its share of the excess that a group may evict after each exchange of sizes between the groups.
     ///
     /// The other groups' sizes are slightly out of date, so the groups together would otherwise evict too much.
     private static let damping = 0.25

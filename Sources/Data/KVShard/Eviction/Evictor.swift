@@ -9,14 +9,14 @@ package import KVStorage
 package final class Evictor: @unchecked Sendable {
     package struct Round: Sendable {
         package var rules: EvictionRules
-        /// The served shards in ascending order, right after the last of `changes`.
+        /// Snapshots of the served shards in ascending order, taken right after the last of `changes` was applied.
         package var shards: [PinnedShard<Tablet>]
         package var changes: SizeChangeLog.Changes
         /// A scope without a quota is only measured.
         package var quotas: [EvictionScope: EvictionQuota] = [:]
         /// The size of the keys whose evictions are not applied yet.
         package var evictingBytes: [EvictionScope: UInt64] = [:]
-        /// The budget for measuring, and for each scope's search, in short rows.
+        /// The work budget for measuring, and for each scope's search, in the units of `WorkBudget`.
         package var workMax = 8_192
 
         package init(_ rules: EvictionRules, _ shards: [PinnedShard<Tablet>], _ changes: SizeChangeLog.Changes) {
@@ -25,7 +25,9 @@ package final class Evictor: @unchecked Sendable {
     }
 
     package struct Outcome: Sendable {
-        /// The sizes without the keys that are being evicted, so that no other group evicts in their place.
+        /// The sizes of the scopes in each shard.
+        ///
+        /// They exclude keys whose eviction is in flight, so that no other group evicts for the same excess.
         package var sizes: [ShardSize] = []
         package var removals: [EvictionScope: Removals] = [:]
         /// Whether another round should follow immediately.
@@ -39,7 +41,7 @@ package final class Evictor: @unchecked Sendable {
         var hand: EvictionHand
     }
 
-    /// The rows that all shards together sample for one scope; the estimate's error is then about half a percent.
+    /// The number of rows sampled for one scope across all shards, which gives an error of about half a percent.
     private static let sampledRows = 65_536
 
     private let accesses: AccessTable
@@ -73,7 +75,7 @@ package final class Evictor: @unchecked Sendable {
     /// Forgets the shards that have left, and starts afresh with those that have arrived or were split.
     private func follow(_ pinned: [PinnedShard<Tablet>]) {
         var known = exchange(&shards, with: [:])
-        // Both halves continue from the same revision, so they keep the times of the earlier writes.
+        // After a split, both halves continue from the same revision, so both inherit the original write timeline.
         var inherited: [ShardID: WriteTimeline] = [:]
         for lower in pinned {
             guard let old = known[lower.shard], let slots = lower.mark.slots, slots != old.slots else { continue }
@@ -94,7 +96,7 @@ package final class Evictor: @unchecked Sendable {
         for gone in known.keys { for id in Array(scopes.keys) { scopes[id]?.meters[gone] = nil } }
     }
 
-    /// A scope keeps its samples if only its limit or its policy has changed.
+    /// Adopts the current rules; a scope keeps its samples if only its limit or its policy has changed.
     private func follow(_ rules: EvictionRules) {
         var known = exchange(&scopes, with: [:])
         for (id, rule) in rules.measured {
@@ -131,7 +133,7 @@ package final class Evictor: @unchecked Sendable {
         var sizes: [ShardSize] = []
         for shard in round.shards {
             guard let meter = scope.meters[shard.shard] else { continue }
-            // After a read error, the next round tries again; the tablet reports lasting damage.
+            // After a read error, the next round tries again; the tablet reports permanent damage.
             if (try? meter.measure(shard, &budget)) != nil, !meter.isComplete { outcome.hasWorkLeft = true }
             let (policy, bytes) = (scope.rule.policy, meter.sample.bytes)
             let evictable = policy.isVolatile ? meter.sample.volatileBytes : policy.evicts ? bytes : 0

@@ -5,7 +5,7 @@ import KVStorage
 struct KeyRanking {
     /// The rank of a key that alone exceeds the limit.
     ///
-    /// It goes first, because no other eviction could make it fit.
+    /// Such a key is evicted first, because evicting other keys could never make it fit.
     static let oversized: UInt64 = 0
 
     private static let tieBits: UInt64 = 16
@@ -14,7 +14,7 @@ struct KeyRanking {
     let accesses: AccessTable
     /// The time on the clock of `accesses`.
     let now: UInt64
-    /// Changes the random order, and the order of keys that are otherwise equal.
+    /// A seed for the random policy's order, and for breaking ties under the other policies.
     let salt: UInt64
     let plantedBugs: PlantedBugs
 

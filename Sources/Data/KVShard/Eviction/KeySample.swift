@@ -3,8 +3,8 @@ import KVBase
 /// Estimates the size of any number of keys from a bounded sample of their rows.
 ///
 /// A row of at least `step` bytes is always in the sample. A smaller row is in it with the probability `size / step`,
-/// and then counts as `step` bytes. The row's hash decides, so the sample follows overwrites and deletions without
-/// knowing the old values of other rows. While `step` is 1, the sizes are exact.
+/// and then counts as `step` bytes. The row's hash decides whether it is sampled. The sample can therefore track
+/// overwrites and deletions without reading any old values. While `step` is 1, the sizes are exact.
 struct KeySample {
     struct Key {
         fileprivate(set) var facts: KeyFacts
@@ -13,7 +13,7 @@ struct KeySample {
         fileprivate var pages: [UInt64: UInt64] = [:]
         /// The estimated size of all pages.
         fileprivate(set) var pageBytes: UInt64 = 0
-        /// The bytes for which the key stands in the estimate.
+        /// The number of bytes that this key contributes to the estimate.
         fileprivate(set) var weight: UInt64 = 0
     }
 
@@ -25,7 +25,7 @@ struct KeySample {
     private(set) var keys: [UInt64: Key] = [:]
     private let rowsMax: Int
     private var rowCount = 0
-    /// `step` is 2 to this power.
+    /// The base-2 logarithm of `step`.
     private var stepBits: UInt64 = 0
 
     init(rowsMax: Int) { self.rowsMax = rowsMax }
@@ -55,7 +55,9 @@ struct KeySample {
         hash >> (64 - stepBits) < bytes ? max(bytes, 1 << stepBits) : 0
     }
 
-    /// Removes a key from the totals, and returns it with its new facts; it keeps its pages if they are still its own.
+    /// Removes a key from the totals, and returns it with its new facts.
+    ///
+    /// The key keeps its sampled pages only if it still holds the same collection.
     private mutating func take(_ facts: KeyFacts, in database: Database) -> Key {
         guard var key = take(facts.hash), key.facts.collection == facts.collection else {
             return Key(facts: facts, database: database)

@@ -2,7 +2,7 @@ import KVBase
 import KVRequests
 import KVStorage
 
-/// The work that a worker may still do before it hands its results back, in units of one short row.
+/// The work that a worker may still do before it returns its results; reading one short row costs one unit.
 struct WorkBudget {
     /// Opening a cursor or looking up a row costs about as much as reading this many rows in order.
     private static let rowsPerSeek = 32
@@ -52,7 +52,7 @@ struct ScopeWalk {
         return true
     }
 
-    /// The first row key from `position` on that can belong to one of the databases.
+    /// The first row key at or after `position` that can belong to one of the databases.
     private var nextStart: [UInt8]? {
         let starts = Database.selectable.filter(databases.contains).flatMap(TabletRows.userRanges)
             .filter { position.lexicographicallyPrecedes($0.end) }

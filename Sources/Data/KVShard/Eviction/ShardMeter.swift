@@ -3,7 +3,7 @@ import KVCollections
 import KVRequests
 import KVStorage
 
-/// Keeps the size of one scope in one shard.
+/// Tracks the estimated size of one scope in one shard.
 ///
 /// A new meter reads the stored keys once, a piece at a time, and learns of all other changes from the leader's writes.
 /// Until it has read them all, its estimate is too low, which can delay evictions but never cause one.
@@ -18,7 +18,7 @@ final class ShardMeter {
     private let rowsMax: Int
     /// The walk over the stored keys; nil once it is complete.
     private var walk: ScopeWalk?
-    /// The keys whose pages must be read, and the page of the last one at which to resume.
+    /// The collections whose pages must still be measured; the last one is in progress, and continues at `resume`.
     private var waiting: [(key: [UInt8], resume: PageKey?)] = []
     /// Whether the meter has read all keys at least once.
     private(set) var hasMeasuredOnce = false

@@ -41,7 +41,7 @@ enum SizeChange: Sendable {
 
 /// Derives size changes from the batches that a leader writes to its tablets.
 ///
-/// Every kind of command ends in a batch, so no command needs to know about eviction, and none reads an old value.
+/// All commands write through a batch, so no command needs to know about eviction or read an old value for it.
 ///
 /// SENDABLE: used by whichever thread applies the group's entries, and on the home scheduler between entries.
 package final class SizeChangeLog: @unchecked Sendable {
@@ -63,7 +63,8 @@ package final class SizeChangeLog: @unchecked Sendable {
 
     /// Records a batch that is about to be written to a shard whose revision is `revision`.
     func record(_ batch: borrowing WriteBatch, in shard: ShardID, after revision: UInt64) {
-        // A collection's key is written with every change of its pages, and may come before or after them.
+        // A batch that changes a collection's pages also writes its key's row, either before or after the pages. So
+        // collect the keys first, and attribute the pages in a second pass.
         var collections: [UInt64: (head: PageKey, database: Database, key: KeyFacts)] = [:]
         batch.forEachMutation { mutation in
             switch mutation {
@@ -94,7 +95,9 @@ package final class SizeChangeLog: @unchecked Sendable {
         recordPages(batch, in: shard, after: revision, owners)
     }
 
-    /// Pages without an owner belong to deleted collections, which count no longer.
+    /// Records the batch's page changes for the keys in `owners`.
+    ///
+    /// Pages without an owner belong to deleted collections, which no longer count towards the size.
     private func recordPages(
         _ batch: borrowing WriteBatch,
         in shard: ShardID,
@@ -109,7 +112,8 @@ package final class SizeChangeLog: @unchecked Sendable {
                 pending.items.append((shard, owner.database, .page(of: owner.key, rowKey, value)))
                 pending.bytes += value?.count ?? 0
             } else if let value, page.id <= revision {
-                // Ids come from the revision counter, so this collection is older than the batch.
+                // Ids come from the revision counter, so this collection is older than the batch. Its head row changed
+                // because another key took over its pages.
                 pending.items.append((shard, owner.database, .adopted(key: Array(value))))
             }
         }

@@ -3,7 +3,7 @@
 /// Times are on the clock of `AccessTable`. The error is a small fraction of the write's age.
 struct WriteTimeline {
     private static let pointsMax = 768
-    /// After a longer gap between two points, the writes are taken to be this recent.
+    /// After a longer gap between two points, the new writes are assumed to be at most this old.
     private static let gapMillisecondsMax: UInt64 = 250
 
     /// Ascending in both fields, and never empty.
@@ -27,7 +27,7 @@ struct WriteTimeline {
         }
         let after = points[low]
         guard version < after.revision else { return after.time }
-        // Only the order of writes before the timeline began is known. They get a millisecond each.
+        // For writes that predate the timeline, only the order is known. Assume that they were a millisecond apart.
         guard low > 0 else { return after.time - min(after.time, after.revision - version) }
         let before = points[low - 1]
         let share = Double(version - before.revision) / Double(after.revision - before.revision)

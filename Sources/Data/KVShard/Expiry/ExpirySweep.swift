@@ -16,7 +16,7 @@ package struct ExpirySweep {
         var purged: [Removals.Hash] = []
         var removals = Removals()
         var isComplete = true
-        /// Before the run, whether to look for rows that expire soon; afterwards, whether there are none.
+        /// As an input, whether to look for rows that expire soon; as an output, whether the round found none.
         var isClearAhead = false
 
         package mutating func run(workMax: Int = Self.workMax) {

@@ -1,7 +1,7 @@
 import DequeModule
 package import KVBase
 
-/// A leader's removals, from the moment that a worker has found them until they are applied.
+/// Tracks a leader's removals of expired or evicted keys, from when a worker finds them until they are applied.
 package struct RemovalQueue {
     private var waiting: Deque<Removals.Batch> = []
     /// The batches in the log, without their commands.

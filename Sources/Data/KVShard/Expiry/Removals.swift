@@ -8,7 +8,10 @@ package struct Removals: Sendable {
     /// A hash whose expired fields are purged.
     package struct Hash: Sendable {
         package let shard: ShardID
-        /// After a split, the hash may belong to the other half; the new searches find it again.
+        /// The shard's epoch when the hash was found.
+        ///
+        /// If the epoch has changed, the hash is not rechecked, because a split may have given it to the other half.
+        /// The new expiry searches find it again.
         let epoch: Epoch
         let rowKey: [UInt8]
         let version: UInt64

@@ -19,7 +19,9 @@ package struct HistoryPolicy: Sendable, Equatable {
         (self.generation, self.retention, self.initialShardCount) = (generation, retention, initialShardCount)
     }
 
-    /// One shard's limits, with a share of the bytes that follows its slots, in the units of its `HistoryMark`.
+    /// The retention limits of one shard, in the units of its `HistoryMark`.
+    ///
+    /// The shard's share of the cluster's byte limit is proportional to its number of slots.
     private func limits(of history: ShardHistory) -> ChangeRetention? {
         let (number, counted) = (Int(history.shard.rawValue), Int(history.extent.countedSlots))
         let initial = (number + 1) * Slot.count / initialShardCount - number * Slot.count / initialShardCount

@@ -51,7 +51,8 @@ package struct PinnedHistory<Store: RowStore>: Sendable {
     /// The kinds are `set` (for every type), `expire`, `persist`, `del`, `expired` and `flush`. A flush yields one
     /// event for each database, all with one revision.
     ///
-    /// Both halves of a split shard inherit its history. Each tells the changes of its own keys, and every flush.
+    /// Both halves of a split shard inherit its history. Each half reports the changes of its own keys, and every
+    /// flush.
     ///
     /// - Parameters:
     ///   - position: The last revision that the caller has seen.

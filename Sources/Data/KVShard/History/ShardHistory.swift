@@ -30,7 +30,7 @@ package struct ShardHistory: Sendable, Equatable {
     /// If so, the shard's later changes may be recorded by that group.
     package let isFrozen: Bool
     package let extent: HistoryMark
-    /// The slots whose changes the history tells; nil for a shard's initial range.
+    /// The slots whose changes this history reports; nil if the shard still has its initial range.
     package let slots: Range<Int>?
 
     package init(_ shard: ShardID, _ mark: TabletMark) {

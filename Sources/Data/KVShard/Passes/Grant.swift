@@ -15,7 +15,7 @@ package struct Grant: Sendable {
         /// The group's logged time, and how far it is ahead of real time.
         var time: UInt64
         let millisecondsAhead: UInt64
-        /// The slots in the shard's mark.
+        /// The shard's slots as its mark records them; nil if it was never split.
         var slots: Range<Int>?
     }
 
@@ -23,7 +23,7 @@ package struct Grant: Sendable {
 
     private(set) var stamp: Stamp
     var rows: [Row] = []
-    /// For the query's first stretches, all rows from the lower bound to just before `end`.
+    /// The rows of the first ranges in `RowQuery.stretches`, each complete from its lower bound to just before `end`.
     var stretches: [(end: [UInt8], rows: [Row])] = []
 
     var encoded: [UInt8] {

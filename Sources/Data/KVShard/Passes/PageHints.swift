@@ -10,7 +10,9 @@ package struct PageHints: Sendable {
 
     /// The pages that the slot's last round used.
     private var used: [Slot: [PageKey]] = [:]
-    /// The pages around the slot's last removals, because a queue consumes its pages in the order of their numbers.
+    /// The pages around those that each slot last removed.
+    ///
+    /// A queue consumes its pages in the order of their numbers, so it is likely to need these pages next.
     private var fronts: [Slot: [PageKey]] = [:]
 
     package init() {}
@@ -23,7 +25,7 @@ package struct PageHints: Sendable {
         used[page.slot, default: []].append(page)
     }
 
-    /// Notes a round's changes to one shard, after its reads.
+    /// Notes the pages that a round changed in one shard; call it after noting the pages that the round read.
     mutating func note(_ changes: PageChanges) {
         let removed = Dictionary(
             grouping: changes.filter { $0.page == nil && $0.key.part == .node }.map(\.key),

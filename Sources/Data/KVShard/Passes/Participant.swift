@@ -8,7 +8,7 @@ package final class Participant {
     private struct Fetched {
         let lower: [UInt8]
         let end: [UInt8]
-        /// The headers of the users' keys; pages are in `rows` instead.
+        /// For a key listing, the keys with their row headers; empty for pages, which are stored in `rows`.
         let listed: [Grant.Row]
 
         func covers(_ key: [UInt8]) -> Bool {
@@ -29,7 +29,9 @@ package final class Participant {
     private let plantedBugs: PlantedBugs
     private var lockedSlots: Set<Slot> = []
     private var rows: [[UInt8]: [UInt8]?] = [:]
-    /// The fetched stretches, and the number of passes that have missed, by the lower bound of their collection or listing.
+    /// For each collection or key listing, the fetched row ranges and the number of passes that missed a row in it.
+    ///
+    /// The dictionary's key is the lower bound of the collection's or listing's row keys.
     private var ranges: [[UInt8]: (fetched: [Fetched], misses: Int)] = [:]
 
     private var wantedSlots: Set<Slot> = []
@@ -52,7 +54,7 @@ package final class Participant {
         page.id > stamp?.revision ?? 0 || ranges[page.pageBounds.lower]?.fetched.contains { $0.covers(rowKey) } == true
     }
 
-    /// The first listed key from `start` on: `.some(nil)` if there is none, and nil if more keys must be fetched.
+    /// The first listed key at or after `start`: `.some(nil)` if there is none, and nil if more keys must be fetched.
     func firstListed(from start: [UInt8]) -> Grant.Row?? {
         var position = start
         while let stretch = ranges[Self.listingBounds.lower]?.fetched.first(where: { $0.covers(position) }) {
@@ -78,10 +80,10 @@ package final class Participant {
 
     // MARK: Misses
 
-    /// Notes that a slot must be locked; returns whether that is new.
+    /// Notes that a slot must be locked; returns false if that was already noted.
     func want(_ slot: Slot) -> Bool { wantedSlots.insert(slot).inserted }
 
-    /// Notes that a row must be fetched; returns whether that is new.
+    /// Notes that a row must be fetched; returns false if the row was already fetched or noted.
     @discardableResult
     func want(row key: [UInt8]) -> Bool {
         guard rows[key] == nil, missed.insert(key).inserted else { return false }
@@ -89,7 +91,10 @@ package final class Participant {
         return true
     }
 
-    /// Asks for more than a missed page: the pages that `request` reads, and ever more of a collection that keeps missing.
+    /// Requests further pages after a miss of `page`, to save passes.
+    ///
+    /// It asks for all pages that `request` reads. If passes keep missing pages of the same collection, it also reads
+    /// ahead by a growing amount.
     func want(pagesAround page: PageKey, readBy request: MissedCommand?, bytesMax: Int) {
         var exactMisses = 1
         if let request, carriedBytes + request.bytes.count <= Self.queryBytesMax {
@@ -112,7 +117,8 @@ package final class Participant {
         }
     }
 
-    /// Starts at 16 KiB and grows sixteenfold, so that even a large collection takes few passes.
+    /// The read-ahead in bytes, which starts at 16 KiB and grows sixteenfold, so that a large collection takes few
+    /// passes.
     private static func readAhead(_ step: Int) -> Int { 1 << (10 + 4 * min(step, 4)) }
 
     /// Returns how many passes have missed in a range, including the current pass.
@@ -122,7 +128,7 @@ package final class Participant {
     }
 
     private func want(from lower: [UInt8], in bounds: (lower: [UInt8], upper: [UInt8]), bytes: Int) {
-        // End at the next fetched stretch, so that a listing stays the same in every pass.
+        // Stop at the next range that was already fetched, so that a listing stays the same in every pass.
         let later = (ranges[bounds.lower]?.fetched ?? []).map(\.lower).filter(lower.lexicographicallyPrecedes)
         let upper = later.reduce(bounds.upper) { $1.lexicographicallyPrecedes($0) ? $1 : $0 }
         wanted.stretches.append(RowQuery.Stretch(lower: lower, upper: upper, bytesMax: bytes))
@@ -132,7 +138,7 @@ package final class Participant {
 
     // MARK: Questions
 
-    /// The step that locks and fetches what is missing; nil if nothing is.
+    /// The step that locks the missing slots and fetches the missing rows; nil if nothing is missing.
     package func nextQuestion() -> RoundCommand.Step? {
         guard !wantedSlots.isEmpty || !wanted.isEmpty else { return nil }
         wasAsked = true
@@ -145,7 +151,8 @@ package final class Participant {
 
     /// Takes the answer to `nextQuestion`.
     package func accept(_ grant: Grant) {
-        // The new slots may have been written, or seen to expire, since the earlier lock.
+        // Adopt the grant's revision and time if it locks new slots. Since the earlier lock, keys in those slots may
+        // have been written, or reported as expired.
         if stamp == nil || !wantedSlots.isEmpty {
             let earlier = exchange(&stamp, with: grant.stamp)
             if let earlier, plantedBugs.contains(.keepsFirstTime) { stamp?.time = earlier.time }

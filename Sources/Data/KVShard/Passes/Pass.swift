@@ -9,7 +9,8 @@ import KVStorage
 /// rest of the pass is then a *dry run*: it guesses what is missing, and only serves to find further misses.
 final class Pass {
     private static let futileCountMax = 512
-    /// Most rounds end within this many passes, and are spared the cost of guessing replies.
+    /// The number of passes that run without `ReplyGuesses`; most rounds end by then, and so avoid the cost of
+    /// guessing.
     private static let plainPassesMax = 4
 
     let work: RoundWork
@@ -32,7 +33,7 @@ final class Pass {
 
     /// Counts a script's command, and returns false if a dry run has stopped finding misses.
     ///
-    /// A guess can make a correct script loop for ever, such as one that pops until a list is empty.
+    /// A guess can make a correct script loop forever, such as one that pops until a list is empty.
     func admitsCommand() -> Bool {
         if isDry { futileCount += 1 }
         return futileCount <= Self.futileCountMax
@@ -41,7 +42,7 @@ final class Pass {
     func beginJob(seed: UInt64) {
         (programSeed, jobSpansGroups, jobGroup) = (seed, false, nil)
         futileCount = 0
-        // Alternate, because absent keys take some scripts further than guesses do.
+        // Guess only in every other pass, because some scripts get further if unfetched keys appear absent.
         if work.passCount > Self.plainPassesMax, !work.passCount.isMultiple(of: 2) { guesses = ReplyGuesses() }
         jobShards.removeAll(keepingCapacity: true)
     }
@@ -91,7 +92,7 @@ final class Pass {
         return nil
     }
 
-    /// In a dry run, returns a likelier reply to the read of a key that was not fetched; nil if `reply` stands.
+    /// In a dry run, guesses the reply to a read of a key that was not fetched; nil if `reply` should be used.
     func guess(insteadOf reply: borrowing Reply, to request: Request, in shard: ShardID) -> OwnedReply? {
         guard guesses != nil, !request.operation.isWrite else { return nil }
         guard isDry else {
@@ -109,7 +110,8 @@ final class Pass {
     ) -> Bool {
         guard let (page, participant) = missedPage.take() else { return false }
         participant.want(pagesAround: page, readBy: command, bytesMax: work.readAheadBytesMax)
-        // Scripts ignore the result of most writes, so a reply takes them further than an error would.
+        // Prefer a made-up reply to an error. Scripts ignore the result of most writes, so they continue and reveal
+        // further misses.
         switch request.body {
         case .collection:
             var result: [UInt8] = []

@@ -1,8 +1,9 @@
 import KVRequests
 
-/// Guesses what a job's reads of missed keys return, from its earlier reads with the same command.
+/// Guesses the replies to a job's reads of unfetched keys, from its earlier reads with the same command.
 ///
-/// A script that computes with each value fails at the first key that seems absent, so a pass would find only one key.
+/// An unfetched key normally appears absent. A script that computes with each value fails at the first such key, so
+/// without guesses each pass would discover only one more key.
 struct ReplyGuesses {
     private struct Kind: Hashable {
         let operation: Operation
@@ -15,7 +16,7 @@ struct ReplyGuesses {
     }
 
     private static let replyBytesMax = 64 << 10
-    /// Guesses are limited, because a loop may run until it finds an absent key.
+    /// The number of guesses allowed for each real read, limited because a loop may run until it finds an absent key.
     private static let guessesPerRead = 8
 
     private var replies: [Kind: OwnedReply] = [:]

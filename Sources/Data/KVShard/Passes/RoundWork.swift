@@ -2,9 +2,9 @@ package import KVBase
 import KVCollections
 package import KVRequests
 
-/// The data side of one of the coordinator's rounds: it keeps the fetched rows, and runs passes over them.
+/// Holds the rows that one of the coordinator's rounds has fetched, and runs passes over them.
 ///
-/// SENDABLE: used by the home scheduler and by one worker, in turns.
+/// SENDABLE: used by the home scheduler and by one worker, but never by both at the same time.
 package final class RoundWork: @unchecked Sendable {
     /// The inputs that stay the same in every pass.
     package struct Inputs: Sendable {
@@ -36,14 +36,16 @@ package final class RoundWork: @unchecked Sendable {
         package var outcomes: [Outcome] = []
         /// The number of jobs before the first miss, whose outcomes can be committed.
         package var completeCount = 0
-        /// The decision that commits those jobs.
+        /// Each shard's part of the decision that commits the first `completeCount` jobs.
         package var shares: [RoundCommand.Share] = []
         package var usedPages = PageHints()
 
         package init() {}
     }
 
-    /// A pass takes no further job after this time or this size of writes, because locks also delay plain requests.
+    /// The limits on a pass's duration and written bytes, after which it starts no further job.
+    ///
+    /// They keep rounds short, because a round's locks also delay plain requests.
     package static let nanosecondsMax: UInt64 = 20_000_000
     private static let writtenBytesMax = 512 << 10
 
@@ -76,7 +78,7 @@ package final class RoundWork: @unchecked Sendable {
         }
     }
 
-    /// Notes that a slot must be locked; returns whether that is new.
+    /// Notes that a slot must be locked; returns false if the slot was already locked or noted.
     @discardableResult
     func want(_ slot: Slot, of participant: Participant) -> Bool {
         guard !participant.holds(slot), participant.want(slot) else { return false }
@@ -99,7 +101,9 @@ package final class RoundWork: @unchecked Sendable {
         min(inputs.limits.readBytesMax, max(inputs.limits.working.bytesMax, 2 * inputs.limits.bytesMax))
     }
 
-    /// Reading ahead slows down near the limit, so that pages that no job needs do not exhaust it.
+    /// The limit on one read-ahead, in bytes.
+    ///
+    /// It shrinks as the round nears `fetchedBytesMax`, so that pages fetched on speculation cannot exhaust that limit.
     var readAheadBytesMax: Int { (fetchedBytesMax / 8 * 7 - fetchedBytes) / 4 }
 
     // MARK: Passes

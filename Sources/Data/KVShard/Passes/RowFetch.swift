@@ -5,7 +5,7 @@ import KVStorage
 
 /// Answers a round's query at a shard's leader.
 package struct RowFetch<Store: RowStore>: Sendable {
-    /// The size at which an answer ends.
+    /// The size in bytes at which an answer is cut short; the coordinator then asks for the rest.
     private static var bytesMax: Int { 2 << 20 }
     private static var homeBytesMax: Int { 128 << 10 }
     /// How many bytes the query's commands may read together.
@@ -36,7 +36,7 @@ package struct RowFetch<Store: RowStore>: Sendable {
         )
     }
 
-    /// The encoded `Grant`; nil if it takes the disk or much work.
+    /// The encoded `Grant`; nil if building it would need the disk or too much work.
     package func answerFromMemory() -> [UInt8]? {
         guard query.requests.isEmpty, query.stretches.isEmpty else { return nil }
         var (grant, bytes) = (Grant(stamp: stamp), 0)
@@ -84,7 +84,8 @@ package struct RowFetch<Store: RowStore>: Sendable {
 
     /// Tries the query's commands on an overlay, and returns the stored pages that they read.
     ///
-    /// The result is only a forecast, so errors are ignored. The coordinator asks for each page that it still misses.
+    /// The result is only a forecast, so errors are ignored. If a page is still missing afterwards, the coordinator
+    /// asks for it explicitly.
     private func pagesOfRequests(bytesMax: Int) -> [Grant.Row] {
         var (pages, seen, room) = ([Grant.Row](), Set(query.rowKeys), bytesMax)
         let rows = BorrowedRows(TabletMark(revision: stamp.revision, loggedTime: stamp.time)) { key in

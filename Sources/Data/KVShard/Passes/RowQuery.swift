@@ -5,7 +5,7 @@ import KVBase
 
 /// The rows that a round needs from one shard.
 package struct RowQuery: Sendable, Equatable {
-    /// The first rows of a range; for users' keys, only their headers.
+    /// A request for the first rows of a range, up to `bytesMax`; for user keys, only the row headers are returned.
     struct Stretch: Sendable, Equatable {
         var lower: [UInt8]
         var upper: [UInt8]
@@ -15,7 +15,7 @@ package struct RowQuery: Sendable, Equatable {
     /// The inputs of random choices, such as those of SPOP.
     struct Chance: Sendable, Equatable {
         var secret: UInt64 = 0
-        /// How many revisions the round had taken in the shard before the first of the `requests`.
+        /// How many revision numbers the round had used in the shard before the first of the `requests`.
         var revisionsTaken: UInt64 = 0
     }
 
@@ -59,7 +59,7 @@ package struct RowQuery: Sendable, Equatable {
     }
 }
 
-/// A command that missed a page, and that its shard can try alone.
+/// A command that missed a page and uses only one shard, so that the shard's leader can try it.
 ///
 /// SAFETY: `bytes` is a view that is valid during the call that passes it.
 struct MissedCommand {

@@ -51,7 +51,7 @@ extension ShardStateMachine {
 
     /// Keeps the changes of a proposed entry until that entry is applied.
     package func expect(_ changes: ComputedChanges) {
-        // Another leader may have overwritten entries of an earlier term.
+        // Drop the changes from earlier terms, because another leader may have overwritten their entries.
         computed.removeAll { $0.start.appliedTerm != changes.start.appliedTerm }
         computed.append(changes)
     }
@@ -65,7 +65,7 @@ extension ShardStateMachine {
         guard let changes = computed.first(where: { $0.start == staged && $0.demand == demand }) else { return }
         (staged, batch, events, expiredCount) = (changes.end, changes.batch, changes.events, changes.expiredCount)
         (collections.pages, collections.hasLongRoot) = (changes.pages, changes.hasLongRoot)
-        // The placeholders stay, because clients wait for their replies.
+        // Keep the `advanceTime` commands: they serve as placeholders whose replies the clients are waiting for.
         commands.removeAll { $0.request(in: payload).first != Operation.advanceTime.rawValue }
     }
 }

@@ -104,7 +104,7 @@ package final class GroupTrial<Store: RowStore> {
         for overlay in overlays.values { overlay.demand = demand }
     }
 
-    /// Ends the round, and returns the changes of the shards whose overlays are left.
+    /// Ends the round, and returns the changes of each shard whose overlay was not discarded by a rollback.
     package func endRound() -> [ComputedChanges] {
         hasEnded = true
         return overlays.values.compactMap { $0.endTrials() }
@@ -210,7 +210,7 @@ package final class GroupTrial<Store: RowStore> {
         return overlay
     }
 
-    /// The overlay of one of the group's shards, whatever its locks are.
+    /// The overlay of one of the group's shards, without checking the shard's locks.
     func overlay(of shard: ShardID, _ epoch: Epoch) throws(ServiceError) -> ShardStateMachine<Store> {
         if let overlay = overlays[shard] { return overlay }
         guard let seed = seed(shard), seed.mark.epoch == epoch else {

@@ -150,7 +150,7 @@ package struct PinnedShard<Store: RowStore>: Sendable {
     let snapshot: Store.Snapshot
     /// The group's logged time.
     ///
-    /// A key that has expired by this time has expired for good, on every replica.
+    /// A key that has expired by this time has expired permanently, on every replica.
     package var loggedTime: UInt64 = 0
     /// How far `loggedTime` is ahead of real time.
     package var millisecondsAhead: UInt64 = 0

@@ -1,6 +1,7 @@
 import KVBase
 
-// The fields that the formats of rounds share. A list is a varint count followed by its elements.
+// Encodes the fields that are common to the formats of the coordinator's rounds. A list is a varint count followed by
+// its elements.
 
 extension ByteReader {
     mutating func readList<Element>(

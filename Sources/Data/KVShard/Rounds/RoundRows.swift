@@ -41,9 +41,9 @@ package enum RoundRows {
 
 /// A shard's lock row.
 package struct ShardLock: Sendable, Equatable {
-    /// The shard's last round; it stays after the round ends, so that a late `lock` is refused.
+    /// The last round that locked the shard; it is kept after the round ends, so that a late `lock` is refused.
     package var round = RoundID()
-    /// Whether the round has not finished here; a round that only lists keys holds the shard without any slot.
+    /// Whether the round still holds the shard; a round that only lists keys holds the shard without locking any slot.
     package var isHeld = false
     /// How many parts of its write set the round has stored here.
     package var partCount: UInt32 = 0
@@ -72,6 +72,6 @@ extension ShardLock {
 }
 
 extension TabletMark.Flags {
-    /// Set while a round holds the shard, so that requests to other shards need not look at the lock row.
+    /// Set while a round holds the shard, so that requests to an unlocked shard need not read the lock row.
     package static var locked: TabletMark.Flags { TabletMark.Flags(rawValue: 64) }
 }

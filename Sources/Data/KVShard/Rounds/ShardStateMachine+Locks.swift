@@ -20,7 +20,8 @@ extension ShardStateMachine {
         if let cachedLock { return cachedLock }
         var lock = ShardLock()
         if let row = try reader.copyOfRow(RoundRows.lock) { lock = try parsed(row, ShardLock.init(_:)) }
-        // A repeated split ends a lock in the mark alone.
+        // The mark's flag overrides the row. A split that is repeated after a recovery releases the lock by clearing
+        // the flag, without rewriting the row.
         if !isLocked { lock = ShardLock(round: lock.round) }
         cachedLock = lock
         return lock
@@ -30,7 +31,9 @@ extension ShardStateMachine {
         if let stagedLock { stagedLock } else { try appliedLock() }
     }
 
-    /// Whether a lock keeps a logged request from taking effect; the leader's lock queue makes this rare.
+    /// Whether a lock keeps a logged request from taking effect.
+    ///
+    /// This is rare, because the leader holds back requests for locked slots instead of logging them.
     @inline(__always)
     func meetsLock(_ request: Request) throws(ApplyError) -> Bool {
         guard staged.flags.contains(.locked) else { return false }
@@ -120,7 +123,8 @@ extension ShardStateMachine {
             revisionOrigin: writes.revision,
             revisionsSince: staged.revision - writes.revision
         )
-        // The keys can be noted this late, because the locks have kept the entry's earlier commands from writing them.
+        // It is safe to add the keys to `known` only now, because the locks kept the entry's earlier commands from
+        // writing those keys.
         for request in requests where !collections.needsWorker {
             do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
             _ = try perform(request)
@@ -128,7 +132,7 @@ extension ShardStateMachine {
         return missing.isEmpty && !collections.needsWorker
     }
 
-    /// Replaces a `finish` in `commands` whose write set is stored in parts with one that holds the requests.
+    /// Replaces a `finish` command whose write set is stored in parts with a `finish` that contains the requests.
     ///
     /// Returns the payload with the new command appended.
     func expandingWriteSets(of payload: [UInt8], at index: LogIndex) throws(ApplyError) -> [UInt8] {

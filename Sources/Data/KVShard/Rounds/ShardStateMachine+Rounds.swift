@@ -11,7 +11,8 @@ extension ShardStateMachine {
     func performRoundCommand(_ fields: UnsafeRawBufferPointer) throws(ApplyError) -> StagedReply? {
         let command: RoundCommand
         do { command = try RoundCommand(fields) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
-        // The coordinator has enforced its limits, and a full entry must not drop half of a committed round.
+        // Run without size limits. The coordinator has already enforced its limits, and a full entry must not drop half
+        // of a committed round.
         let granted = exchange(&allowance, with: .unlimited)
         defer { allowance = granted }
         switch command.step {
@@ -28,7 +29,8 @@ extension ShardStateMachine {
     private func beginGeneration(above lowest: UInt64) throws(ApplyError) -> StagedReply? {
         guard let closed = try roundRow(RoundRows.closedRound)?.round else { return nil }
         var answer = StagedReply(outcome: .done)
-        // A restore or recovery raises the revision far enough to skip the generations that it has lost.
+        // Start above the shard's revision. A restore or recovery raises that revision far enough that generations
+        // which were lost with the data are never reused.
         answer.version = max(closed.generation, lowest, staged.revision) &+ 1
         close(through: RoundID(generation: answer.version))
         return answer

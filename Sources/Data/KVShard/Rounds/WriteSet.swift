@@ -4,8 +4,8 @@ package import KVBase
 
 /// The writes of one round in one shard.
 ///
-/// It holds commands, not rows, so versions, events and the history of changes arise as for any other write. The
-/// commands repeat the coordinator's results, because their slots were locked and all other inputs are stored here.
+/// It holds commands, not rows, so versions, events and the change history are produced as for any other write. The
+/// commands reproduce the coordinator's results, because their slots were locked and all other inputs are stored here.
 package struct WriteSet: Sendable, Equatable {
     /// The shard's logged time and revision with which the coordinator ran the commands.
     package var time: UInt64
@@ -49,6 +49,6 @@ struct TrialInputs {
     var secret: UInt64?
     /// See `CommandContext.revisionOrigin`.
     var revisionOrigin: UInt64 = 0
-    /// How many revisions other slots have taken since the trial.
+    /// How many revision numbers the writes to other slots have used since the commands were tried.
     var revisionsSince: UInt64 = 0
 }

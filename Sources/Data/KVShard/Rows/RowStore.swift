@@ -75,9 +75,9 @@ package protocol RowStore: AnyObject, Sendable {
     /// - Throws: if the store is closed or a file cannot be read.
     func makeCursor(at snapshot: Snapshot?) throws(StorageError) -> Cursor
 
-    /// A cursor for rows that are read often, which ends before `end`.
+    /// A cursor that ends before `end`, for rows that are read often.
     ///
-    /// The bound spares it the deleted rows that follow.
+    /// The bound keeps the cursor from scanning the deleted rows that follow the range.
     func makeCursor(at snapshot: Snapshot?, below end: [UInt8]) throws(StorageError) -> Cursor
 }
 
@@ -89,7 +89,7 @@ extension RowStore {
         _ body: (UnsafeRawBufferPointer) -> Void
     ) throws(StorageError) -> RowPresence { try withRow(key, at: nil, memoryOnly: memoryOnly, body) }
 
-    /// By default, a store has no etcd keyspace, whose rows alone need this cursor.
+    /// Throws by default; only etcd keyspaces need this cursor, and a store has none by default.
     package func makeCursor(at snapshot: Snapshot?, below end: [UInt8]) throws(StorageError) -> Cursor { throw .closed }
 
     /// By default, a store neither prefetches nor caches.

@@ -1,7 +1,7 @@
 import KVBase
 package import KVRequests
 
-/// The largest keys and the space by prefix of some keys, in bounded memory.
+/// Tallies the largest keys, and the space used by each key prefix, in bounded memory.
 package struct SpaceTally: Sendable, Equatable {
     package struct Size: Sendable, Equatable {
         package var keyCount: UInt64
@@ -17,7 +17,7 @@ package struct SpaceTally: Sendable, Equatable {
         package var key: [UInt8]
         package var type: ValueType
         package var bytes: UInt64
-        /// 0 for a string.
+        /// The number of elements; 0 for a string.
         package var elements: UInt64
 
         package init(key: [UInt8], type: ValueType, bytes: UInt64, elements: UInt64 = 0) {
@@ -30,7 +30,9 @@ package struct SpaceTally: Sendable, Equatable {
     package var keys: [Key] = []
     /// The sizes by stored prefix.
     package var prefixes: [[UInt8]: Size] = [:]
-    /// Whether small prefixes were dropped, which makes all sizes lower bounds, because they may have come back.
+    /// Whether small prefixes were dropped to save memory.
+    ///
+    /// If so, all prefix sizes are lower bounds, because a dropped prefix is counted from zero if it appears again.
     package var hasDroppedPrefixes = false
 
     package init() {}
@@ -62,7 +64,7 @@ package struct SpaceTally: Sendable, Equatable {
     mutating func add(_ size: Size, to prefix: [UInt8], prefixesMax: Int) {
         prefixes[prefix, default: Size()].add(size)
         guard prefixes.count > prefixesMax else { return }
-        // If every key has its own prefix, this is a hot path. It sorts only numbers, and breaks ties by chance.
+        // If every key has its own prefix, this is a hot path. So sort only the sizes, and break ties arbitrarily.
         let larger = prefixes.values.map(\.bytes).sorted().suffix(prefixesMax / 2)
         let smallest = larger.first ?? .max
         var tiesLeft = larger.count { $0 == smallest }

@@ -3,7 +3,7 @@ import KVCollections
 package import KVRequests
 import KVStorage
 
-/// The place at which the measuring of a shard continues; it is valid on every replica.
+/// The position at which to resume measuring a shard; it is valid on every replica.
 package struct SpaceCursor: Sendable, Equatable {
     /// The first stored key that has not been counted.
     package var key: [UInt8] = []
@@ -20,7 +20,7 @@ package struct SpaceCursor: Sendable, Equatable {
 /// The result of one step through a shard.
 package struct SpacePiece: Sendable, Equatable {
     package var tally = SpaceTally()
-    /// Nil at the end of the shard.
+    /// The position at which the next step starts; nil at the end of the shard.
     package var next: SpaceCursor?
     /// The slots that the step covered; nil if the shard was never split.
     package var slots: Range<Int>?
@@ -37,7 +37,7 @@ package struct SpaceWalk<Store: RowStore> {
     private let shard: PinnedShard<Store>
     private var budget: WorkBudget
     private var tally = SpaceTally()
-    /// The latest keys, which share a prefix; keys come in order, so this saves most lookups.
+    /// The prefix and total size of the current run of keys; keys come in order, so this saves most dictionary lookups.
     private var run: (prefix: [UInt8], size: SpaceTally.Size) = ([], SpaceTally.Size())
 
     /// Reads the equivalent of about `rows` short rows, and skips expired keys; call it on a worker.
@@ -134,7 +134,9 @@ package struct SpaceWalk<Store: RowStore> {
         run.size = SpaceTally.Size()
     }
 
-    /// Runs the type's own command, because the stored counts include expired fields and a stream's consumers.
+    /// Counts a collection's elements with its type's own length command.
+    ///
+    /// The stored counts cannot be used, because they include expired fields and a stream's consumers.
     private func countElements(of key: SpaceTally.Key) throws(ApplyError) -> UInt64 {
         let command: CollectionCommand
         switch key.type {
