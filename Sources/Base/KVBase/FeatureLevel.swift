@@ -13,7 +13,7 @@ package enum FeatureLevel {
     package static let transactions: UInt8 = 8
     /// The feature level that introduces eviction, the rules of Redis's ACLs, and the commands of Redis 8 and Valkey 9.
     package static let installations: UInt8 = 9
-    /// The feature level that introduces lasting settings, scheduled backups and the right to back up.
+    /// The feature level that introduces persisted settings, scheduled backups and the right to back up.
     package static let operations: UInt8 = 10
     /// The feature level that introduces the splitting of shards.
     package static let splits: UInt8 = 11

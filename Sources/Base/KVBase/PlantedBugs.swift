@@ -181,19 +181,19 @@ package struct PlantedBugs: OptionSet, Sendable {
 
     /// The lower half is narrowed and flushed before the group's manifest lists the upper half.
     package static let narrowsBeforeManifest = PlantedBugs(rawValue: 1 << 66)
-    /// A half removes the expired keys of the other half that its tablet still stores.
+    /// After a split, one half removes expired keys that its tablet still stores but that belong to the other half.
     package static let sweepsForeignRow = PlantedBugs(rawValue: 1 << 67)
-    /// A scan or FLUSHALL takes a shard's answer for all slots that the sender's map gives that shard.
+    /// A scan or FLUSHALL assumes that a shard's answer covers all its slots in the sender's map, even after a split.
     package static let coversByShardNumber = PlantedBugs(rawValue: 1 << 68)
-    /// A node with an old map reads the lower half's changes as those of the whole shard.
+    /// A node with an outdated shard map mistakes the lower half's changes for those of the whole shard.
     package static let readsHistoryByOldRange = PlantedBugs(rawValue: 1 << 69)
-    /// A blocked client settles its claim once for each shard of its node's map, instead of each slot.
+    /// A blocked client settles its claim once per shard in its node's map, instead of once per slot.
     package static let settlesByShard = PlantedBugs(rawValue: 1 << 70)
-    /// Foreign rows are dropped although a snapshot from before the split is open.
+    /// The rows that a split gave to the other half are dropped although a snapshot from before the split is open.
     package static let cleansUnderSnapshot = PlantedBugs(rawValue: 1 << 71)
     /// The upper half starts without the shard's sessions.
     package static let splitLosesSessions = PlantedBugs(rawValue: 1 << 72)
-    /// Writes enter the log behind a split, so only their parts for other shards take effect.
+    /// Writes are logged after a split that is not applied yet, so only their parts for other shards take effect.
     package static let splitsWithinRequest = PlantedBugs(rawValue: 1 << 73)
     /// The placement driver moves leaders after every change in load.
     package static let chasesLoad = PlantedBugs(rawValue: 1 << 74)
@@ -202,26 +202,26 @@ package struct PlantedBugs: OptionSet, Sendable {
 
     /// A sleeping follower ignores both a missing heartbeat and group 0's notice that its leader is silent.
     package static let sleepsThroughDeath = PlantedBugs(rawValue: 1 << 75)
-    /// A leader takes a follower that has accepted sleep for responsive, however long that follower stays silent.
+    /// A leader treats a follower that agreed to sleep as responsive, however long that follower stays silent.
     package static let countsSleepAsAnswer = PlantedBugs(rawValue: 1 << 76)
 
     // MARK: etcd keyspaces
 
-    /// Each key of a transaction takes a revision of its own.
+    /// Each key that an etcd transaction changes gets its own revision.
     package static let revisionPerKey = PlantedBugs(rawValue: 1 << 77)
-    /// A transaction that changes nothing takes a revision.
+    /// An etcd transaction that changes nothing still increments the revision.
     package static let emptyWriteTakesRevision = PlantedBugs(rawValue: 1 << 78)
-    /// A range does not see the earlier writes of its log entry.
+    /// An etcd range read does not see the earlier writes of its log entry.
     package static let rangeMissesStagedRows = PlantedBugs(rawValue: 1 << 79)
-    /// A read in the past counts the present keys beyond its limit.
+    /// A read at an old revision counts the keys beyond its limit as they are now, not as they were then.
     package static let countIgnoresRevision = PlantedBugs(rawValue: 1 << 80)
-    /// A request for progress is answered before the watches have their events.
+    /// A progress request is answered before the watches have received their events.
     package static let progressOvertakesEvents = PlantedBugs(rawValue: 1 << 81)
     /// A watch with a future start revision gets earlier events.
     package static let futureWatchStartsEarly = PlantedBugs(rawValue: 1 << 82)
-    /// The changes at the compacted revision are collected too.
+    /// The changes at the compacted revision are garbage-collected too, although a watch may start there.
     package static let collectsCompactedRevision = PlantedBugs(rawValue: 1 << 83)
-    /// A watch continues after compacted events, instead of ending.
+    /// A watch silently skips compacted events, instead of being cancelled.
     package static let watchSkipsCompacted = PlantedBugs(rawValue: 1 << 84)
     /// An expiry ends a lease even if a renewal was logged before it.
     package static let expiresRenewedLease = PlantedBugs(rawValue: 1 << 85)

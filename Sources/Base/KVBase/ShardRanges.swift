@@ -1,8 +1,8 @@
 /// The slots of each shard.
 ///
-/// Of a new cluster's n shards, shard s has the slots `s * 16384 / n ..< (s + 1) * 16384 / n`. Each split then cuts one
-/// range in two. The lower half keeps its number, and the upper half takes the next free one. Within one cluster, the
-/// number of shards therefore identifies all ranges.
+/// In a new cluster with n shards, shard s has the slots `s * 16384 / n ..< (s + 1) * 16384 / n`. Each split then cuts
+/// one range in two. The lower half keeps its number, and the upper half takes the next free one. Within one cluster,
+/// the number of shards therefore identifies all ranges.
 package struct ShardRanges: Sendable, Equatable {
     package static let countMax = 4096
 
@@ -10,10 +10,12 @@ package struct ShardRanges: Sendable, Equatable {
     /// The splits so far, oldest first.
     package private(set) var splits: [ShardSplit] = []
     private var ranges: [Range<Int>]
-    /// The shard of each slot; empty before the first split, because arithmetic spares the processor's cache.
+    /// The shard of each slot.
+    ///
+    /// It is empty before the first split, because the shard can then be computed, which saves space in the CPU cache.
     private var shardsBySlot: [UInt16] = []
 
-    /// Makes the given splits in order; nil if the count is out of range or a split is impossible.
+    /// Creates the ranges by splitting at each of `cuts` in order; nil if `count` is out of range or a cut is invalid.
     package init?(initialCount count: Int, cuts: [Int] = []) {
         guard (1...Self.countMax).contains(count) else { return nil }
         initialCount = count
@@ -67,14 +69,14 @@ package struct ShardRanges: Sendable, Equatable {
         shard.rawValue < count && slots == markedSlots(of: shard)
     }
 
-    /// The split whose upper half would begin at `cut`; nil if a shard already begins there, or there are too many.
+    /// The split whose upper half would begin at `cut`; nil if a shard already begins there, or at the shard limit.
     package func nextSplit(at cut: Int) -> ShardSplit? {
         guard (0..<Slot.count).contains(cut), count < Self.countMax else { return nil }
         let shard = shard(of: Slot(rawValue: UInt16(cut)))
         return ShardSplit(shard, slots(of: shard), at: cut, upper: ShardID(UInt32(count)))
     }
 
-    /// Makes and returns `nextSplit(at:)`.
+    /// Performs the split that `nextSplit(at:)` describes, and returns it.
     @discardableResult
     package mutating func split(at cut: Int) -> ShardSplit? {
         guard let split = nextSplit(at: cut) else { return nil }

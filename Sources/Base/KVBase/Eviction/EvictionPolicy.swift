@@ -6,7 +6,7 @@ package enum EvictionPolicy: UInt8, Sendable, CaseIterable {
     case allKeysLRU, allKeysLFU, allKeysRandom, allKeysLRM
     case volatileLRU, volatileLFU, volatileRandom, volatileLRM, volatileTTL
 
-    /// The keys that go first.
+    /// The order in which keys are evicted.
     package enum Order: Sendable {
         case leastRecentlyUsed
         case leastFrequentlyUsed
@@ -36,7 +36,7 @@ package enum EvictionPolicy: UInt8, Sendable, CaseIterable {
         }
     }
 
-    /// Nil if the policy evicts nothing.
+    /// The order in which the policy evicts keys; nil if it evicts nothing.
     package var order: Order? {
         switch self {
         case .noEviction: nil

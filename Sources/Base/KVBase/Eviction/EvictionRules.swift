@@ -38,7 +38,9 @@ package struct EvictionRule: Equatable, Sendable {
 
     package init(_ policy: EvictionPolicy, bytesMax: UInt64) { (self.policy, self.bytesMax) = (policy, bytesMax) }
 
-    /// Whether leaders keep track of the scope's size; a rule that only protects a database costs nothing.
+    /// Whether leaders track the scope's size.
+    ///
+    /// A rule that only exempts a database from eviction needs no tracking, and so costs nothing.
     package var isMeasured: Bool { policy.evicts || bytesMax > 0 }
 }
 
