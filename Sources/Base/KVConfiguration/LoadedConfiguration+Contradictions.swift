@@ -22,7 +22,7 @@ extension LoadedConfiguration {
         return [problem("resp.notify_keyspace_events", message)]
     }
 
-    /// The messages of `+switch-master` separate their fields with spaces, and the lines of INFO with commas.
+    /// Checks that the master name has no spaces or commas, which separate the fields of `+switch-master` and of INFO.
     private func sentinelContradictions() -> [ConfigurationProblem] {
         let name = configuration.sentinelMasterName.utf8
         guard name.isEmpty || name.contains(where: { $0 <= 0x20 || $0 == UInt8(ascii: ",") }) else { return [] }
@@ -34,7 +34,7 @@ extension LoadedConfiguration {
     private func etcdContradictions() -> [ConfigurationProblem] {
         var problems: [ConfigurationProblem] = []
         let (etcd, shards) = (configuration.etcd, configuration.cluster.shards)
-        // A node that joins learns the number of shards from its cluster.
+        // Skip this check for a node that joins, because it learns the number of shards from its cluster.
         if etcd.keyspace >= shards, configuration.cluster.join == nil {
             let text = "there is one keyspace for each initial shard; expected less than cluster.shards, \(shards)"
             problems.append(problem("etcd.keyspace", text))

@@ -22,7 +22,8 @@ package struct MemoryPlan: Sendable, Equatable {
     package let blockCacheBytes: Int
     /// The size of the table that records reads for eviction.
     ///
-    /// Even a few keys touch many of its pages, so it is small unless a setting asks for more memory.
+    /// Even a few keys make many of the table's memory pages resident. The table is therefore small unless a setting
+    /// gives the node more memory.
     package let accessBytes: Int
     /// The memory that the block cache leaves available on the machine, for the page cache and other programs.
     private let spareBytes: Int

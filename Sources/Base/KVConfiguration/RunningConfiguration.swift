@@ -63,16 +63,16 @@ package struct RunningConfiguration: Sendable {
         resolve()
     }
 
-    /// Takes the cluster's values, of which any may be unusable here.
+    /// Adopts the settings that the cluster stores, some of which may be unusable on this node.
     ///
-    /// The settings in `renewed` were just stored or removed, which ends earlier changes to them at run time.
+    /// The settings in `renewed` were just stored or removed, which cancels this node's run-time changes to them.
     package mutating func adopt(_ values: [String: String], renewed: Set<String>) {
         stored = values
         for path in renewed { changed[path] = nil }
         resolve()
     }
 
-    /// Checks that the cluster's `values` may get a new value for `path`, or lose it if `text` is nil.
+    /// Checks that `text` can be stored for `path` among the cluster's `values`; a nil `text` checks the removal.
     ///
     /// - Returns: the text to store, in its canonical form.
     /// - Throws: if this node could not use the new value, or could no longer use another stored value.
@@ -98,13 +98,16 @@ package struct RunningConfiguration: Sendable {
             if case .flag = started.origin(of: path) { false } else { changed[path] == nil }
         }
         (effective, problems) = overlay(changed, usable)
-        // A change at run time ends with the value that it relied on.
+        // Undo a run-time change that is no longer valid, because a value that it relied on has changed.
         guard let unsupported = changed.keys.filter({ problems[$0] != nil }).min() else { return }
         changed[unsupported] = nil
         resolve()
     }
 
-    /// Applies as many values as fit together; one that needs another, such as a higher bound, waits for it.
+    /// Applies as many values as possible without a contradiction.
+    ///
+    /// A value can depend on another value, such as a higher bound. Rejected values are therefore retried until no
+    /// further value can be applied.
     private func overlay(
         _ changes: [String: String],
         _ values: [String: String]

@@ -6,7 +6,7 @@ extension NodeConfiguration {
         package var keyspace = 0
         /// The value of `etcd.client_ca`.
         package var clientAuthority: String?
-        /// Zero if only clients compact.
+        /// How long old versions stay readable before automatic compaction; zero if only clients compact.
         package var retention = Duration.zero
         package var requestBytes = 0
         package var transactionOperations = 0
