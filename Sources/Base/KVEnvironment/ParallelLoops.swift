@@ -1,4 +1,4 @@
-/// Threads that work side by side while the thread that called them waits.
+/// Threads that run jobs in parallel while the calling thread waits.
 ///
 /// The loops are numbered from 0, which is the caller's own thread. Jobs may therefore use the caller's state without
 /// locks, as long as no two jobs use the same part of it.

@@ -31,11 +31,11 @@ extension Scheduler {
 package protocol WorkerPool: AnyObject, Sendable {
     /// Runs `job` on one of the pool's threads. Thread-safe.
     func submit(_ job: @escaping @Sendable () -> Void)
-    /// Lets the calling job sleep, unless other jobs wait for a thread.
+    /// Makes the calling job sleep, unless other jobs are waiting for a thread.
     func rest(nanoseconds: UInt64)
 }
 
 extension WorkerPool {
-    /// A pool without threads of its own cannot sleep.
+    /// Does nothing by default, because a pool without its own threads must not sleep.
     package func rest(nanoseconds: UInt64) {}
 }
