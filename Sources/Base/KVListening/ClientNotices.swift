@@ -3,7 +3,7 @@ package import Logging
 package import NIOCore
 import Synchronization
 
-/// Logs the mistakes of clients that cannot be sent an error, each text at most once a minute.
+/// Logs client mistakes that cannot be reported to the client, each message at most once a minute.
 package final class ClientNotices: Sendable {
     private static let silence = TimeAmount.minutes(1)
 
@@ -12,7 +12,9 @@ package final class ClientNotices: Sendable {
 
     package init(_ logger: Logger) { self.logger = logger }
 
-    /// `text` is remembered, so it must come from a fixed set; `error` may vary.
+    /// Logs `text`, unless it was logged within the last minute.
+    ///
+    /// Each distinct `text` stays in memory, so it must come from a fixed set; `error` may vary.
     package func log(_ text: String, from client: SocketAddress?, error: String? = nil) {
         let now = NIODeadline.now()
         let isDue = loggedAt.withLock { loggedAt in

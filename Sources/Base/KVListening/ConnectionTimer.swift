@@ -3,8 +3,8 @@ import NIOPosix
 
 /// A connection's timeout, which stays cheap when thousands of connections have one.
 ///
-/// To cancel a task, SwiftNIO searches all tasks of the loop. With a task for each connection, closing a crowd of
-/// connections would take quadratic time and stall all clients. So timers that end at about the same time share a task.
+/// To cancel a task, SwiftNIO searches all tasks of the loop. With a task for each connection, closing many connections
+/// would take quadratic time and stall all clients. So timers that end at about the same time share a task.
 ///
 /// A timer never fires early, and is rounded up by at most a 32nd of its length. Use it only on its event loop.
 package struct ConnectionTimer {
@@ -12,7 +12,7 @@ package struct ConnectionTimer {
         var actions: [Int: () -> Void] = [:]
         var addedCount = 0
 
-        /// An action may cancel a later one.
+        /// Runs the actions in order, looking each one up again because an action may cancel a later one.
         func fire() { for number in 0..<addedCount { actions.removeValue(forKey: number)?() } }
     }
 
@@ -28,7 +28,7 @@ package struct ConnectionTimer {
 
     @discardableResult
     package init(on loop: any EventLoop, in time: TimeAmount, _ action: @escaping () -> Void) {
-        // An embedded loop has no thread of its own, and only one connection.
+        // An embedded loop has no thread of its own and only one connection, so its timers are not batched.
         let ownsThread = MultiThreadedEventLoopGroup.currentEventLoop === loop
         let end = ownsThread ? Self.end(of: time, from: loop.now) : loop.now + time
         let batches = ownsThread ? Self.batchesOfThread : Batches()
@@ -46,7 +46,7 @@ package struct ConnectionTimer {
 
     package func cancel() { batch.actions[number] = nil }
 
-    /// Rounds up to a power of two of nanoseconds, so that timers of different lengths also share tasks.
+    /// Rounds the deadline up to a multiple of a power of two, so that timers of different lengths also share tasks.
     static func end(of time: TimeAmount, from now: NIODeadline) -> NIODeadline {
         let length = UInt64(max(0, time.nanoseconds))
         let mask = (UInt64.max >> (length / 32).leadingZeroBitCount) >> 1
