@@ -54,7 +54,7 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
             gate.broadcast()
         }
         gate.unlock()
-        // Keeping these threads would leave none for the rest of the process.
+        // If the system ran out of threads, let the new ones exit, so that some remain for the rest of the process.
         if !isComplete { for thread in added { pthread_join(thread, nil) } }
         return isComplete
     }
@@ -119,7 +119,7 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
         defer { gate.unlock() }
         if afterJob { runningCount -= 1 }
         while takenCount == jobs.count || runningCount >= runningMax {
-            // The threads that are running jobs finish the queue.
+            // This thread may exit even if jobs are queued, because the threads that are running jobs drain the queue.
             if isStopping { return nil }
             gate.wait()
         }
