@@ -1,4 +1,4 @@
-// The metrics of the keyspace that the listener etcd serves.
+// The metrics of the keyspace that the `etcd` listener serves.
 
 extension Metric {
     package static let etcdRevision = Metric(

@@ -1,4 +1,4 @@
-// The metrics of the listener resp_sentinel.
+// The metrics of the `resp_sentinel` listener.
 
 extension Metric {
     package static let sentinelMasterID = Metric(
