@@ -50,7 +50,9 @@ package final class Authenticator: Sendable {
         /// Counts failed logins per user name, but only from addresses that had no earlier failures.
         var newcomers: AttemptLimiter
         var pending = 0
-        /// Digests of recently refused credentials; clients repeat them automatically, and a repeat is not a new guess.
+        /// Digests of recently refused credentials.
+        ///
+        /// Clients retry the same credentials automatically, and such a retry does not count as a new guess.
         var refused: Set<[UInt8]> = []
         /// Maps the digest of each running verification to the other callers that are waiting for its result.
         var underWay: [[UInt8]: [Completion]] = [:]
@@ -292,7 +294,8 @@ package final class Authenticator: Sendable {
 
     /// Whether the user has the rule `nopass`.
     ///
-    /// A node that requires logins does not honor it for `default`, whose rules may date from before that setting.
+    /// A node that requires logins ignores this rule for the user `default`, whose rules may have been written before
+    /// logins became required.
     private func acceptsAnyPassword(_ name: String, _ user: AccessUser) -> Bool {
         guard let rules = user.rules, rules.isOn, rules.acceptsAnyPassword else { return false }
         return name != AccessUser.defaultName || !control.isRequired
@@ -326,7 +329,7 @@ package final class Authenticator: Sendable {
 }
 
 extension AccessUser {
-    /// Everything that decides whether a password is right.
+    /// The stored data that determines whether a password is accepted.
     fileprivate var credentials: [UInt8] {
         guard let rules else { return Array(passwordHash.utf8) }
         return Array(passwordHash.utf8) + [0, rules.isOn ? 1 : 0] + Array(rules.passwords.joined())

@@ -16,12 +16,14 @@ import Synchronization
 package final class ClientSession: KeyValueService {
     private struct State {
         var principal: Principal?
-        /// Whether the client's login has ended; it then does not fall back to the rights of an anonymous client.
+        /// Whether the client's login has been revoked; such a client does not fall back to anonymous rights.
         var isRevoked = false
-        /// The generation of the users for which `principal` and `standing` are current.
+        /// The generation of the user table from which `principal` and `standing` were derived.
         var generation: UInt64 = 0
         var standing = Standing.locked
-        /// Whether this login was once limited by grants, so that commands under way may not have met any selector.
+        /// Whether this login was ever limited by grants instead of ACL selectors.
+        ///
+        /// If so, commands that are still in flight may never have been checked against a selector.
         var hadGrants = false
         var firstKey: KeyStart?
     }
@@ -110,7 +112,8 @@ package final class ClientSession: KeyValueService {
 
     /// Whether the client may run an administrative Redis command that has reached its handler.
     ///
-    /// A user with selectors may, because they have allowed the command.
+    /// This is true for a user with ACL selectors, because the command reaches its handler only if a selector allows
+    /// it.
     package var mayAdminister: Bool { isAdministrator || (checksCommands && permit != nil) }
 
     /// Counting keys requires permission to read all of them, or to run DBSIZE.
@@ -123,7 +126,9 @@ package final class ClientSession: KeyValueService {
         }
     }
 
-    /// Whether the client may receive a message on a channel; for users with grants, `subject` decides.
+    /// Whether the client may receive a message on a channel.
+    ///
+    /// A user with ACL selectors needs access to `channel`. A user with grants needs read permission for `subject`.
     package func mayReceive(on channel: UnsafeRawBufferPointer, about subject: UnsafeRawBufferPointer) -> Bool {
         switch standing {
         case .free: true
@@ -185,7 +190,7 @@ package final class ClientSession: KeyValueService {
         return currentPrincipal(control)?.name ?? "default"
     }
 
-    /// The client's name in samples.
+    /// The name under which the client appears in usage samples.
     func label() -> ClientLabel {
         var label = connection?.label ?? ClientLabel(.resp, address: "?")
         label.user = name

@@ -39,7 +39,8 @@ package enum Credentials: Sendable, Equatable {
 extension Authenticator {
     /// Whether a request with this `authorization` field, or without one, must authenticate.
     ///
-    /// If no login is required, credentials are ignored unless ACL rules make a difference for the client.
+    /// If no login is required, credentials are ignored unless ACL rules restrict anonymous clients or the user that
+    /// the field names.
     package func examines(_ field: String?) -> Bool {
         if control.isRequired { return true }
         guard control.isChecking, let field else { return false }

@@ -4,10 +4,12 @@ import KVService
 
 /// Reads one page of the keys that a user may read.
 ///
-/// Key ranges cover grants and patterns such as `app:*`. For other patterns, the rows are filtered too. Reading then
-/// continues until a row passes, because clients resume after a page's last key and must not learn any other key.
+/// Grants and prefix patterns such as `app:*` translate into key ranges. For other patterns, the rows must also be
+/// filtered, and the scan continues until it finds a readable row. Clients resume after a page's last key, so a page
+/// must end in a key that the user may see.
 struct ReadableScan: Sendable {
-    /// The fewest rows to read in one step, so that a small page does not cross unreadable keys one by one.
+    /// The minimum number of rows per follow-up scan, so that a small page size does not slow down skipping unreadable
+    /// keys.
     private static let stepRowsMin = 1_000
 
     let service: any KeyValueService
