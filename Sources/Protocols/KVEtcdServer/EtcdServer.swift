@@ -55,7 +55,8 @@ final class EtcdServer: DualServer {
 
     func serveHTTP1(on channel: any Channel) throws -> any TimedConnection {
         let connection = GatewayConnection(channel, EtcdClient(channel, self))
-        // HTTP/1 has no pings that would end the quiet watch of a dead host.
+        // HTTP/1 has no pings, so without TCP keep-alive an idle watch would stay open after its client's host has
+        // died.
         try KeepAlive.start(on: channel, after: settings.transport.keepaliveInterval)
         try channel.pipeline.syncOperations.configureHTTPServerPipeline()
         try channel.pipeline.syncOperations.addHandler(connection)

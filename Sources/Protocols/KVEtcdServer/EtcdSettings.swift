@@ -6,7 +6,9 @@ package import NIOCore
 package struct EtcdSettings: Sendable {
     /// As in etcd, a message may exceed `requestBytesMax` by this much before the transport refuses it.
     package static let overheadBytes = 512 << 10
-    /// Kubernetes chooses features by this version, and Patroni cannot parse a suffix.
+    /// The etcd version that the listener reports.
+    ///
+    /// Kubernetes chooses features by this version. It has no suffix, because Patroni cannot parse one.
     static let version = "3.6.0"
 
     /// The timeouts, budgets and TLS, which also apply to the JSON gateway.
@@ -16,7 +18,9 @@ package struct EtcdSettings: Sendable {
     package var requestBytesMax = 1_536 << 10
     /// The keyspace's limit on responses, from which the gateway derives its own.
     package var responseBytesMax = 256 << 20
-    /// The keyspace's limit on a transaction's operations, which decides the error if a request has several faults.
+    /// The keyspace's limit on a transaction's operations.
+    ///
+    /// The listener needs it to report the same error as etcd if a request is invalid in several ways.
     package var operationsMax = EtcdLimits().operationsMax
     /// The memory for all open calls and their requests.
     package var callBytesMax = 256 << 20
@@ -25,7 +29,7 @@ package struct EtcdSettings: Sendable {
 
     package init(transport: GRPCSettings = GRPCSettings()) {
         self.transport = transport
-        // Kubernetes sends all calls for a resource through one connection.
+        // The limit is high because Kubernetes sends all calls for a resource through one connection.
         self.transport.streamsMax = 10_000
     }
 

@@ -9,11 +9,11 @@ import NIOCore
 final class EtcdClient {
     let server: EtcdServer
     let loop: any EventLoop
-    /// The address against which failed logins count.
+    /// The client's IP address, by which failed logins are rate-limited.
     let host: String
-    /// The user that the client's certificate names, or else the anonymous user.
+    /// The caller for calls without a token: the user that the client's certificate names, or else the anonymous user.
     let withoutToken: Caller
-    /// Spares later calls the check of the token's signature.
+    /// The last verified token, cached so that later calls need not check its signature again.
     private var lastLogin: (token: String, endSeconds: UInt64, caller: Caller)?
     private var hasLoggedDenial = false
 
@@ -24,7 +24,7 @@ final class EtcdClient {
 
     /// Accepts a token from `Authenticate` or from `kvctl user token`.
     ///
-    /// An expired token of a valid user gives a caller without any rights.
+    /// If the token has expired but its user is still valid, the returned caller has no rights.
     func caller(with token: String) throws -> Caller {
         let control = server.authenticator.control
         guard control.isChecking, !token.isEmpty else { return withoutToken }
@@ -45,7 +45,9 @@ final class EtcdClient {
         return caller
     }
 
-    /// Explains the connection's first denial in the log, because clients must get etcd's bare text.
+    /// Logs an explanation for the connection's first denied call.
+    ///
+    /// The error itself cannot carry the explanation, because clients expect etcd's exact text.
     func noteDenial(of caller: Caller) {
         guard !exchange(&hasLoggedDenial, with: true) else { return }
         let advice = "the user must exist, and have a grant for 'etcd:\(server.settings.keyspace):' followed by the key"

@@ -11,7 +11,7 @@ struct KeyRights {
     }
 
     let principal: Principal
-    /// Grants apply to this prefix followed by the key.
+    /// The keyspace's prefix, which is put before a key when the key is checked against grants.
     let scope: [UInt8]
 
     /// Whether one grant or one ACL selector covers the whole range.
@@ -27,7 +27,7 @@ struct KeyRights {
             && permit.part(allowing: ["scan", "get"])?.selectors.contains { $0.readsAll(under: name) } == true
     }
 
-    /// Checks everything except the keys of leases, which the command does not name.
+    /// Whether the user may run the command, apart from the keys attached to leases; see `leasesToCheck` for those.
     func allows(_ command: EtcdCommand) -> Bool {
         switch command {
         case .step(let step): !step.contains { !allowsWithoutBranches($0) }
@@ -79,7 +79,9 @@ struct KeyRights {
         return principal.grants.contains { $0.permissions.contains(.write) && zip($0.prefix, scope).allSatisfy(==) }
     }
 
-    /// The longest prefix of all keys in a range; a later page, such as `/a/x` to `/a0`, still has the prefix `/a/`.
+    /// The longest prefix that all keys in a range share.
+    ///
+    /// For example, a later page of a listing, such as `/a/x` to `/a0`, still has the prefix `/a/`.
     static func coveringPrefix(of keys: EtcdKeyRange) -> ArraySlice<UInt8> {
         let (key, end) = (keys.key, keys.end)
         guard !keys.isSingle else { return key[...] }

@@ -8,12 +8,13 @@ import Synchronization
 
 /// Signs and verifies the tokens of `Authenticate`, which every node accepts; thread-safe.
 ///
-/// A token is `user:credential version:expiry:HMAC`. The first login stores the key in a record of group 0, which
-/// backups omit.
+/// A token is `user:credential version:expiry:HMAC`. The first login stores the signing key in a record of group 0.
+/// Backups omit that record.
 final class LoginTokens: Sendable {
-    /// etcd extends a token with each use, and some clients never log in again.
+    /// How long a token is valid.
     ///
-    /// A signed token therefore lasts long.
+    /// etcd extends a token with each use, so some clients never log in again. A signed token cannot be extended, so it
+    /// gets a long lifetime instead.
     static let lifeSeconds: UInt64 = 24 * 3_600
     private static let recordName = "etcd-token-key"
 

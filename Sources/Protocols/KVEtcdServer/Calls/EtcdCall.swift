@@ -7,7 +7,7 @@ import KVRequests
 import NIOCore
 import SwiftProtobuf
 
-/// The state of a call that may last for any time; its `EtcdCall` calls these methods.
+/// The state of a long-running call, such as a watch; the owning `EtcdCall` calls these methods.
 protocol LastingCall: AnyObject {
     /// Takes a request of a duplex call.
     func receive(_ message: UnsafeRawBufferPointer) throws
@@ -15,7 +15,7 @@ protocol LastingCall: AnyObject {
     func outputDrained()
     /// The node is stopping; returns false if the call will end by itself soon.
     func mayStopNow() -> Bool
-    /// This is the last event.
+    /// The call has ended; no other method is called afterwards.
     func callEnded()
 }
 
@@ -28,12 +28,12 @@ extension LastingCall {
 
 /// One call: it identifies the caller, hands requests to the method, and runs commands with the caller's permissions.
 ///
-/// Input is consumed immediately and charged to a budget. Pausing would let each of a connection's 10,000 streams
-/// buffer a whole window.
+/// Input is consumed immediately and charged to a memory budget. Pausing the input instead would let each of a
+/// connection's 10,000 streams buffer a whole flow-control window.
 ///
 /// SENDABLE: used only on the connection's event loop, except for `onLoop`.
 final class EtcdCall: CallHandler, @unchecked Sendable {
-    /// About the memory of an open call, including its HTTP/2 stream.
+    /// The approximate memory use of an open call, including its HTTP/2 stream.
     private static let ownBytes = 1 << 10
 
     let server: EtcdServer
@@ -47,7 +47,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
     private var wantsInput = true
     private var isServerStopping = false
     private var chargedBytes = 0
-    /// For the slow log.
+    /// The call's first key, which the slow log shows.
     private var firstKey: [UInt8] = []
 
     init(_ method: EtcdMethod, _ metadata: CallMetadata, _ line: any CallLine, _ client: EtcdClient) {
@@ -55,7 +55,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
         (self.client, server, caller) = (client, client.server, client.withoutToken)
     }
 
-    // A cancelled call's command still runs, and keeps this object alive.
+    // Release the memory only here, because a cancelled call's command still runs and keeps this object alive.
     deinit { server.callBudget.remove(chargedBytes) }
 
     var unreadBytes: Int { line.unreadBytes }
@@ -66,7 +66,8 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
         attempt {
             if method.needsLogin {
                 if let token = metadata.token { caller = try client.caller(with: token) }
-                // A stream refuses each request instead. jetcd logs in again only if a watch's creation is refused.
+                // With an expired token, a duplex stream stays open and refuses each request instead. The Java client
+                // jetcd logs in again only if the creation of a watch is refused.
                 if !(caller.hasExpiredToken && method.isDuplex) { _ = try caller.restriction() }
             }
             try charge(Self.ownBytes)
@@ -130,7 +131,8 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
         if client.loop.inEventLoop { job() } else { client.loop.execute(job) }
     }
 
-    /// Makes a completion for any thread, which attempts `next` on the call's event loop.
+    /// Returns a completion handler that any thread may call; it runs `next` through `attempt` on the call's event
+    /// loop.
     func resuming<Value: Sendable>(_ next: @escaping @Sendable (Value) throws -> Void) -> @Sendable (Value) -> Void {
         { [self] value in onLoop { [self] in attempt { try next(value) } } }
     }

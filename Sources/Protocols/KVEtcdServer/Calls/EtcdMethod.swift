@@ -40,7 +40,9 @@ final class EtcdMethod: Sendable {
     var isUnary: Bool { if case .unary = shape { true } else { false } }
     var isDuplex: Bool { if case .duplex = shape { true } else { false } }
 
-    /// The status for an error; etcd's services Lock and Election keep a refusal's text, but not its code.
+    /// Converts an error to the call's status.
+    ///
+    /// As in etcd, the Lock and Election services keep a refusal's text, but report its code as `unknown`.
     func status(for error: any Error) -> EtcdError {
         guard case EtcdFailure.refused(let refusal) = error, path.hasPrefix("/v3") else { return EtcdError(error) }
         return EtcdError(.unknown, refusal.message)
@@ -51,7 +53,7 @@ final class EtcdMethod: Sendable {
         uniqueKeysWithValues: all.flatMap { method in method.gatewayPaths.map { ($0, method) } }
     )
 
-    /// The starts of the left-out methods' paths, in gRPC and in the gateway.
+    /// The path prefixes of unimplemented methods, in gRPC and in the gateway, and the command to use instead.
     private static let alternatives = [
         ("Cluster/Member", "cluster/member/", "kvctl member"),
         ("Maintenance/MoveLeader", "maintenance/transfer-leadership", "kvctl member transfer-leader"),
@@ -61,7 +63,7 @@ final class EtcdMethod: Sendable {
         ("Auth/Auth", "auth/", "kvctl auth"),
     ]
 
-    /// The answer to a method that is not served, which names the command to use instead if there is one.
+    /// The error for an unimplemented method; it names the command to use instead, if there is one.
     static func leftOut(_ path: String) -> EtcdError {
         let command = alternatives.first { path.hasPrefix("/etcdserverpb." + $0.0) || path.hasPrefix($0.1) }?.2
         let advice = command.map { "use '\($0)'" } ?? "see docs/use/etcd.md"

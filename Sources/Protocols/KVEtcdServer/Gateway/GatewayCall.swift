@@ -12,9 +12,9 @@ import NIOHTTP1
 ///
 /// SENDABLE: used only on the connection's event loop.
 final class GatewayCall: CallLine, @unchecked Sendable {
-    /// Longer responses would stall the event loop.
+    /// The largest response that is converted to JSON on the event loop; longer ones would stall the loop.
     ///
-    /// They are converted one at a time, which bounds their copies.
+    /// Longer responses are converted on a serial queue, which bounds the memory for their copies.
     private static let inlineBytesMax = 256 << 10
     private static let converter = DispatchQueue(label: "etcd-json")
 
@@ -27,7 +27,7 @@ final class GatewayCall: CallLine, @unchecked Sendable {
     private var chargedInputBytes = 0
     private var isInputOver = false
     private var hasRequest = false
-    /// Since when the client has owed a message or the rest of one.
+    /// When the call began to wait for a message, or for the rest of one.
     private(set) var awaitedSince: NIODeadline?
     /// The responses that are not converted yet.
     private var output: Deque<[UInt8]> = []
@@ -85,7 +85,7 @@ final class GatewayCall: CallLine, @unchecked Sendable {
     func send(head: [UInt8], message: [UInt8]) -> Bool {
         guard !hasEnded else { return false }
         let size = head.count + message.count
-        // A conversion needs several times the message's memory.
+        // Converting a message to JSON needs several times its size in memory, so the gateway's limit is lower.
         if size > server.settings.responseBytesMax / 4 {
             refuse(EtcdError(EtcdRefusal.responseTooLarge))
         } else if server.limits.unread.add(size) {

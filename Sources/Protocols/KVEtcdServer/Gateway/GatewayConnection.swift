@@ -25,7 +25,7 @@ final class GatewayConnection: ChannelInboundHandler, TimedConnection, @unchecke
     private var isResponseComplete = false
     private var isLastRequest = false
     private var isFlushScheduled = false
-    /// When output last began or left, or else when the connection began.
+    /// When output last became pending or was written to the socket; initially, when the connection opened.
     private var movedAt = NIODeadline.now()
 
     init(_ channel: any Channel, _ client: EtcdClient) { (self.channel, self.client) = (channel, client) }
@@ -34,7 +34,9 @@ final class GatewayConnection: ChannelInboundHandler, TimedConnection, @unchecke
 
     func handlerRemoved(context: ChannelHandlerContext) { detach() }
 
-    /// NIO has answered a malformed request, and would trap on a second response.
+    /// Closes the connection without responding.
+    ///
+    /// NIO has already answered a malformed request, and would trap on a second response.
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         detach()
         context.flush()
@@ -82,7 +84,8 @@ final class GatewayConnection: ChannelInboundHandler, TimedConnection, @unchecke
         let path = String(parts[1])
         guard let method = EtcdMethod.byGatewayPath[path] else { return refuse(EtcdMethod.leftOut(path)) }
         guard head.method == .POST else { return refuse(EtcdError(.unimplemented, "Method Not Allowed")) }
-        // Browsers send this field with every POST. Any web page could otherwise write to a node on the same machine.
+        // Browsers send `Origin` with every POST. Without this check, any web page could write to a node on the
+        // browser's machine.
         guard !head.headers.contains(name: "origin") else {
             return refuse(EtcdError(.permissionDenied, "kv: web pages may not call etcd's API; send no Origin header"))
         }
@@ -104,7 +107,7 @@ final class GatewayConnection: ChannelInboundHandler, TimedConnection, @unchecke
         endResponse()
     }
 
-    /// Writes the whole body or one chunk; `status` counts only for the first.
+    /// Writes the whole body or one chunk of it; `status` is used only for a response's first write.
     func write(_ body: ByteBuffer, _ status: HTTPResponseStatus, isWhole: Bool) {
         guard let request, context != nil else { return }
         let size = body.readableBytes
@@ -143,7 +146,7 @@ final class GatewayConnection: ChannelInboundHandler, TimedConnection, @unchecke
         client.loop.execute { [self] in
             isFlushScheduled = false
             context?.flush()
-            // The end admits the next request, so it waits until the client has read this response.
+            // Writing `.end` makes NIO deliver the next request, so delay it until the client has read this response.
             guard isResponseComplete, unreadBytes == 0 else { return }
             (request, isResponseComplete) = (nil, false)
             write(.end(nil)) { [self] in

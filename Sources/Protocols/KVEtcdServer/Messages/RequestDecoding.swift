@@ -4,7 +4,9 @@ import KVEtcd
 enum RequestDecoding {
     typealias Bytes = UnsafeRawBufferPointer
 
-    /// The limit on the comparisons and steps at all levels of a transaction; each is far larger once it is decoded.
+    /// The maximum number of comparisons and steps in a transaction, including its nested transactions.
+    ///
+    /// The limit bounds memory, because each of them is far larger once it is decoded.
     static let partsMax = 50_000
     private static let invalidComparison = EtcdError(
         .invalidArgument,
@@ -76,7 +78,7 @@ enum RequestDecoding {
 
     private struct Findings {
         var parts = 0
-        /// The error of the first operation that became a placeholder.
+        /// The error of the first invalid operation; such operations are decoded as placeholders.
         var fault: EtcdError?
 
         mutating func placeholder(for error: EtcdError) -> EtcdStep {
@@ -89,7 +91,8 @@ enum RequestDecoding {
         var findings = Findings()
         let step = try transaction(bytes, depth: 0, &findings)
         guard let fault = findings.fault else { return (step, findings.parts) }
-        // As in etcd, a fault that precedes the first placeholder is reported instead.
+        // As in etcd, the first error wins. So check whether the transaction is already invalid before its first
+        // placeholder.
         var limits = EtcdLimits()
         limits.operationsMax = operationsMax
         do { try step.check(limits) } catch { if error != .keyNotFound { throw error } }
@@ -143,7 +146,8 @@ enum RequestDecoding {
             default: break
             }
         }
-        // The operands are numbered in the order of the targets. etcd ignores the operand of another target.
+        // Each target has its own operand field, numbered from 4 in the order of the targets. Like etcd, ignore an
+        // operand that belongs to another target.
         if operand != 4 + UInt64(comparison.target.rawValue) { (comparison.number, comparison.value) = (0, []) }
         return comparison
     }

@@ -38,7 +38,7 @@ final class Contender: LastingCall, @unchecked Sendable {
 
     private let call: EtcdCall
     private let queue: EtcdKeyRange
-    /// Nil for a lock.
+    /// The candidate's value in an election; nil for a lock.
     private let value: Data?
     private let response: Response
     private var entry = QueueEntry(key: [], lease: 0, createRevision: 0)
@@ -110,7 +110,10 @@ final class Contender: LastingCall, @unchecked Sendable {
         }
     }
 
-    /// Unlike `EtcdCall.run`, this continues after the call has ended, because a new key must then be deleted.
+    /// Runs a command and passes its response to `next`.
+    ///
+    /// Unlike `EtcdCall.run`, this continues after the call has ended, because a key that the command created must then
+    /// be deleted.
     private func run(
         _ command: EtcdCommand,
         then next: @escaping @Sendable (Etcdserverpb_TxnResponse, EtcdReply) throws -> Void

@@ -56,7 +56,9 @@ enum RecipeCalls {
         try follow(QueueEntry.queue(V3electionpb_LeaderRequest(message).name), at: 0, call)
     }
 
-    /// Reads at the revision of each change, so that no proclamation is skipped unless it was compacted.
+    /// Sends the election's leader after each change.
+    ///
+    /// It reads at the revision of that change, so that no proclaimed value is skipped unless it was compacted.
     private static func follow(_ queue: EtcdKeyRange, at revision: Int64, _ call: EtcdCall) throws {
         let read = oldest(in: queue, at: revision)
         try call.authorize(read) {

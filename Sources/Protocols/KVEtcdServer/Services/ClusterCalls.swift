@@ -35,7 +35,7 @@ enum ClusterCalls {
         answer(call) { status in
             Etcdserverpb_StatusResponse.with {
                 ($0.version, $0.storageVersion) = (EtcdSettings.version, EtcdSettings.version)
-                // Tools divide one size by the other, and defragment if the sizes differ.
+                // Report equal, nonzero sizes, because tools divide one by the other and defragment if they differ.
                 let bytes = max(1, status.state.storedBytes)
                 ($0.dbSize, $0.dbSizeInUse) = (bytes, bytes)
                 ($0.leader, $0.raftTerm) = (status.leader?.rawValue ?? 0, status.term)
@@ -97,7 +97,9 @@ enum ClusterCalls {
         )
     }
 
-    /// Even these responses need a true term, because Patroni leaves a node whose term seems to have fallen.
+    /// Sends a response whose header has the keyspace's current revision and term.
+    ///
+    /// The term must be real even here, because Patroni abandons a node whose term seems to have decreased.
     private static func answer(_ call: EtcdCall, _ response: @escaping @Sendable (EtcdStatus) -> any Message) {
         call.server.keyspace.status(
             completion: call.resuming { result in

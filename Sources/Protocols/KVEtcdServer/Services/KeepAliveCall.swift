@@ -39,7 +39,7 @@ final class KeepAliveCall: LastingCall, @unchecked Sendable {
     func callEnded() { waiting = [] }
 
     private func advance() {
-        // A renewal may complete before `run` returns.
+        // A renewal may complete before `run` returns, and would then re-enter this method.
         guard !exchange(&isAdvancing, with: true) else { return }
         defer { isAdvancing = false }
         while true {

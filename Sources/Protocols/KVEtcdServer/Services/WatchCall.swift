@@ -10,22 +10,22 @@ import KVService
 ///
 /// SENDABLE: used only on the call's event loop; the methods of the sink switch to it.
 final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
-    /// About the memory that an unread response takes in addition to its bytes.
+    /// The approximate memory overhead of an unread response, in addition to its bytes.
     private static let responseBytes = 256
     private static let denial = "rpc error: code = PermissionDenied desc = \(EtcdError.denied.message)"
     private static let expiry = "rpc error: code = Unauthenticated desc = \(EtcdError.invalidToken.message)"
 
     private let call: EtcdCall
     private var stream: (any EtcdWatchStream)?
-    /// The ranges of the unanswered creations, in order; nil for a refused one.
+    /// The key ranges of the create requests that are not answered yet, in order; nil for a refused request.
     private var requested: Deque<EtcdKeyRange?> = []
     private var watched: [Int64: EtcdKeyRange] = [:]
-    /// The generation of the users for which all ranges have been checked.
+    /// The generation of the user table against which all watched ranges have been checked.
     private var generation: UInt64 = 0
     private var unreportedBytes = 0
-    /// The requests since the output was last drained.
+    /// The number of requests that arrived while output was unread, since the output was last drained.
     ///
-    /// Unlike events, their answers do not wait for a slow client.
+    /// They must be counted because their answers, unlike events, are not held back for a slow client.
     private var unreadAnswerCount = 0
 
     init(_ call: EtcdCall) {
