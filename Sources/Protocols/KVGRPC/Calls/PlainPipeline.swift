@@ -27,7 +27,7 @@ final class PlainPipeline: CallHandler, @unchecked Sendable {
     /// Whether a malformed message has made the rest of the input unreadable.
     private var isUnreadable = false
     private var isWriting = false
-    /// Whether the stream still holds the last message.
+    /// Whether the last message sent has not been fully written to the socket yet.
     private var isMessageUnread = false
     private var isFinished = false
 

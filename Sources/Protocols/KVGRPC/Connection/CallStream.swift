@@ -12,7 +12,7 @@ package protocol CallHandler: AnyObject {
     func outputDrained()
     /// The node is stopping, so a call without a natural end should end now.
     func serverIsStopping()
-    /// The call has ended without the handler's status. This is the last event.
+    /// The call has ended before the handler sent a status; no other method is called afterwards.
     func callWasCut()
 }
 
@@ -27,7 +27,7 @@ package final class CallLimits: Sendable {
     /// The budget for partly received messages.
     package let unfinished: ByteBudget
     package let messageBytesMax: Int
-    /// Words the refusal of a message that is too long.
+    /// Builds the error text for a message that is too long.
     let describeExcess: @Sendable (_ bytes: Int, _ bytesMax: Int) -> String
 
     package init(
@@ -76,9 +76,11 @@ package final class CallStream {
     package let startedAt = NIODeadline.now()
     /// Nil once the call has a status or is closed.
     package var handler: (any CallHandler)?
-    /// Whether the client may send no message for as long as it likes.
+    /// Whether the client may wait indefinitely before it sends its next message.
     package var mayBeSilent = false
-    /// The call ends within a second after this time, which suffices because the client has its own timer.
+    /// The call's deadline.
+    ///
+    /// It is enforced up to a second late, which suffices because the client has its own timer.
     package var deadline = NIODeadline.distantFuture
     /// Whether the client has closed its side of the stream.
     package private(set) var isInputOver: Bool
@@ -87,11 +89,11 @@ package final class CallStream {
     private var received: ByteBuffer?
     private var progress = MessageProgress()
     private var unfinishedBytes = 0
-    /// The bytes by which the client's window has shrunk.
+    /// The bytes that the client has used of the stream's flow-control window since the last refill.
     private var windowDebt = 0
-    /// Since when the handler has been waiting for its next message; nil if it is busy.
+    /// When the handler began to wait for its next message; nil if the handler is busy.
     private var awaitedSince: NIODeadline?
-    /// When the client last made room for output, or the output began.
+    /// When the client last read output, or when output became pending.
     private var outputMovedAt = NIODeadline.distantPast
     private var hasSentHeaders = false
     /// Whether the call has a status or is closed.
@@ -220,7 +222,7 @@ package final class CallStream {
         if unreadBytes == 0 { outputMovedAt = .now() }
         unreadBytes += size
         while let piece = bytes.readSlice(length: min(bytes.readableBytes, Self.pieceBytes)), piece.readableBytes > 0 {
-            // The pieces share the message's memory, so it is free only after the last one.
+            // The pieces share the message's memory, so that memory is freed only after the last piece is written.
             let freed = bytes.readableBytes == 0 ? size : 0
             let written = connection.eventLoop.makePromise(of: Void.self)
             written.futureResult.assumeIsolated().whenComplete { [self] _ in pieceLeft(freeing: freed) }

@@ -4,9 +4,9 @@ import NIOHTTP2
 
 /// The open calls of one connection, by stream id; it follows `NIOHTTP2Handler` in the channel's pipeline.
 ///
-/// The library parses frames, checks the protocol and keeps to the client's windows. Its multiplexer is not used,
-/// because a channel for each call costs more than a simple call itself. This type therefore refills the server's
-/// windows and ends the connection. All frames of one turn of the event loop share a flush.
+/// The HTTP/2 library parses frames, checks the protocol and respects the client's flow-control windows. Its
+/// multiplexer is not used, because a channel for each call costs more than a simple call itself. This type therefore
+/// refills the server's windows and ends the connection. All frames of one turn of the event loop share a flush.
 ///
 /// Use it only on the channel's event loop.
 final class CallTable: ChannelInboundHandler, TimedConnection {
@@ -29,7 +29,7 @@ final class CallTable: ChannelInboundHandler, TimedConnection {
     private var calls: [HTTP2StreamID: CallStream] = [:]
     private var lastStream = HTTP2StreamID.rootStream
     private var life: ConnectionLife
-    /// The bytes by which the client's window for the whole connection has shrunk.
+    /// The bytes that the client has used of the connection's flow-control window since the last refill.
     private var windowDebt = 0
     private var hasReceivedFrame = false
     private var isServerStopping = false
@@ -42,7 +42,7 @@ final class CallTable: ChannelInboundHandler, TimedConnection {
         life = ConnectionLife(limits.settings, now: .now())
     }
 
-    /// The library's handler, with the settings that the server announces.
+    /// Creates the HTTP/2 library's handler, with the settings that the server announces.
     static func makeHTTP2Handler(_ settings: GRPCSettings) -> NIOHTTP2Handler {
         NIOHTTP2Handler(
             mode: .server,
@@ -96,7 +96,8 @@ final class CallTable: ChannelInboundHandler, TimedConnection {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // The library also reports a call that crossed the last GOAWAY frame as an unknown stream.
+        // If a new call was in transit when the last GOAWAY frame was sent, the library reports it as an unknown
+        // stream. That is harmless too.
         let isHarmless = error is NIOHTTP2Errors.StreamError || (error is NIOHTTP2Errors.NoSuchStream && life.isEnding)
         if !isHarmless { context.close(promise: nil) }
     }

@@ -2,8 +2,9 @@ import NIOCore
 
 /// Decides when a connection is pinged, asked to go away and closed.
 ///
-/// A graceful end takes two GOAWAY frames (RFC 9113, 6.8). The first asks the client to start no more calls. Calls may
-/// be on their way, so the second names the last call only after the client has answered a ping.
+/// A graceful shutdown takes two GOAWAY frames (RFC 9113, 6.8). The first asks the client to start no more calls. The
+/// second names the last accepted call. New calls may still be in transit, so the second frame is sent only after the
+/// client has answered a ping.
 struct ConnectionLife {
     enum Step: Equatable {
         case ping
@@ -25,7 +26,7 @@ struct ConnectionLife {
     private var phase = Phase.open
     private var heardAt: NIODeadline
     private var pingedAt: NIODeadline?
-    /// When the connection was last seen with a call.
+    /// When the connection was last seen to have an open call.
     private var busyAt: NIODeadline
 
     init(_ settings: GRPCSettings, now: NIODeadline) {
@@ -57,7 +58,7 @@ struct ConnectionLife {
         }
     }
 
-    /// Begins a graceful end, unless it has begun.
+    /// Begins a graceful shutdown of the connection, unless one is in progress.
     mutating func end(_ now: NIODeadline) -> Step? {
         guard case .open = phase else { return nil }
         phase = .announced(deadline: now + grace)

@@ -46,7 +46,7 @@ struct FrameReader {
     private var beginning = ByteBuffer()
     private var dataBytes = 0
 
-    /// The size of the DATA frames that have begun since the last call, as flow control counts them.
+    /// Returns and resets the total size of the DATA frames whose headers were read, as flow control counts it.
     mutating func takeDataBytes() -> Int { exchange(&dataBytes, with: 0) }
 
     /// The next part of `bytes`; nil if more input is needed.

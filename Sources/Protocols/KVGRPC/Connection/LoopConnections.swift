@@ -90,7 +90,7 @@ final class LoopConnections: @unchecked Sendable {
     /// Starts a task for the call; the limits on connections and their calls bound the queue.
     func run(_ call: TaskCall) { taskQueue.yield(call) }
 
-    /// Stops accepting, and ends each connection when its calls have finished, or else immediately.
+    /// Stops accepting, and closes each connection: after its calls have finished if `isGraceful`, or else immediately.
     func stop(isGraceful: Bool) {
         isStopping = true
         listening?.close(promise: nil)

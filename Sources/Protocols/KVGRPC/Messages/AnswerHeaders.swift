@@ -27,9 +27,9 @@ extension HPACKHeaders {
     /// The trailers that end a call with this error.
     init(_ error: RPCError) { self.init(status: Status.Code(error.code), error.message, error.metadata) }
 
-    /// The only answer to a call with these headers; nil if they are valid.
+    /// The complete response that refuses a call with invalid headers; nil if the headers are valid.
     package static func refusal(of headers: HPACKHeaders) -> HPACKHeaders? {
-        // Other HTTP/2 clients would take the status 200 of a gRPC error for success.
+        // Use an HTTP error here. A gRPC error has the HTTP status 200, which other clients would take for success.
         guard headers.first(name: "content-type")?.hasPrefix("application/grpc") == true else {
             return [":status": "415"]
         }
