@@ -84,7 +84,8 @@ extension HTTPServerContext {
             {
                 throw refused(denial, request)
             }
-            // Ignoring the header would replace the whole value with a fragment (RFC 9110, 14.4).
+            // Refuse `Content-Range`, because ignoring it would replace the whole value with a fragment (RFC 9110,
+            // 14.4).
             if request.method == .put, request.headers[.contentRange] != nil {
                 throw .badRequest("Content-Range is not supported: PUT replaces the whole value, so send all of it")
             }
@@ -101,9 +102,9 @@ extension HTTPServerContext {
         return isHead ? Response(status: response.status, headers: response.headers) : response
     }
 
-    /// Why a user who is not an administrator may not use a route under `/admin`; nil if the user may.
+    /// The reason to deny a non-administrator a route under `/admin`; nil if the route is allowed.
     ///
-    /// Users may change their own password, unless they have ACL rules, which do not grant that.
+    /// Users may change their own password, unless they have ACL rules, which never grant that right.
     func denial(of method: HTTPRequest.Method, _ path: String, to name: String, mayBackUp: Bool?) -> ServiceError? {
         if path == "\(Endpoint.users.rawValue)/\(name)/password", authenticator?.control.user(name)?.rules == nil {
             return nil

@@ -1,13 +1,13 @@
 import HTTPTypes
 
-/// The routes under `/admin` that the right to back up opens.
+/// The routes that a user with the right to back up may use without being an administrator.
 enum BackupRight {
     static func allows(_ method: HTTPRequest.Method, _ path: Substring) -> Bool {
         let parts = path.split(separator: "/", maxSplits: 6, omittingEmptySubsequences: false)
         guard parts.count == 7, path.hasPrefix("/admin/v1/members/"), parts[5] == "relay" else {
             return allowsDirectly(method, path)
         }
-        // A backup reads from members that the client may reach only through another node.
+        // Allow relayed requests too, because a backup client may reach some members only through another node.
         let relayed = "/" + parts[6]
         return allowsDirectly(method, relayed[...])
     }

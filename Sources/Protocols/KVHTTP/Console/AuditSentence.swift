@@ -4,9 +4,9 @@ import KVTelemetry
 ///
 /// A sentence has only what the audit line has, and therefore no password or token.
 package enum AuditSentence {
-    /// Returns nil if the line is not about a change: a refusal, a dry run, or the reading of a backup.
+    /// Returns the sentence for an audit line; nil for a refusal, a dry run or the reading of a backup.
     ///
-    /// A forwarded request has two lines, and only the node that ran it describes it.
+    /// A forwarded request is audited on two nodes. Only the node that ran the request returns a sentence.
     package static func text(for fields: [String: String], on node: String) -> String? {
         guard let action = fields[LogKey.action.rawValue], fields["dry_run"] == nil, fields["forwarded_to"] == nil,
             fields["status"]?.hasPrefix("2") != false

@@ -7,22 +7,22 @@ import Synchronization
 
 /// Keeps the console's logins, and shares them with the other nodes so that any node accepts a browser's cookie.
 ///
-/// The nodes compare their tables at each login and logout, and every few seconds while a cookie is in use. An unused
-/// console therefore costs nothing. Thread-safe.
+/// The nodes exchange and merge their login tables at each login and logout, and every few seconds while a cookie is in
+/// use. An unused console therefore costs nothing. Thread-safe.
 final class ConsoleLogins: Sendable {
     private struct State {
         var table = LoginTable()
-        /// The newest comparison with the other nodes, and when it began.
+        /// The latest exchange of login tables with the other nodes, and when it began.
         var comparison: (task: Task<Void, Never>, beganAt: UInt64)?
     }
 
     static let service = "console-logins"
     static let lifeMilliseconds: UInt64 = 12 * 3_600_000
-    /// While cookies are in use, the time between two comparisons.
+    /// The time between two exchanges of login tables while cookies are in use.
     private static let refreshMilliseconds: UInt64 = 5_000
-    /// The least time between two comparisons for unknown cookies, which anybody can send.
+    /// The minimum time between two exchanges caused by unknown cookies, because anybody can send those.
     private static let lookupMilliseconds: UInt64 = 1_000
-    /// How long a request waits for a comparison, because a frozen node would delay it for much longer.
+    /// How long a request waits for an exchange; without this limit, a frozen node would delay it for much longer.
     private static let patience = Duration.milliseconds(500)
 
     private let cluster: (any ClusterService)?
@@ -64,17 +64,20 @@ final class ConsoleLogins: Sendable {
         let digest = Self.digest(secret)
         let isKnown = state.withLock { $0.table.logins[digest] != nil }
         let (task, pause) = comparison(notOlderThan: isKnown ? Self.refreshMilliseconds : Self.lookupMilliseconds)
-        // This node may have missed the login because it restarted, or the logout because it was cut off.
+        // Wait for the other nodes if the table may be outdated. This node may have missed the login during a restart,
+        // or the logout during a partition.
         if !isKnown || pause > 2 * Self.refreshMilliseconds { await task.value }
         let login = state.withLock { $0.table.login(digest, now: now()) }
         return login.map { Principal($0.user, credentialVersion: $0.credentialVersion) }
     }
 
-    /// Returns a recent comparison or starts a new one; `pause` is the time since the previous one began.
+    /// Returns a recent exchange of login tables, or starts a new one.
+    ///
+    /// `pause` is the time since the previous exchange began.
     private func comparison(notOlderThan milliseconds: UInt64) -> (task: Task<Void, Never>, pause: UInt64) {
         let now = now()
         return state.withLock { state in
-            // If the clock has gone back, the subtraction wraps, and the previous comparison counts as old.
+            // If the clock has gone back, the subtraction wraps, and the previous exchange counts as old.
             let pause = state.comparison.map { now &- $0.beganAt } ?? .max
             if let recent = state.comparison, pause < milliseconds { return (recent.task, pause) }
             let task = Task { await compare() }
@@ -87,7 +90,7 @@ final class ConsoleLogins: Sendable {
         guard let cluster else { return }
         let (finished, signal) = AsyncStream.makeStream(of: Void.self)
         cluster.callAll(Self.service, state.withLock { $0.table.encoded }) { [self] answers in
-            // Older nodes and unreachable nodes fail, and then know no logins that matter here.
+            // Ignore failures. They come from older or unreachable nodes, whose logins do not matter here.
             for case .success(let answer) in answers.values { merge(answer) }
             signal.finish()
         }

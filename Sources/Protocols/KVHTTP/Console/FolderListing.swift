@@ -13,9 +13,9 @@ struct FolderListing {
 
     /// A folder's keys are counted up to this number.
     static let countedMax = 100
-    /// The limits of one page's work.
+    /// The limits on the scans and rows for one page.
     ///
-    /// If a type is rare, a page may therefore be empty although more keys follow.
+    /// If the requested type is rare, a page can reach these limits and be empty although more keys follow.
     static let scansMax = 128
     static let rowsMax = 20_000
     private static let rowsPerFilteredScan = 1_000
@@ -56,7 +56,7 @@ struct FolderListing {
         } else if hasSpentBudget, case .folder(let name, let count, true)? = entries.last,
             next?.starts(with: name) == true
         {
-            // Otherwise the next page would list this folder again.
+            // Skip the rest of the folder, or the next page would list it again.
             skip(name, count: count)
         }
     }

@@ -4,7 +4,7 @@ import KVAccess
 import KVRequests
 import KVService
 
-// The console's login, which outlasts a reload. docs/operations/threat-model.md
+// The console's login, which survives a page reload. See docs/operations/threat-model.md
 //
 //     POST   /v1/login    exchanges Basic or Bearer credentials for a cookie
 //     DELETE /v1/login    ends the login on all nodes
@@ -17,7 +17,7 @@ extension HTTPServerContext {
                 ServiceError(.accessConflict, "this cluster needs no login, because authentication is off")
             )
         }
-        // A cookie must not buy a new cookie, or a login would never expire.
+        // A cookie must not be exchanged for a new cookie, or a login would never expire.
         guard request.headers[.authorization] != nil else {
             throw HTTPFailure(ServiceError(.unauthenticated, "a new login needs Basic or Bearer credentials"))
         }
@@ -30,7 +30,7 @@ extension HTTPServerContext {
         return settingCookie("", seconds: 0, request)
     }
 
-    /// The user of the request's cookie, with the present permissions; nil if the request has no valid cookie.
+    /// The user of the request's cookie, with that user's current permissions; nil if the request has no valid cookie.
     ///
     /// - Throws: 503 if this node has just started and cannot check the cookie yet.
     func loggedInUser(_ request: Request, _ control: AccessControl) async throws(HTTPFailure) -> Principal? {
@@ -47,13 +47,13 @@ extension HTTPServerContext {
         throw HTTPFailure(.notFound, "not_found", "this node serves no console; see the setting http.console")
     }
 
-    /// Browsers share cookies among the ports of a host, so each cluster needs its own name.
+    /// Browsers share cookies among the ports of a host, so each cluster needs its own cookie name.
     private var cookieName: String { "kv-login-" + ((admin as? any OverviewService)?.clusterID.prefix(8) ?? "") }
 
     /// The cookie's value, if the console itself sent the request.
     ///
-    /// `SameSite` does not keep out other ports and sibling domains. Their pages cannot add `Kv-Console` to a request,
-    /// because CORS never allows that header.
+    /// `SameSite` does not block pages from other ports or sibling domains, so the header `Kv-Console` is required too.
+    /// Those pages cannot send that header, because CORS never allows it.
     private func loginSecret(in request: Request) -> String? {
         guard request.headers[.kvConsole] != nil, request.headers[.fetchSite] ?? "same-origin" == "same-origin" else {
             return nil

@@ -16,7 +16,7 @@ struct LoginTable: Equatable {
         var isEnded = false
     }
 
-    /// Beyond these limits, the oldest logins end.
+    /// If there are more logins than these limits allow, the oldest ones are ended.
     static let perUserMax = 16
     static let countMax = 512
 

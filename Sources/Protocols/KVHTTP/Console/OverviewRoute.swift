@@ -6,7 +6,9 @@ import KVJSON
 import KVService
 
 extension HTTPServerContext {
-    /// The leader of group 0 renews its note every two seconds, so an older note is from a former leader.
+    /// The age at which a node's note about repairs is ignored.
+    ///
+    /// The leader of group 0 renews its note every two seconds, so a note this old is from a former leader.
     private static let repairNoteMilliseconds: UInt64 = 20_000
 
     func overviewService() throws(HTTPFailure) -> any OverviewService {

@@ -36,9 +36,9 @@ extension HTTPServerContext {
         }
     }
 
-    /// Nil if the cluster has never used a keyspace; some of its nodes may then be too old to be asked.
+    /// The etcd service; nil if the cluster has never used a keyspace, because some nodes may then be too old to ask.
     ///
-    /// A restored cluster has level 0 until group 0 is initialized.
+    /// Feature level 0 does not count as too low, because a restored cluster reports it until group 0 is initialized.
     var usedEtcd: (any EtcdService)? { (1..<FeatureLevel.etcd).contains(service.featureLevel) ? nil : etcd }
 
     func usedKeyspaces(only wanted: Int? = nil) async throws(HTTPFailure) -> [EtcdKeyspaceStatus] {
@@ -97,7 +97,8 @@ extension EtcdFailure {
         let result = await withCheckedContinuation { continuation in call { continuation.resume(returning: $0) } }
         switch result {
         case .success(let value): return value
-        // Without the leader's name, the request is not forwarded; its body is already gone.
+        // Drop the leader's name from the error, so that the request is not forwarded. Its body has already been
+        // consumed.
         case .failure(.failed(let error)): throw HTTPFailure(ServiceError(error.code, error.message))
         case .failure(.refused(let refusal)):
             let hint = refusal == .keyspaceInUse ? " with --keyspace; 'kvctl etcd status' lists the used ones" : ""

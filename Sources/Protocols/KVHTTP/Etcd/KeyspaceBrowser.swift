@@ -6,16 +6,16 @@ import KVJSON
 import KVRequests
 import KVService
 
-/// Reads an etcd keyspace for the console, as far as the client may.
+/// Reads an etcd keyspace for the console, within the client's permissions.
 struct KeyspaceBrowser {
     /// Nil if the cluster has never used a keyspace.
     private let keyspace: (any EtcdKeyspace)?
     /// Nil if the client may read everything.
     private let principal: Principal?
-    /// Grants apply to these bytes, followed by the key.
+    /// The keyspace's prefix, which is put before a key when the key is checked against grants.
     private let scope: [UInt8]
 
-    /// A user with ACL rules also needs the Redis command `command`.
+    /// Creates a browser for a keyspace; a user with ACL rules must also be allowed to run the Redis command `command`.
     init(_ number: Int, as command: String, _ server: HTTPServerContext) throws(HTTPFailure) {
         (keyspace, scope) = (server.usedEtcd?.etcdKeyspace(number), Array("etcd:\(number):".utf8))
         switch (server.service as? ClientSession)?.standing {
@@ -35,7 +35,9 @@ struct KeyspaceBrowser {
         (scope + key).withUnsafeBytes { principal?.mayDo(.read, with: $0) ?? true }
     }
 
-    /// Lists keys without their values; a page is empty only at the end, so that it reveals no unreadable key.
+    /// Lists keys without their values.
+    ///
+    /// Only the last page can be empty, so that the position at which a client resumes never reveals an unreadable key.
     func scan(_ request: ScanRequest) async throws(HTTPFailure) -> ScanPage {
         let wanted = KeyRange(prefix: request.prefix).intersection(KeyRange(start: request.start, end: nil))
         var ranges = readableRanges.compactMap { wanted?.intersection($0) }
@@ -64,7 +66,8 @@ struct KeyspaceBrowser {
 
     private func read(_ range: EtcdRange) async throws(HTTPFailure) -> [KeyValue] {
         guard let keyspace else { return [] }
-        // Counting would read the whole range. Only a range inside a transaction keeps the count that it is given.
+        // Set `knownCount`, because counting the keys would read the whole range. That field is honored only inside a
+        // transaction, so wrap the range in one.
         var range = range
         range.knownCount = 0
         let command = EtcdCommand.step(.transaction(EtcdTransaction(if: [], then: [.range(range)])))
@@ -85,7 +88,7 @@ private struct KeyValue {
     private var version: UInt64 = 0
     private var lease: UInt64 = 0
 
-    /// Reads the messages to which a path of field numbers leads.
+    /// Decodes the nested messages at `path`, a list of protobuf field numbers.
     static func all(at path: ArraySlice<UInt64>, in message: UnsafeRawBufferPointer) throws -> [KeyValue] {
         guard let field = path.first else { return [try KeyValue(message)] }
         var (fields, found) = (ProtobufReader(message), [KeyValue]())

@@ -251,7 +251,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
 
     /// Processes held input until the next fast-path request, and resumes reading.
     private func release(_ context: ChannelHandlerContext) {
-        // An immediate reply re-enters this method from `takeHeld`.
+        // Prevent recursion: if a held request is answered immediately, `takeHeld` re-enters this method.
         guard !isReleasing else { return }
         if !held.isEmpty { takeHeld(context) }
         if isReadHeld, held.count < Self.heldMax {

@@ -92,7 +92,8 @@ extension HTTPServerContext {
                     completion: $0
                 )
             }
-            // An older client would list the saved file as one without shard orders, and restores would miss the split.
+            // A client that does not know splits would not mark the saved log as containing one, so a restore would
+            // miss the split.
             guard knowsSplits || !page.hasSplits else { throw .badRequest(Self.splitsRefusal) }
             var bytes: [UInt8] = []
             bytes.append(littleEndian: page.last)
@@ -109,7 +110,8 @@ extension HTTPServerContext {
         }
     }
 
-    /// Why a client that knows only these features would save the snapshot wrongly; nil if it would not.
+    /// The reason to refuse a client that supports only the `known` features; nil if it can save the snapshot
+    /// correctly.
     private static func refusal(of made: HeldSnapshot, _ known: (rounds: Bool, splits: Bool, etcd: Bool)) -> String? {
         let remedy = "use 'kvctl snapshot save' of the nodes' release"
         return if made.initialShardCount != nil, !known.splits {

@@ -21,7 +21,8 @@ extension HTTPServerContext {
         }
         let cursor = try cursor(target, &request)
         let asked = request
-        // Only the first page has a change stream position. A later position would skip changes to keys already listed.
+        // Only the first page has a change stream position. A stream that started at a later page's position would miss
+        // changes to keys that were already listed.
         let position = try await serve { service throws(ServiceError) in
             cursor == nil ? try await service.listingPosition(asked.consistency) : nil
         }
