@@ -136,7 +136,8 @@ package final class RESPServer: Sendable {
 
     /// Closes the clients' connections, so that they ask a sentinel for another node; the listener stays open.
     package func dismissClients(_ dismissal: ClientDismissal) {
-        // Commands that were in flight when the node was cut off would keep their clients until they time out.
+        // If the node is cut off, wait only briefly. Its commands in flight would otherwise hold their clients until
+        // they time out.
         let patience = dismissal == .cutOff ? Self.cutOffPatience : TimeAmount(shared.settings.stopDeadline)
         if dismissal != .stillCutOff {
             shared.logger.notice(
